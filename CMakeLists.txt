@@ -53,7 +53,7 @@ pkg_check_modules(LUA REQUIRED lua5.1 lua5.1-cjson lua5.1-bitop)
 configure_file(src/version.h.in ${CMAKE_BINARY_DIR}/generated/version.h)
 
 # These folders do not serve the commands on keys, so they are optimized less.
-set(cold_folders "^src/(options|transfer/(convert|copy|reshard)|commands/server|server/(discover|web))$")
+set(cold_folders "^src/(options|tools/(backup|check|convert|reshard|restore|shared)|commands/(server|transfer)|server/(discover|web))$")
 
 # Replaces a list of sources by one generated file for each folder, which includes them. The compiler then reads
 # the headers only once. So two files of a folder must not define the same name, even if it is static.
@@ -115,7 +115,7 @@ file(CONFIGURE OUTPUT generated/page_html.c
      CONTENT "extern const char page_html[];\nconst char page_html[] = {@page_html@ 0};\n" @ONLY)
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS src/server/web/page.html)
 
-kv_library(kv_server options server transfer)
+kv_library(kv_server options formats server tools)
 target_sources(kv_server PRIVATE ${CMAKE_BINARY_DIR}/generated/page_html.c)
 target_include_directories(kv_server PRIVATE ${CMAKE_BINARY_DIR}/generated)
 target_include_directories(kv_server SYSTEM PUBLIC ${CURL_INCLUDE_DIRS})
@@ -125,7 +125,8 @@ target_link_libraries(kv_server PUBLIC kv_core PkgConfig::LIBUV PkgConfig::INIH
 
 if(SANITIZE)
     # With sanitizers, optimizing these takes longer than it saves in the tests.
-    file(GLOB_RECURSE unoptimized src/commands/*.c src/options/*.c src/script/*.c src/server/*.c src/transfer/*.c)
+    file(GLOB_RECURSE unoptimized src/commands/*.c src/options/*.c src/script/*.c src/server/*.c src/formats/*.c
+         src/tools/*.c)
     set_source_files_properties(${unoptimized} PROPERTIES COMPILE_OPTIONS -O0)
 endif()
 

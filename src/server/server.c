@@ -1,11 +1,11 @@
 /* Runs the event loop: start, turns, ticks, signals and shutdown. */
 #include "kv/server/server.h"
 
+#include "credentials/credentials.h"
 #include "discover/discover.h"
 #include "files/aside.h"
 #include "files/backups.h"
 #include "files/offsite.h"
-#include "files/persistence.h"
 #include "files/rdb_saver.h"
 #include "kv/base/check.h"
 #include "kv/base/hash.h"
@@ -14,9 +14,9 @@
 #include "kv/server/loop.h"
 #include "kv/server/probe.h"
 #include "kv/server/process.h"
+#include "load/persistence.h"
 #include "net/bus_links.h"
 #include "net/conn.h"
-#include "net/credentials.h"
 #include "net/dial.h"
 #include "net/listeners.h"
 #include "os/daemon.h"

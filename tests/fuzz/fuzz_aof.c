@@ -1,8 +1,8 @@
 /* Any bytes as the commands of an append-only file of Redis. They are read and rewritten; the targets of sessions run them. */
 #include "input.h"
 
-#include "../../src/transfer/formats/aof_forms.h"
-#include "../../src/transfer/formats/aof_reader.h"
+#include "kv/formats/aof_forms.h"
+#include "kv/formats/aof_reader.h"
 
 #include <errno.h>
 #include <stdlib.h>

@@ -7,9 +7,9 @@
 #include "kv/client/job.h"
 #include "kv/disk/segment.h"
 
-#include "kv/transfer/changes.h"
-#include "kv/transfer/exchange.h"
-#include "kv/transfer/verify.h"
+#include "kv/tools/changes.h"
+#include "kv/tools/exchange.h"
+#include "kv/tools/verify.h"
 
 #include <stdio.h>
 #include <stdlib.h>

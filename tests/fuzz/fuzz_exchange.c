@@ -1,7 +1,7 @@
 /* JSON lines: what --import takes, --export gives back, in a form that stays the same from then on. */
 #include "input.h"
 
-#include "kv/transfer/exchange.h"
+#include "kv/tools/exchange.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,8 +1,8 @@
 /* Any bytes as the replies that a tool gets from a Redis or a node. They must mean the same wherever they are cut. */
 #include "input.h"
 
-#include "../../src/transfer/copy/info_text.h"
-#include "../../src/transfer/copy/remote.h"
+#include "../../src/tools/shared/info_text.h"
+#include "../../src/tools/shared/remote.h"
 
 #include "kv/base/hash.h"
 

@@ -3,14 +3,14 @@
 #include "pair.h"
 #include "unit.h"
 
-#include "../../src/commands/server/backup.h"
-#include "../../src/commands/server/restore.h"
+#include "../../src/commands/transfer/backup.h"
+#include "../../src/commands/transfer/restore.h"
 #include "kv/base/check.h"
 #include "kv/client/job.h"
 #include "kv/client/session.h"
 #include "kv/data/parts.h"
 #include "kv/data/score.h"
-#include "kv/transfer/exchange.h"
+#include "kv/tools/exchange.h"
 
 #include <math.h>
 

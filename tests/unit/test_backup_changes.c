@@ -3,10 +3,10 @@
 #include "stored.h"
 #include "unit.h"
 
-#include "../../src/commands/server/restore.h"
+#include "../../src/commands/transfer/restore.h"
 #include "kv/client/job.h"
 #include "kv/client/session.h"
-#include "kv/transfer/exchange.h"
+#include "kv/tools/exchange.h"
 
 #include <errno.h>
 

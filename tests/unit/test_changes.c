@@ -1,8 +1,8 @@
 /* --changes: which keys differ between two backups, and the report. */
 #include "unit.h"
 
-#include "kv/transfer/changes.h"
-#include "kv/transfer/exchange.h"
+#include "kv/tools/changes.h"
+#include "kv/tools/exchange.h"
 
 #define A      "{\"key\":\"a\",\"value\":\"1\"}\n"
 #define B      "{\"key\":\"b\",\"value\":\"1\"}\n"

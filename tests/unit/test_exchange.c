@@ -3,7 +3,7 @@
 
 #include "kv/base/allocator.h"
 #include "kv/base/base64.h"
-#include "kv/transfer/exchange.h"
+#include "kv/tools/exchange.h"
 
 #include <errno.h>
 #include <zstd.h>

@@ -1,5 +1,5 @@
 """The rooms: each folder of src and each subfolder uses only those that the README names, no two files need each
-other, and only options, server and transfer touch the system. Every rule is also shown to find a fault that is planted."""
+other, and only options, formats, server and tools touch the system. Every rule is also shown to find a fault that is planted."""
 
 import json
 import pathlib
@@ -15,7 +15,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 BUILD = ROOT / "build-test/gcc"
 # These call nothing outside …
 PURE = ("base", "data", "disk", "rdb", "peer", "leader", "client", "db", "script", "commands", "node", "gateway")
-ROOMS = PURE + ("options", "server", "transfer")
+ROOMS = PURE + ("options", "formats", "server", "tools")
 PURE_HEADERS = {"errno.h", "inttypes.h", "stdarg.h", "stdbool.h", "stddef.h", "stdint.h", "stdio.h", "stdlib.h",
                 "string.h", "uthash.h", "xxhash.h", "openssl/crypto.h", "openssl/sha.h", "lzf.h", "zstd.h"}
 PURE_SYMBOLS = {"memchr", "memcmp", "memcpy", "memmove", "memset", "snprintf", "strchr", "strcmp", "strcspn",
@@ -47,7 +47,7 @@ FIBER_HEADERS = {"setjmp.h", "sys/mman.h", "ucontext.h", "sanitizer/common_inter
 CURSOR_STEPS = {"store_cursor_open", "store_cursor_next", "store_cursor_next_key", "store_cursor_next_part",
                 "store_flushed_keys"}
 # The commands in all other subfolders are those of a type. They reach the data only through the door, src/db.
-COMMANDS_OF_THE_NODE = {"connection", "server"}
+COMMANDS_OF_THE_NODE = {"connection", "server", "transfer"}
 BEHIND_THE_DOOR = ("kv/data/store.h", "kv/data/replica.h", "kv/peer/", "kv/leader/")
 FOLDERS_BEHIND_THE_DOOR = ("data/store/", "data/replica/", "data/tree/", "peer/", "leader/")
 

@@ -1,7 +1,7 @@
 /* Times as people type them. */
 #include "unit.h"
 
-#include "kv/transfer/when.h"
+#include "kv/tools/when.h"
 
 #include <stdlib.h>
 #include <time.h>

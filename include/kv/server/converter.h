@@ -19,7 +19,7 @@ extern const struct node_converter converter_processes;
 
 struct host;
 
-/* Starts the process of a save (kv/transfer/sync_answer.h), whatever CONVERTERS_MAX is. Use it with converter_processes.
+/* Starts the process of a save (kv/tools/sync_answer.h), whatever CONVERTERS_MAX is. Use it with converter_processes.
  *
  * waits    borrowed until close(); the converter sets it with -EAGAIN, and clears it when it is time to try again
  * Returns  NULL with a reason in *why. */

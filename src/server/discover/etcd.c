@@ -1,7 +1,7 @@
 /* libcurl's multi interface on the event loop. */
 #include "etcd.h"
 
-#include "../net/credentials.h"
+#include "../credentials/credentials.h"
 #include "kv/base/check.h"
 #include "kv/options/value.h"
 

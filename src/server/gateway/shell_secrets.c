@@ -1,7 +1,7 @@
 /* Reads the gateway's password and certificates, and refuses a start that would undo a protection of the nodes. */
 #include "shell.h"
 
-#include "../net/credentials_internal.h"
+#include "../credentials/credentials_internal.h"
 #include "../os/container.h"
 
 #include <openssl/crypto.h>

@@ -1,7 +1,7 @@
 /* The condition of each problem. Its texts are in problems_table.h. */
 #include "diagnosis.h"
 
-#include "../net/credentials.h"
+#include "../credentials/credentials.h"
 #include "../os/ignored.h"
 #include "kv/client/shard_map.h"
 #include "kv/commands/leader_port.h"

@@ -1,0 +1,18 @@
+/* The process of a converter (kv/server/converter.h): turns a backup into the answer to SYNC, or into the node's dump. */
+#ifndef KV_TOOLS_SYNC_ANSWER_H
+#define KV_TOOLS_SYNC_ANSWER_H
+
+#include <stdio.h>
+
+/* Writes "$SIZE\r\n" and a dump.rdb, or an error of RESP. Keeps the backup and the dump in temporary files.
+ *
+ * directory  for these files, unless TMPDIR is set; "" = /tmp
+ * Returns    the exit status. */
+int sync_answer_run(FILE *in, FILE *out, const char *directory);
+
+/* Replaces the dump `name` in the data directory. Writes one line: "+" and the new name of a dump that it has kept, if
+ * any (kv/server/own_dump.h); or "-" and a reason. If Redis would refuse the dump, a warning follows the line.
+ * Returns the exit status. */
+int sync_answer_save(FILE *in, FILE *out, const char *directory, const char *name);
+
+#endif

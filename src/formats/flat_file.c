@@ -1,0 +1,138 @@
+/* Runs the two passes of flatten.h over a file or a pipe. */
+#define _GNU_SOURCE /* memfd_create, mkostemp */
+#include "kv/formats/flat_file.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+/* With the default of stdio, each page would take a system call. */
+#define COPY_BUFFER_BYTES (256u << 10)
+
+int flat_file_open(struct flat_file *f, FILE *in, struct allocator *allocator)
+{
+    *f = (struct flat_file){.start = ftello(in), .outcome = 1};
+    flatten_init(&f->flatten, allocator);
+    return segment_file_open(&f->file, in, allocator);
+}
+
+void flat_file_close(struct flat_file *f)
+{
+    if (f->pass != FLAT_FIRST)
+        segment_file_close(&f->again);
+    segment_file_close(&f->file);
+    if (f->copy != NULL)
+        fclose(f->copy);
+    if (f->copy_buffer != NULL)
+        allocator_free(f->flatten.allocator, f->copy_buffer);
+    flatten_close(&f->flatten);
+}
+
+/* --- the first pass ------------------------------------------------------------------------ */
+
+FILE *flat_file_temporary(void)
+{
+    char path[PATH_MAX];
+    const char *directory = getenv("TMPDIR");
+    snprintf(path, sizeof path, "%s/simple-kv-XXXXXX",
+             directory == NULL || directory[0] == 0 ? "/tmp" : directory);
+    int fd = mkostemp(path, O_CLOEXEC);
+    if (fd >= 0)
+        unlink(path);
+    else
+        fd = memfd_create("simple-kv", MFD_CLOEXEC);
+    FILE *file = fd < 0 ? NULL : fdopen(fd, "w+b");
+    if (file == NULL && fd >= 0)
+        close(fd);
+    return file;
+}
+
+static void open_copy(struct flat_file *f)
+{
+    f->copy = flat_file_temporary();
+    if (f->copy != NULL)
+        f->copy_buffer = allocator_alloc(f->flatten.allocator, COPY_BUFFER_BYTES);
+    if (f->copy_buffer != NULL)
+        (void)setvbuf(f->copy, f->copy_buffer, _IOFBF, COPY_BUFFER_BYTES);
+}
+
+/* Copies the header or entry that was read last. */
+static int copy_taken(struct flat_file *f)
+{
+    size_t size = f->file.taken;
+    if (f->copy == NULL)
+        open_copy(f);
+    f->copy_failed =
+        f->copy == NULL || fwrite(buffer_bytes(&f->file.in).data, 1, size, f->copy) != size;
+    return f->copy_failed ? -EIO : 0;
+}
+
+static int survey_entry(struct flat_file *f, struct segment_entry *e)
+{
+    bool changes = f->file.reader.header.may_have_changes;
+    if (changes && f->start < 0 && copy_taken(f) != 0)
+        return -EIO;
+    int more = segment_file_next(&f->file, e);
+    return more > 0 && changes && flatten_survey(&f->flatten, e) != 0 ? -ENOMEM : more;
+}
+
+int flat_file_survey(struct flat_file *f, struct segment_entry *e)
+{
+    if (f->outcome > 0)
+        f->outcome = survey_entry(f, e);
+    return f->outcome;
+}
+
+/* --- the second pass ----------------------------------------------------------------------- */
+
+static int begin_again(struct flat_file *f)
+{
+    struct segment_entry e;
+    while (flat_file_survey(f, &e) > 0)
+        ;
+    if (f->outcome != 0 && f->outcome != -EBADMSG)
+        return f->outcome;
+    FILE *in = f->copy != NULL ? f->copy : f->file.plain.file;
+    if (fseeko(in, f->copy != NULL ? 0 : f->start, SEEK_SET) != 0) {
+        f->copy_failed = f->copy != NULL;
+        return -EIO;
+    }
+    f->pass = FLAT_SECOND;
+    int error = segment_file_open(&f->again, in, f->flatten.allocator);
+    return error != 0 ? error : segment_file_header(&f->again);
+}
+
+/* Returns enum flatten_step, or an error. */
+static int next_step(struct flat_file *f, struct record *rec)
+{
+    struct segment_entry e;
+    bool changes = f->file.reader.header.may_have_changes;
+    int error = changes && f->pass == FLAT_FIRST ? begin_again(f) : 0;
+    if (error != 0)
+        return error;
+    if (f->pass == FLAT_SECOND && f->again.reader.records == f->file.reader.records)
+        f->pass = FLAT_CHANGED_KEYS;
+    if (f->pass == FLAT_CHANGED_KEYS) {
+        enum flatten_step step = flatten_next(&f->flatten, rec);
+        return step == FLATTEN_END && f->outcome < 0 ? f->outcome : (int)step;
+    }
+    int more = segment_file_next(changes ? &f->again : &f->file, &e);
+    if (more <= 0)
+        return more < 0 ? more : FLATTEN_END;
+    if (e.kind != ENTRY_RECORD)
+        return FLATTEN_NONE;
+    *rec = e.record;
+    return flatten_filter(&f->flatten, rec);
+}
+
+int flat_file_next(struct flat_file *f, struct record *rec)
+{
+    int step;
+    do
+        step = next_step(f, rec);
+    while (step == FLATTEN_NONE);
+    return step < 0 ? step : step == FLATTEN_RECORD;
+}

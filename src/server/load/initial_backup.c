@@ -1,0 +1,667 @@
+/* Looks through the data directory before the storage does. */
+#define _GNU_SOURCE /* O_NOFOLLOW */
+#include "kv/server/initial_backup.h"
+
+#include "initial_choice.h"
+#include "initial_dump.h"
+#include "initial_users.h"
+
+#include "kv/data/replica_log.h"
+#include "kv/disk/other_files.h"
+#include "kv/disk/storage.h"
+#include "kv/formats/segment_file.h"
+#include "kv/rdb/read_file.h"
+#include "kv/server/arrivals.h"
+#include "kv/server/given_file.h"
+#include "kv/server/own_dump.h"
+#include "kv/server/replace_data.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define NAME_BYTES 256u
+#define FILE_MODE  0640
+#define COPY_BYTES (1u << 20)
+
+/* At most this many files are named in the log. */
+#define OTHERS_TOLD 10u
+
+struct finding {
+    struct progress *progress;
+    struct file_disk *disk;
+    const struct options *options;
+    const struct shard_map *map; /* NULL = there are no shards */
+    struct arrivals arrivals;
+    bool replaces; /* the dump replaces the node's data */
+    bool defers_dump; /* it would without appendonly yes, or the start would fail */
+    struct buffer data; /* names of segments and snapshots, NAME_BYTES each */
+    uint32_t backups;
+    char backup[NAME_BYTES]; /* name of the last one */
+    bool plain; /* the storage can read it as it is */
+    bool packed;
+    bool of_redis; /* it is a dump.rdb */
+    uint32_t dumps; /* how many of the backups are */
+    bool has_named_dump; /* one of them has the name under which Redis would load it */
+    struct aof_list aof; /* the append-only files of Redis */
+    char other_aof[NAME_BYTES]; /* name of a further one, or of their directory; "" = none */
+    struct buffer others; /* names of files that may contain keys in another form */
+    char unreadable[NAME_BYTES]; /* name of a file, or of a link that leads to none; "" = none */
+    int error; /* of this file */
+    char directory[NAME_BYTES]; /* name of one that contains data of a node; "" = none */
+    char misplaced[2 * NAME_BYTES]; /* path of a hidden backup, or one in a directory; "" = none */
+};
+
+/* --- one file ------------------------------------------------------------------------------ */
+
+/* Returns S_IFREG, S_IFLNK or another type; 0 after an error. */
+static mode_t type_of(const struct file_disk *d, const char *name)
+{
+    struct stat status;
+    return fstatat(d->directory, name, &status, AT_SYMLINK_NOFOLLOW) == 0 ? status.st_mode & S_IFMT
+                                                                          : 0;
+}
+
+/* Returns NULL if it is no regular file, or a link to one, or if there is an error. */
+static FILE *initial_backup_open_file(const struct file_disk *d, const char *name, int *error)
+{
+    struct stat status;
+    int fd = openat(d->directory, name, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+    bool regular = fd >= 0 && fstat(fd, &status) == 0 && S_ISREG(status.st_mode);
+    *error = fd < 0 ? -errno : 0;
+    FILE *file = regular ? fdopen(fd, "rb") : NULL;
+    if (file == NULL && fd >= 0)
+        close(fd);
+    return file;
+}
+
+static bool has_dropped(const struct mark *m, struct allocator *allocator)
+{
+    struct vector vector, dropped;
+    vector_init(&vector, allocator);
+    vector_init(&dropped, allocator);
+    bool result = mark_vectors(m, &vector, &dropped) != 0 || dropped.count > 0;
+    vector_close(&vector);
+    vector_close(&dropped);
+    return result;
+}
+
+/* True if a segment or snapshot says that the node has never had a key. */
+static bool initial_backup_is_blank(const struct file_disk *d, const char *name)
+{
+    struct segment_file f;
+    struct segment_entry e;
+    int more;
+    FILE *file = initial_backup_open_file(d, name, &more);
+    if (file == NULL)
+        return false;
+    more = segment_file_open(&f, file, d->allocator);
+    if (more == 0)
+        more = segment_file_header(&f);
+    if (more == -EBADMSG && bytes_are_zero(buffer_bytes(&f.in))) {
+        /* It was created ahead, if nothing but zeros follows. */
+        f.reader = (struct segment_reader){.header.kind = SEGMENT_JOURNAL, .zeros = true};
+        more = 0;
+    }
+    bool blank = more == 0;
+    while (blank && (more = segment_file_next(&f, &e)) > 0)
+        blank = e.kind == ENTRY_RECORD
+                    ? replica_note_is_empty(&e.record)
+                    : e.kind == ENTRY_ZEROS || !has_dropped(&e.mark, d->allocator);
+    segment_file_close(&f);
+    fclose(file);
+    return blank && more == 0;
+}
+
+static bool data_is_blank(const struct finding *f)
+{
+    const char *names = (const char *)buffer_bytes(&f->data).data;
+    for (size_t at = 0; at < buffer_size(&f->data); at += NAME_BYTES) {
+        if (!initial_backup_is_blank(f->disk, names + at))
+            return false;
+    }
+    return true;
+}
+
+/* --- the directory ------------------------------------------------------------------------- */
+
+/* After segment_file_header(). */
+static bool is_of_redis(const struct segment_file *f)
+{
+    return rdb_is_file(buffer_bytes(&f->in));
+}
+
+/* True for a backup, a dump.rdb, or a packed file that is damaged: unpacking it then says so. */
+static bool is_backup(struct segment_file *f)
+{
+    int error = segment_file_header(f);
+    if (is_of_redis(f))
+        return true;
+    return error == 0 ? f->reader.header.kind != SEGMENT_JOURNAL : f->plain.damage != NULL;
+}
+
+/* Opens a directory in the data directory, or "." for itself. NULL: errno says why. */
+static DIR *open_listing(const struct file_disk *d, const char *name)
+{
+    int fd = openat(d->directory, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    DIR *listing = fd < 0 ? NULL : fdopendir(fd);
+    int error = errno;
+    if (listing == NULL && fd >= 0)
+        close(fd);
+    errno = error;
+    return listing;
+}
+
+/* True for a directory with a file whose name is wanted. */
+static bool holds(const struct file_disk *d, const char *name, bool (*is_wanted)(const char *))
+{
+    bool found = false;
+    DIR *listing = open_listing(d, name);
+    struct dirent *entry;
+    while (listing != NULL && !found && (entry = readdir(listing)) != NULL)
+        found = is_wanted(entry->d_name);
+    if (listing != NULL)
+        closedir(listing);
+    return found;
+}
+
+static void note_if_backup(struct finding *f, const char *path)
+{
+    struct segment_file segment;
+    int error;
+    FILE *file = initial_backup_open_file(f->disk, path, &error);
+    if (file == NULL)
+        return;
+    if (segment_file_open(&segment, file, f->disk->allocator) == 0 && is_backup(&segment))
+        snprintf(f->misplaced, sizeof f->misplaced, "%s", path);
+    segment_file_close(&segment);
+    fclose(file);
+}
+
+/* Looks for a backup in a directory. */
+static void look_into(struct finding *f, const char *name)
+{
+    DIR *listing = open_listing(f->disk, name);
+    struct dirent *entry;
+    while (listing != NULL && f->misplaced[0] == 0 && (entry = readdir(listing)) != NULL) {
+        char path[sizeof f->misplaced];
+        snprintf(path, sizeof path, "%s/%s", name, entry->d_name);
+        note_if_backup(f, path);
+    }
+    if (listing != NULL)
+        closedir(listing);
+}
+
+static void initial_backup_look_at(struct finding *f, const char *name)
+{
+    struct segment_file segment;
+    int error;
+    mode_t type = type_of(f->disk, name);
+    FILE *file = initial_backup_open_file(f->disk, name, &error);
+    if (file == NULL) {
+        if (error != 0 && !other_file_is_harmless(name) && (type == S_IFREG || type == S_IFLNK)) {
+            snprintf(f->unreadable, sizeof f->unreadable, "%s", name);
+            f->error = error;
+        } else if (holds(f->disk, name, storage_is_data_name)) {
+            snprintf(f->directory, sizeof f->directory, "%s", name);
+        } else {
+            look_into(f, name);
+        }
+        return;
+    }
+    bool backup = segment_file_open(&segment, file, f->disk->allocator) == 0 && is_backup(&segment);
+    if (backup && storage_may_be_backup(name) && !initial_dump_is_unfinished(name)) {
+        f->backups++;
+        snprintf(f->backup, sizeof f->backup, "%s", name);
+        f->of_redis = is_of_redis(&segment);
+        f->dumps += f->of_redis;
+        f->has_named_dump |= f->of_redis && strcmp(name, f->options->dump_name) == 0;
+        f->packed = segment.plain.zstd != NULL;
+        f->plain = type == S_IFREG && !f->packed && segment.taken == SEGMENT_HEADER_BYTES &&
+                   strlen(name) < DISK_NAME_BYTES;
+    } else if (backup && !is_of_redis(&segment) && storage_is_kept_name(name)) {
+        /* The node has kept it, so it needs no warning at each start. */
+    } else if (backup || other_file_may_have_keys(name, buffer_bytes(&segment.in))) {
+        char padded[NAME_BYTES] = "";
+        snprintf(padded, sizeof padded, "%s", name);
+        buffer_append(&f->others, bytes_of(padded, sizeof padded));
+    }
+    segment_file_close(&segment);
+    fclose(file);
+}
+
+static bool is_of_aof(const struct finding *f, const char *name)
+{
+    return (initial_dump_is_aof_name(name) && !initial_dump_is_unfinished(name)) ||
+           holds(f->disk, name, initial_dump_is_aof_name);
+}
+
+/* The node's own dump is never newer than its journal, even if that has no keys. */
+static bool is_outdated(const struct finding *f, const char *name)
+{
+    return strcmp(name, f->options->dump_name) == 0 && own_dump_is(f->disk->directory, name) &&
+           holds(f->disk, ".", storage_is_data_name);
+}
+
+static int look_through(struct finding *f)
+{
+    DIR *directory = open_listing(f->disk, ".");
+    struct dirent *entry;
+    if (directory == NULL)
+        return -errno;
+    while (errno = 0, (entry = readdir(directory)) != NULL) {
+        char name[NAME_BYTES] = "";
+        snprintf(name, sizeof name, "%s", entry->d_name);
+        if (storage_is_data_name(name))
+            buffer_append(&f->data, bytes_of(name, sizeof name));
+        else if (strcmp(name, f->aof.name) == 0 || is_outdated(f, name))
+            continue;
+        else if (!storage_is_own_name(name) && is_of_aof(f, name))
+            snprintf(f->other_aof, sizeof f->other_aof, "%s", name);
+        else if (!storage_is_own_name(name))
+            initial_backup_look_at(f, name);
+        else if (name[0] == '.' && strcmp(name, INITIAL_BACKUP_NAME) != 0 &&
+                 strcmp(name, OWN_DUMP_UNFINISHED) != 0)
+            note_if_backup(f, name);
+    }
+    int error = buffer_failed(&f->data) || buffer_failed(&f->others) ? -ENOMEM : -errno;
+    closedir(directory);
+    if (f->has_named_dump && f->backups == f->dumps) { /* Redis ignores the others, too */
+        f->backups = f->dumps = 1;
+        snprintf(f->backup, sizeof f->backup, "%s", f->options->dump_name);
+    }
+    return error;
+}
+
+/* Removes the journal of a node that has never had a key, because the storage starts from a backup
+ * only if there is no other data. Returns 1 if there is a key. */
+static int remove_blank_data(struct finding *f)
+{
+    const char *names = (const char *)buffer_bytes(&f->data).data;
+    int error = 0;
+    if (!data_is_blank(f))
+        return 1;
+    for (size_t at = 0; error == 0 && at < buffer_size(&f->data); at += NAME_BYTES)
+        error = f->disk->disk.remove_now(&f->disk->disk, names + at);
+    return error;
+}
+
+/* --- making a plain file of a backup ------------------------------------------------------- */
+
+static int write_all(int fd, struct bytes bytes)
+{
+    while (bytes.size > 0) {
+        ssize_t written = write(fd, bytes.data, bytes.size);
+        if (written < 0 && errno == EINTR)
+            continue;
+        if (written < 0)
+            return -errno;
+        bytes = bytes_after(bytes, (size_t)written);
+    }
+    return 0;
+}
+
+/* Writes the unpacked file, without the text before its header. */
+static int initial_backup_copy(struct segment_file *from, int to)
+{
+    int error = segment_file_header(from);
+    if (error != 0)
+        return error;
+    buffer_consume(&from->in, from->taken - SEGMENT_HEADER_BYTES);
+    while (error == 0 && buffer_size(&from->in) > 0) {
+        error = write_all(to, buffer_bytes(&from->in));
+        buffer_truncate(&from->in, 0);
+        uint8_t *at = buffer_reserve(&from->in, COPY_BYTES);
+        if (at == NULL)
+            return -ENOMEM;
+        buffer_added(&from->in, plain_read(&from->plain, at, COPY_BYTES));
+    }
+    if (from->plain.damage != NULL)
+        from->damage = from->plain.damage;
+    if (error == 0)
+        error = from->damage != NULL ? -EBADMSG : ferror(from->plain.file) ? -EIO : 0;
+    return error != 0 || fdatasync(to) == 0 ? error : -errno;
+}
+
+/* *what: out: what is wrong with a damaged file. */
+static int make_plain(const struct finding *f, const char **what)
+{
+    struct segment_file from;
+    char name[DISK_NAME_BYTES], kept[GIVEN_FILE_NAME_BYTES];
+    struct file_disk *d = f->disk;
+    int error;
+    FILE *file = initial_backup_open_file(d, f->backup, &error);
+    if (file == NULL)
+        return error;
+    int to = openat(d->directory, INITIAL_BACKUP_NAME, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC,
+                    FILE_MODE);
+    error = to < 0 ? -errno : 0;
+    if (error == 0) {
+        progress_step(f->progress, "unpacking the backup", file);
+        error = segment_file_open(&from, file, d->allocator);
+        error = error == 0 ? initial_backup_copy(&from, to) : error;
+        *what = from.damage;
+        segment_file_close(&from);
+        close(to); /* already synced */
+    }
+    fclose(file);
+    /* The storage knows only shorter names. */
+    snprintf(name, sizeof name, "%.*s", (int)sizeof name - 1, f->backup);
+    if (error == 0)
+        error = given_file_keep(d->directory, f->backup, true, kept);
+    if (error == 0)
+        error = d->disk.rename_now(&d->disk, INITIAL_BACKUP_NAME, name);
+    if (error == 0 && strcmp(name, f->backup) != 0 && type_of(d, f->backup) != 0)
+        error = d->disk.remove_now(&d->disk, f->backup);
+    (void)disk_made_room(&d->disk, error);
+    if (error != 0)
+        unlinkat(d->directory, INITIAL_BACKUP_NAME, 0);
+    return error;
+}
+
+/* --- the decision -------------------------------------------------------------------------- */
+
+static int initial_backup_tell(struct log *log, int error, const char *name, const char *doing,
+                               const char *what)
+{
+    if (error != 0)
+        log_write(log, LOG_LEVEL_ERROR, "cannot %s the backup %s in the data directory: %s", doing,
+                  name, what != NULL ? what : strerror(-error));
+    return error;
+}
+
+/* An error is left to the next reader of the file. */
+static bool fits_shard(const struct finding *f, const char *path, const char *name)
+{
+    int error;
+    FILE *file = f->map == NULL ? NULL : initial_backup_open_file(f->disk, path, &error);
+    if (file == NULL)
+        return true;
+    progress_step(f->progress, "checking the slots", file);
+    bool fits = initial_choice_fits_shard(file, name, f->map, f->disk->allocator, f->progress->log);
+    fclose(file);
+    return fits;
+}
+
+/* Removes nothing before all files of Redis have been read. The result gets the name of a snapshot at once: after a crash,
+ * another backup beside them would stop the start. */
+static int adopt_converted(struct finding *f, const char *name, struct log *log)
+{
+    struct file_disk *d = f->disk;
+    char snapshot[DISK_NAME_BYTES];
+    storage_file_name(STORAGE_SNAPSHOT, 1, snapshot);
+    bool fits = fits_shard(f, INITIAL_BACKUP_NAME, name);
+    int error = !fits ? -EINVAL : f->replaces ? 0 : remove_blank_data(f);
+    if (error == 0)
+        given_file_note(d->directory, name);
+    if (error == 0 && !f->replaces)
+        error = arrivals_note_start(d->directory, f->options->dump_name, false);
+    if (error == 0)
+        error = d->disk.rename_now(&d->disk, INITIAL_BACKUP_NAME,
+                                   f->replaces ? REPLACE_DATA_PENDING : snapshot);
+    if (error != 0)
+        unlinkat(d->directory, INITIAL_BACKUP_NAME, 0);
+    if (!fits || (error == 0 && !replace_data_finish(d, name, log)))
+        return -EINVAL;
+    return initial_backup_tell(log, error > 0 ? -EEXIST : error, name, "make room for", NULL);
+}
+
+/* Returns the record of the stored users in the node's files, which is borrowed from `users`; or NULL. */
+static const struct record *users_to_keep(const struct finding *f, struct initial_users *users,
+                                          struct log *log)
+{
+    const char *names = (const char *)buffer_bytes(&f->data).data;
+    for (size_t at = 0; at < buffer_size(&f->data); at += NAME_BYTES) {
+        int error;
+        FILE *file = initial_backup_open_file(f->disk, names + at, &error);
+        if (file != NULL)
+            progress_step(f->progress, "looking for stored users", file);
+        initial_users_read(users, file);
+        if (file != NULL)
+            fclose(file);
+    }
+    if (initial_users_are_certain(users))
+        return record_has_users(&users->newest) ? &users->newest : NULL;
+    log_write(log, LOG_LEVEL_WARN,
+              "the node keeps no stored users, because its files may lack a change of them, or are "
+              "from a cluster; if it had such users, create them again with ACL SETUSER");
+    return NULL;
+}
+
+static int use_dump(struct finding *f, struct log *log)
+{
+    struct initial_users users;
+    int error;
+    FILE *file = initial_backup_open_file(f->disk, f->backup, &error);
+    if (file == NULL)
+        return initial_backup_tell(log, error != 0 ? error : -EIO, f->backup, "read", NULL);
+    if (!f->has_named_dump)
+        log_write(log, LOG_LEVEL_WARN,
+                  "the node loads %s, although Redis would load only %s; to start without its "
+                  "keys, stop the node and empty the data directory",
+                  f->backup, f->options->dump_name);
+    log_write(log, LOG_LEVEL_INFO, "starting from the dump %s of Redis; the file stays unchanged",
+              f->backup);
+    initial_users_init(&users, f->disk->allocator);
+    struct initial_source from = {.dump = file,
+                                  .name = f->backup,
+                                  .users = f->replaces ? users_to_keep(f, &users, log) : NULL};
+    bool converted = initial_dump_convert(f->disk, from, f->options, f->progress);
+    initial_users_close(&users);
+    fclose(file);
+    return converted ? adopt_converted(f, f->backup, log) : -EINVAL;
+}
+
+static int use_backup(struct finding *f, struct log *log)
+{
+    const char *what = NULL;
+    char link[GIVEN_FILE_NAME_BYTES];
+    bool data = buffer_size(&f->data) > 0;
+    if (f->backups == 0)
+        return data ? 0
+                    : initial_backup_tell(log, f->unreadable[0] == 0 ? 0 : f->error, f->unreadable,
+                                          "read", NULL);
+    if (f->backups == 1 && f->has_named_dump && f->defers_dump)
+        return 0; /* the log has named it */
+    if (f->backups > 1 && !data)
+        return initial_backup_tell(log, -EEXIST, f->backup, "choose",
+                                   "there are others; leave only the one to start from");
+    if (f->backups == 1 && f->of_redis && data_is_blank(f))
+        return use_dump(f, log);
+    if (f->backups == 1 && data_is_blank(f) && !fits_shard(f, f->backup, f->backup))
+        return -EINVAL;
+    int kept = f->backups > 1 ? 1 : remove_blank_data(f);
+    if (kept > 0)
+        log_write(
+            log, LOG_LEVEL_WARN,
+            "the backup %s in the data directory is not loaded, because %s; to write its keys "
+            "over the data of the node, use ./kv-cli.sh restore; otherwise move it elsewhere",
+            f->backup, f->backups > 1 ? "there are others, too" : "the node has data already");
+    if (kept != 0)
+        return kept > 0 ? 0 : initial_backup_tell(log, kept, f->backup, "make room for", NULL);
+    given_file_note(f->disk->directory, f->backup);
+    if (f->plain && given_file_keep(f->disk->directory, f->backup, false, link) == 0)
+        return 0;
+    int error = make_plain(f, &what);
+    initial_backup_tell(log, error, f->backup, "unpack", what);
+    if (error == 0 && f->packed)
+        log_write(log, LOG_LEVEL_INFO, "unpacked the backup %s in the data directory", f->backup);
+    return error;
+}
+
+/* A copy of a file gets a later time. So the dump is never taken for newer than it is. */
+static bool dump_is_newer(const struct finding *f)
+{
+    int error;
+    FILE *file = f->backups == 1 && f->aof.reason[0] == 0
+                     ? initial_backup_open_file(f->disk, f->backup, &error)
+                     : NULL;
+    if (file == NULL)
+        return false;
+    bool newer = initial_dump_begun_s(file, f->disk->allocator) > f->aof.written_s;
+    fclose(file);
+    return newer;
+}
+
+/* Returns true if the node starts from the append-only files, or cannot start: then f->aof.reason says why. Whichever of
+ * these files and a dump.rdb Redis has not used can be much older than the other. */
+static bool aof_counts(struct finding *f)
+{
+    const struct options *o = f->options;
+    bool is_unset = o->append_only == OPTIONS_APPEND_UNSET;
+    if (f->backups > 0 && o->append_only == OPTIONS_APPEND_NO)
+        return false;
+    if (f->aof.name[0] == 0) {
+        snprintf(f->aof.name, sizeof f->aof.name, "%s", f->other_aof);
+        aof_list_refuse(&f->aof, "expected appendonly.aof, or appendonlydir with the file "
+                                 "appendonly.aof.manifest; set --appendfilename and "
+                                 "--appenddirname as in Redis, or move it elsewhere");
+    } else if (f->backups > f->dumps) {
+        aof_list_refuse(&f->aof, "there is a backup, too; leave only the one to start from");
+    } else if (f->dumps > 0 && is_unset && dump_is_newer(f)) {
+        return false;
+    } else if (f->dumps > 0 && is_unset && o->stands_for_redis) {
+        aof_list_refuse(&f->aof,
+                        "Redis would load %s with these settings, but that file seems older; "
+                        "choose with \"--appendonly yes\" or \"--appendonly no\"",
+                        f->backup);
+    }
+    return true;
+}
+
+static void tell_unused_aof(const char *name, const char *why, struct log *log)
+{
+    if (name[0] != 0)
+        log_write(log, LOG_LEVEL_WARN,
+                  "%s of Redis in the data directory is not loaded, because %s; if the node has "
+                  "all keys, move it elsewhere; otherwise start a Redis from it, and use "
+                  "./kv-cli.sh import",
+                  name, why);
+}
+
+static int use_aof(struct finding *f, struct log *log)
+{
+    if (f->aof.reason[0] == 0)
+        log_write(log, LOG_LEVEL_INFO,
+                  "starting from the append-only files of Redis in %s; they stay unchanged",
+                  f->aof.name);
+    if (!initial_dump_convert_aof(f->disk, &f->aof, f->options, f->progress))
+        return -EINVAL;
+    tell_unused_aof(f->backup, "the append-only files count", log);
+    tell_unused_aof(f->other_aof, "it has another name than --appendfilename", log);
+    f->backups++; /* for tell_others() */
+    return adopt_converted(f, f->aof.name, log);
+}
+
+static bool aof_has_come(const struct finding *f)
+{
+    bool has_come = arrivals_has_come(&f->arrivals, f->aof.name);
+    for (size_t i = 0; i < aof_list_count(&f->aof); i++)
+        has_come = has_come || arrivals_has_come(&f->arrivals, aof_list_path(&f->aof, i));
+    return has_come;
+}
+
+/* Without the settings of Redis, no script expects that each start loads the first dump again. */
+static enum arrival dump_arrival(const struct finding *f)
+{
+    const char *name = f->options->dump_name;
+    enum arrival arrival =
+        arrivals_judge_dump(&f->arrivals, name, own_dump_is(f->disk->directory, name));
+    return arrival == ARRIVAL_AGAIN && !f->options->writes_dump ? ARRIVAL_NONE : arrival;
+}
+
+/* For a new file that Redis would load instead of the node's data. */
+static int use_arrival(struct finding *f, const char *name, bool is_meant, struct log *log)
+{
+    f->replaces = initial_choice_may_replace(f->disk, f->options, name, is_meant, log);
+    snprintf(f->backup, sizeof f->backup, "%s", name);
+    f->has_named_dump = true;
+    return f->replaces ? use_dump(f, log) : -EINVAL;
+}
+
+static int use_files(struct finding *f, struct log *log)
+{
+    const enum options_append_only appends = f->options->append_only;
+    const enum arrival arrival = dump_arrival(f);
+    const bool has_new_aof = appends != OPTIONS_APPEND_NO && aof_has_come(f);
+    if (appends == OPTIONS_APPEND_YES && has_new_aof && !data_is_blank(f))
+        return use_arrival(f, f->aof.name, false, log);
+    if (arrival != ARRIVAL_NONE && !data_is_blank(f)) {
+        if (appends != OPTIONS_APPEND_YES)
+            return use_arrival(f, f->options->dump_name, arrival == ARRIVAL_CERTAIN && !has_new_aof,
+                               log);
+        f->defers_dump = true;
+        initial_choice_tell_ignored(f->disk, f->options, log);
+    }
+    if (f->aof.name[0] == 0 && f->other_aof[0] == 0)
+        return use_backup(f, log);
+    bool blank = data_is_blank(f);
+    if (blank && aof_counts(f))
+        return use_aof(f, log);
+    const char *why = !blank                                         ? "the node has data already"
+                      : f->options->append_only == OPTIONS_APPEND_NO ? "appendonly is no"
+                                                                     : "the dump is newer";
+    tell_unused_aof(f->aof.name, why, log);
+    tell_unused_aof(f->other_aof, why, log);
+    return use_backup(f, log);
+}
+
+static void tell_others(const struct finding *f, struct log *log)
+{
+    const char *names = (const char *)buffer_bytes(&f->others).data;
+    if (f->directory[0] != 0)
+        log_write(log, LOG_LEVEL_WARN,
+                  "the directory %s in the data directory contains data of a node, which is not "
+                  "loaded; to start from it, name this directory with --data-dir",
+                  f->directory);
+    if (f->misplaced[0] != 0 && f->backups == 0 && data_is_blank(f))
+        log_write(
+            log, LOG_LEVEL_WARN,
+            "the backup %s in the data directory is not loaded; to start from it, move it into "
+            "the data directory itself, under a name that does not begin with a dot",
+            f->misplaced);
+    /* If there is nothing else, the storage refuses to start, and names one of the files. */
+    if (f->backups == 0 && buffer_size(&f->data) == 0)
+        return;
+    if (f->unreadable[0] != 0)
+        log_write(log, LOG_LEVEL_WARN, "cannot read the file %s in the data directory: %s",
+                  f->unreadable, strerror(-f->error));
+    for (size_t i = 0; i < OTHERS_TOLD && i < buffer_size(&f->others) / NAME_BYTES; i++)
+        log_write(
+            log, LOG_LEVEL_WARN,
+            "the file %s in the data directory is not loaded; if it contains keys, unpack it, "
+            "and use ./kv-cli.sh restore or import; otherwise move it elsewhere",
+            names + i * NAME_BYTES);
+}
+
+bool initial_backup_prepare(struct file_disk *d, const struct options *o,
+                            const struct shard_map *map, struct progress *progress,
+                            bool *defers_dump)
+{
+    struct log *log = progress->log;
+    struct finding f = {.disk = d, .options = o, .map = map, .progress = progress};
+    if (!replace_data_finish(d, o->dump_name, log))
+        return false;
+    arrivals_read(&f.arrivals, d);
+    buffer_init(&f.data, d->allocator);
+    buffer_init(&f.others, d->allocator);
+    aof_list_find(&f.aof, d->directory, o, d->allocator);
+    int error = look_through(&f);
+    if (error != 0)
+        log_write(log, LOG_LEVEL_ERROR, "cannot list the data directory: %s", strerror(-error));
+    else
+        error = use_files(&f, log);
+    if (error == 0)
+        tell_others(&f, log);
+    if (error == 0 && buffer_size(&f.data) == 0) /* "rm *" leaves the note of an earlier node */
+        unlinkat(d->directory, OWN_DUMP_NOTE, 0);
+    *defers_dump = f.defers_dump;
+    aof_list_close(&f.aof);
+    buffer_close(&f.data);
+    buffer_close(&f.others);
+    return error == 0;
+}

@@ -1,0 +1,73 @@
+/* A file in the data directory reaches only this node, and only its shard. ./kv-cli.sh restore reaches all. */
+#include "initial_choice.h"
+
+#include "kv/client/backup_slots.h"
+#include "kv/formats/segment_file.h"
+#include "kv/server/arrivals.h"
+
+static bool choice_is_lone(const struct file_disk *d, const struct options *o)
+{
+    return o->peer_count == 0 && o->discover[0] == 0 && o->shards_file[0] == 0 &&
+           o->bootstrap_expect <= 1 && !arrivals_has_members(d->directory);
+}
+
+void initial_choice_tell_ignored(const struct file_disk *d, const struct options *o,
+                                 struct log *log)
+{
+    log_write(
+        log, LOG_LEVEL_WARN,
+        "%s in the data directory is ignored, as in Redis, because appendonly is yes; the node "
+        "keeps its data. To load the file, %s",
+        o->dump_name,
+        choice_is_lone(d, o) ? "stop the node, put the file there, and move the files "
+                               "journal-* and snapshot-* elsewhere"
+                             : "use ./kv-cli.sh restore");
+}
+
+bool initial_choice_may_replace(const struct file_disk *d, const struct options *o,
+                                const char *name, bool is_meant, struct log *log)
+{
+    bool is_lone = choice_is_lone(d, o);
+    if (!is_lone || !is_meant)
+        log_write(log, LOG_LEVEL_ERROR,
+                  "cannot start: %s was put into the data directory, but the node has data. To "
+                  "keep this data, move %s elsewhere. To restore its keys, %s",
+                  name, name,
+                  is_lone ? "move the files journal-* and snapshot-* elsewhere instead"
+                          : "move it elsewhere, start the node, and use ./kv-cli.sh restore");
+    return is_lone && is_meant;
+}
+
+static bool is_foreign_key(const struct backup_slots *slots, const struct record *rec,
+                           const struct shard_map *map)
+{
+    return rec->kind != RECORD_CLUSTER && rec->kind != RECORD_EXPIRY && !rec->tombstone &&
+           rec->database == 0 && map->owners[shard_slot_of(rec->key)] != map->own &&
+           !backup_slots_disown(slots, rec);
+}
+
+bool initial_choice_fits_shard(FILE *backup, const char *name, const struct shard_map *map,
+                               struct allocator *allocator, struct log *log)
+{
+    struct segment_file f;
+    struct segment_entry e;
+    struct backup_slots *slots = allocator_zalloc(allocator, sizeof *slots);
+    bool fits = segment_file_open(&f, backup, allocator) == 0 && slots != NULL;
+    const char *why = fits ? "it has other slots than this shard" : "out of memory";
+    bool has_header = fits && segment_file_header(&f) == 0;
+    while (has_header && fits && !slots->are_stated && segment_file_next(&f, &e) > 0) {
+        if (e.kind != ENTRY_RECORD)
+            continue;
+        backup_slots_note(slots, &e.record);
+        fits = !is_foreign_key(slots, &e.record, map);
+    }
+    fits = fits && (!slots->are_named || backup_slots_fit(slots, map, map->own));
+    if (!fits)
+        log_write(log, LOG_LEVEL_ERROR,
+                  "cannot start from %s in the data directory: %s; move it elsewhere, start the "
+                  "node, and use ./kv-cli.sh restore, which sends each key to its shard",
+                  name, why);
+    segment_file_close(&f);
+    allocator_free(allocator, slots);
+    return fits;
+}

@@ -1,0 +1,92 @@
+/* Finds the stored users without a store, so that the node need not load the keys that it is about to replace. */
+#include "initial_users.h"
+
+#include "kv/data/replica_log.h"
+#include "kv/formats/segment_file.h"
+
+#include <errno.h>
+
+void initial_users_init(struct initial_users *u, struct allocator *allocator)
+{
+    *u = (struct initial_users){.first_segment = 1};
+    buffer_init(&u->encoded, allocator);
+    buffer_init(&u->segments, allocator);
+}
+
+void initial_users_close(struct initial_users *u)
+{
+    buffer_close(&u->encoded);
+    buffer_close(&u->segments);
+}
+
+static void initial_users_keep(struct initial_users *u, const struct record *rec)
+{
+    u->newest = (struct record){0};
+    buffer_truncate(&u->encoded, 0);
+    uint8_t *at = buffer_reserve(&u->encoded, record_bytes(rec));
+    if (at == NULL)
+        return;
+    record_encode(rec, at);
+    buffer_added(&u->encoded, record_bytes(rec));
+    (void)record_read(&u->newest, buffer_bytes(&u->encoded));
+}
+
+/* Only a recovery can tell which entries of a leader's log count, and where a shift has moved the stamps. */
+static void initial_users_take(struct initial_users *u, const struct segment_entry *e)
+{
+    const struct record *rec = &e->record;
+    if (e->kind != ENTRY_RECORD)
+        u->is_in_doubt |= e->kind == ENTRY_MARK && e->mark.type == MARK_SHIFT;
+    else if (rec->origin == REPLICA_NOTE_ORIGIN)
+        u->is_in_doubt |= !replica_note_is_empty(rec);
+    else if (record_is_acl(rec) && record_since(rec) > record_since(&u->newest))
+        initial_users_keep(u, rec);
+}
+
+static void initial_users_note_file(struct initial_users *u, const struct segment_header *h)
+{
+    if (h->kind == SEGMENT_JOURNAL)
+        buffer_append(&u->segments, bytes_of(&h->number, sizeof h->number));
+    if (h->kind == SEGMENT_JOURNAL && h->number > u->last_segment)
+        u->last_segment = h->number;
+    if (h->kind == SEGMENT_SNAPSHOT && h->number > u->first_segment)
+        u->first_segment = h->number;
+}
+
+void initial_users_read(struct initial_users *u, FILE *file)
+{
+    struct segment_file f;
+    struct segment_entry e;
+    if (file == NULL) {
+        u->is_in_doubt = true;
+        return;
+    }
+    int more = segment_file_open(&f, file, u->encoded.allocator);
+    if (more == 0)
+        more = segment_file_header(&f);
+    if (more == 0) {
+        initial_users_note_file(u, &f.reader.header);
+    } else if (more == -EBADMSG && bytes_are_zero(buffer_bytes(&f.in))) {
+        /* It was created ahead, if nothing but zeros follows. */
+        f.reader = (struct segment_reader){.header.kind = SEGMENT_JOURNAL, .zeros = true};
+        more = 0;
+    }
+    if (more == 0) {
+        while ((more = segment_file_next(&f, &e)) > 0)
+            initial_users_take(u, &e);
+    }
+    u->is_in_doubt |= more != 0;
+    segment_file_close(&f);
+}
+
+bool initial_users_are_certain(const struct initial_users *u)
+{
+    struct bytes segments = buffer_bytes(&u->segments);
+    uint64_t next = u->first_segment, number;
+    for (size_t at = 0; at < segments.size; at += sizeof number) {
+        memcpy(&number, segments.data + at, sizeof number);
+        next += number >= u->first_segment;
+    }
+    return next > u->last_segment && !u->is_in_doubt && !buffer_failed(&u->encoded) &&
+           !buffer_failed(&u->segments);
+}

@@ -1,0 +1,153 @@
+/* Verifies a data directory by running the recovery on a replica without clients and peers. */
+#include "kv/tools/verify.h"
+
+#include "../convert/import_rdb.h"
+#include "kv/data/replica.h"
+#include "kv/disk/storage.h"
+#include "kv/server/file_disk.h"
+#include "kv/tools/rewind_run.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <time.h>
+#include <unistd.h>
+
+#define VERIFY_BACKLOG_BYTES (1u << 20) /* the minimum; the backlog stays empty */
+
+static struct moment now(void)
+{
+    struct timespec wall;
+    clock_gettime(CLOCK_REALTIME, &wall);
+    return (struct moment){
+        .wall_ms = (uint64_t)wall.tv_sec * 1000 + (uint64_t)wall.tv_nsec / 1000000, .mono_ms = 1};
+}
+
+static void print_files(const struct storage *s)
+{
+    const struct storage_file *files = (const void *)buffer_bytes(&s->files).data;
+    size_t count = buffer_size(&s->files) / sizeof *files;
+    for (size_t i = 0; i < count; i++)
+        printf("%-11s%s  %" PRIu64 " bytes of data%s\n",
+               files[i].kind == STORAGE_SNAPSHOT ? "snapshot" : "segment", files[i].name,
+               files[i].bytes, files[i].damaged ? ", damaged" : "");
+}
+
+static int print_damage(const struct storage *s)
+{
+    const struct recovery *r = &s->recovery;
+    const struct storage_file *files = (const void *)buffer_bytes(&s->files).data;
+    if (!r->damaged) {
+        puts("damage     none");
+        return VERIFY_CLEAN;
+    }
+    /* The repair removes a file that has nothing but a torn tail. */
+    bool listed = r->damaged_index < buffer_size(&s->files) / sizeof *files;
+    bool repaired = r->torn && s->config.repair_tail;
+    printf("damage     %s at offset %" PRIu64 ": %s\n",
+           listed ? files[r->damaged_index].name : "the last segment", r->damaged_offset,
+           r->damage);
+    if (repaired)
+        puts("           a torn tail, as a crash leaves it: it was cut off");
+    else if (r->torn)
+        puts(
+            "           a torn tail, as a crash leaves it: what is before it is kept; a start cuts "
+            "it off,\n           and so does --repair-tail");
+    else
+        puts("           this was on the disk: what is missing can only come from peers, or a "
+             "backup");
+    return repaired ? VERIFY_CLEAN : VERIFY_DAMAGED;
+}
+
+static int verify_report(const struct storage *s, const char *path, bool in_use)
+{
+    const struct recovery *r = &s->recovery;
+    printf("directory  %s\n", path);
+    if (in_use)
+        puts("           in use by a running node: what it is writing now may look torn");
+    print_files(s);
+    if (!r->damaged)
+        printf("records    %" PRIu64 "\n", r->records);
+    printf("keys       %" PRIu64 "%s\n", store_live_count(s->replica->store),
+           r->damaged ? ", of what is intact" : "");
+    printf("tombstones %" PRIu64 "\n", store_tombstone_count(s->replica->store));
+    verify_print_vector("vector", &r->vector);
+    rewind_print_history(path);
+    return print_damage(s);
+}
+
+static int recover(struct replica *r, struct file_disk *disk, const struct options *o)
+{
+    struct storage_config config = {
+        .sync = STORAGE_SYNC_NO, .read_only = true, .repair_tail = o->repair_tail};
+    int status = VERIFY_UNREADABLE, outcome;
+    struct storage *s = storage_new(r, &disk->disk, &config);
+    if (s == NULL) {
+        fputs("simple-kv: out of memory\n", stderr);
+        return status;
+    }
+    do
+        outcome = storage_recover(s, now());
+    while (outcome > 0);
+    if (outcome < 0)
+        fprintf(stderr, "simple-kv: %s\n", s->reason);
+    else if (buffer_size(&s->files) == 0 && !s->recovery.damaged)
+        fprintf(stderr, "simple-kv: \"%s\" contains no data of simple-kv\n", o->check);
+    else
+        status = verify_report(s, o->check, disk->in_use);
+    storage_free(s);
+    return status;
+}
+
+static int verify_directory(const struct options *o)
+{
+    struct file_disk disk;
+    struct allocator allocator = allocator_of_c_library();
+    char reason[FILE_DISK_REASON_BYTES];
+    struct node_config config = {.name = "check",
+                                 .cluster = "check",
+                                 .version = "",
+                                 .advertise_host = "",
+                                 .origin = 1,
+                                 .max_clock_drift_ms = 1,
+                                 .max_value_bytes = RECORD_VALUE_BYTES_MAX,
+                                 .backlog_bytes = VERIFY_BACKLOG_BYTES};
+    enum file_disk_mode mode = o->repair_tail ? FILE_DISK_REPAIR : FILE_DISK_LOOK;
+    if (file_disk_open(&disk, o->check, mode, &allocator, NULL, reason) != 0) {
+        fprintf(stderr, "simple-kv: %s\n", reason);
+        return VERIFY_UNREADABLE;
+    }
+    int status = VERIFY_UNREADABLE;
+    struct replica r = {0};
+    if (replica_init(&r, &config, &allocator, now()) != 0)
+        fputs("simple-kv: out of memory\n", stderr);
+    else
+        status = recover(&r, &disk, o);
+    if (status == VERIFY_UNREADABLE && faccessat(disk.directory, "dump.rdb", F_OK, 0) == 0)
+        fprintf(stderr, "simple-kv: to verify the dump of Redis, use --check \"%s/dump.rdb\"\n",
+                o->check);
+    replica_close(&r);
+    file_disk_close(&disk);
+    return status;
+}
+
+int verify_run(const struct options *o)
+{
+    struct stat status;
+    if (stat(o->check, &status) != 0) {
+        fprintf(stderr, "simple-kv: --check \"%s\": %s\n", o->check, strerror(errno));
+        return VERIFY_UNREADABLE;
+    }
+    if (S_ISDIR(status.st_mode))
+        return verify_directory(o);
+    if (!S_ISREG(status.st_mode) || o->repair_tail) {
+        fprintf(stderr, "simple-kv: --check \"%s\": expected a %s\n", o->check,
+                o->repair_tail ? "data directory, since only there is a tail to be repaired"
+                               : "data directory or a backup");
+        return VERIFY_UNREADABLE;
+    }
+    int result = import_rdb_check(o);
+    return result == -EILSEQ ? verify_file(o->check) : result;
+}

@@ -1,0 +1,81 @@
+/* Runs the conversion of a dump.rdb for the command line. */
+#include "import_rdb.h"
+
+#include "kv/formats/redis_dump.h"
+#include "kv/tools/verify.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <string.h>
+#include <sys/random.h>
+
+static int peek(FILE *in)
+{
+    return ungetc(getc(in), in);
+}
+
+bool import_rdb_is_meant(FILE *in)
+{
+    int first = peek(in); /* of REDIS, VALKEY or a command */
+    return first > 0 && strchr("RV*", first) != NULL;
+}
+
+static void print_line(void *messages, const char *line)
+{
+    fprintf(messages, "simple-kv: %s\n", line);
+}
+
+int import_rdb(FILE *in, FILE *out, FILE *messages, const struct options *o)
+{
+    struct allocator allocator = allocator_of_c_library();
+    struct redis_dump d = {.databases = o->databases,
+                           .skip_unsupported = o->skip_unsupported,
+                           .warn = print_line,
+                           .context = messages};
+    if (peek(in) == '*') {
+        print_line(messages, "these are commands; " REDIS_DUMP_INSTEAD_OF_AOF);
+        return 1;
+    }
+    if (getrandom(&d.origin, sizeof d.origin, 0) != sizeof d.origin) {
+        fprintf(messages, "simple-kv: no randomness: %s\n", strerror(errno));
+        return 1;
+    }
+    int error = redis_dump_convert(&d, in, out, &allocator);
+    if (error != 0) {
+        print_line(messages,
+                   error == -EILSEQ
+                       ? "expected JSON lines, or a dump.rdb, which may be packed by zstd or gzip"
+                       : d.reason);
+        return 1;
+    }
+    if (d.expired > 0)
+        fprintf(messages, "simple-kv: keys that have expired already: %" PRIu64 "\n", d.expired);
+    fprintf(messages, "%" PRIu64 " keys\n", d.keys);
+    return 0;
+}
+
+int import_rdb_check(const struct options *o)
+{
+    struct allocator allocator = allocator_of_c_library();
+    struct redis_dump d = {.databases = UINT8_MAX + 1,
+                           .skip_unsupported = o->skip_unsupported,
+                           .warn = print_line,
+                           .context = stderr};
+    FILE *file = fopen(o->check, "rb");
+    if (file == NULL)
+        return -EILSEQ;
+    int error = redis_dump_convert(&d, file, NULL, &allocator);
+    fclose(file);
+    if (error != 0 && d.bytes == 0)
+        return -EILSEQ;
+    if (error != 0 && error != -EBADMSG) {
+        fprintf(stderr, "simple-kv: --check \"%s\": %s\n", o->check, d.reason);
+        return VERIFY_UNREADABLE;
+    }
+    printf("dump.rdb   %s  %" PRIu64 " bytes of data\n", o->check, d.bytes);
+    printf("records    %" PRIu64 "\n", d.records);
+    printf("keys       %" PRIu64 "\n", d.keys);
+    printf("expired    %" PRIu64 "\n", d.expired);
+    printf("damage     %s\n", error == 0 ? "none" : d.reason);
+    return error == 0 ? VERIFY_CLEAN : VERIFY_DAMAGED;
+}

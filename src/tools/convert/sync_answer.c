@@ -1,0 +1,115 @@
+/* Every version of redis-cli understands a dump whose size comes first. So the dump waits in a file until it is complete. */
+#include "kv/tools/sync_answer.h"
+
+#include "kv/formats/flat_file.h"
+
+#include "kv/server/arrivals.h"
+#include "kv/server/own_dump.h"
+#include "kv/tools/export_rdb.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/prctl.h>
+#include <unistd.h>
+
+#define MESSAGES_BYTES    4096u
+#define ANSWER_COPY_BYTES (64u << 10)
+
+/* If several nodes start from their saved dumps, only one must count: see kv/data/rdb_origin.h. Redis ignores an id of
+ * this length. */
+#define SAVED_REPL_ID "simple-kv"
+
+/* If the memory of a container runs out, the kernel must end this process, not the node. */
+static void offer_to_oom_killer(void)
+{
+    FILE *file = fopen("/proc/self/oom_score_adj", "we");
+    if (file == NULL)
+        return;
+    fputs("1000", file);
+    fclose(file);
+}
+
+static int answer_error(FILE *out, const char *reason)
+{
+    fprintf(out, "-ERR cannot make a dump: %.*s\r\n", (int)strcspn(reason, "\r\n"), reason);
+    return 1;
+}
+
+static int answer_dump(FILE *out, FILE *dump)
+{
+    uint8_t piece[ANSWER_COPY_BYTES];
+    off_t size = ftello(dump);
+    if (size < 0 || fseeko(dump, 0, SEEK_SET) != 0)
+        return answer_error(out, strerror(errno));
+    fprintf(out, "$%lld\r\n", (long long)size);
+    for (size_t got; !ferror(out) && (got = fread(piece, 1, sizeof piece, dump)) > 0;)
+        fwrite(piece, 1, got, out);
+    return ferror(dump) || ferror(out) ? 1 : 0;
+}
+
+/* The reason of a failure is the last message. */
+static const char *last_message(const char *messages)
+{
+    static const char PREFIX[] = "simple-kv: ";
+    for (const char *at; (at = strstr(messages, PREFIX)) != NULL;)
+        messages = at + strlen(PREFIX);
+    return messages;
+}
+
+static void prepare_process(FILE *in, const char *directory)
+{
+    offer_to_oom_killer();
+    prctl(PR_SET_PDEATHSIG, SIGKILL); /* it must not replace a dump of the node's next run */
+    struct pollfd node = {.fd = fileno(in)};
+    if (poll(&node, 1, 0) > 0 && (node.revents & POLLHUP) != 0) /* it has ended before that */
+        _exit(1);
+    if (directory[0] != '\0')
+        setenv("TMPDIR", directory, 0);
+}
+
+/* Returns NULL, or the reason of a failure, which may be in `text`. text: zeroed. */
+static const char *convert_backup(FILE *in, FILE *dump, const char *repl_id,
+                                  char text[MESSAGES_BYTES], char clash[EXPORT_RDB_CLASH_BYTES])
+{
+    FILE *messages = fmemopen(text, MESSAGES_BYTES - 1, "w");
+    if (messages == NULL)
+        return strerror(errno);
+    int status = exchange_export_rdb(in, dump, messages, repl_id, clash);
+    fclose(messages);
+    return status == 0 ? NULL : last_message(text);
+}
+
+int sync_answer_run(FILE *in, FILE *out, const char *directory)
+{
+    char text[MESSAGES_BYTES] = "", clash[EXPORT_RDB_CLASH_BYTES] = "";
+    prepare_process(in, directory);
+    FILE *dump = flat_file_temporary();
+    if (dump == NULL)
+        return answer_error(out, strerror(errno));
+    const char *reason = convert_backup(in, dump, NULL, text, clash);
+    if (reason == NULL && clash[0] != '\0') /* the answer has no room for a warning */
+        reason = clash;
+    int status = reason == NULL ? answer_dump(out, dump) : answer_error(out, reason);
+    if (status == 0)
+        arrivals_note_served(directory, fileno(dump));
+    fclose(dump);
+    return status;
+}
+
+int sync_answer_save(FILE *in, FILE *out, const char *directory, const char *name)
+{
+    char text[MESSAGES_BYTES] = "", clash[EXPORT_RDB_CLASH_BYTES] = "";
+    struct own_dump d;
+    prepare_process(in, directory);
+    int error = own_dump_create(&d, directory);
+    const char *reason =
+        error != 0 ? strerror(-error) : convert_backup(in, d.file, SAVED_REPL_ID, text, clash);
+    error = reason == NULL ? own_dump_publish(&d, name) : 0;
+    reason = error != 0 ? strerror(-error) : reason;
+    own_dump_close(&d);
+    fprintf(out, "%c%s\n%s", reason == NULL ? '+' : '-', reason == NULL ? d.kept : reason, clash);
+    return reason != NULL;
+}

@@ -1,0 +1,68 @@
+/* Decompresses the input, and passes it to the reader of its format. */
+#define _GNU_SOURCE /* fopencookie */
+#include "kv/tools/unpack.h"
+
+#include "export_keys.h"
+#include "import_rdb.h"
+
+#include <errno.h>
+
+static ssize_t read_unpacked(void *plain, char *at, size_t size)
+{
+    struct plain *p = plain;
+    size_t got = p->damage != NULL ? 0 : plain_read(p, (uint8_t *)at, size);
+    if (p->damage != NULL)
+        errno = EBADMSG;
+    return p->damage != NULL || ferror(p->file) ? -1 : (ssize_t)got;
+}
+
+/* Verifies a backup while it copies it. Leaves out text before the header, such as the reply to AUTH. */
+static int copy_backup(struct exchange *x)
+{
+    struct segment_file *f = &x->backup.file;
+    struct segment_entry e;
+    int more = export_open(x);
+    if (more != 0)
+        return more;
+    size_t skipped = f->taken - SEGMENT_HEADER_BYTES;
+    do {
+        if (fwrite(buffer_bytes(&f->in).data + skipped, f->taken - skipped, 1, x->out) != 1)
+            return export_cannot_write(x);
+        skipped = 0;
+    } while ((more = segment_file_next(f, &e)) > 0);
+    return more == 0 ? 0 : export_unreadable(x, more);
+}
+
+static int convert_unpacked(FILE *in, FILE *out, FILE *messages, const struct options *o)
+{
+    struct exchange x;
+    if (import_rdb_is_meant(in))
+        return import_rdb(in, out, messages, o);
+    if (o->import_json)
+        return exchange_import(in, out, messages, o->databases);
+    exchange_begin(&x, in, out, messages);
+    int result = copy_backup(&x);
+    flat_file_close(&x.backup);
+    return exchange_end(&x, result);
+}
+
+int unpack_run(FILE *in, FILE *out, FILE *messages, const struct options *o)
+{
+    struct allocator allocator = allocator_of_c_library();
+    struct plain plain;
+    FILE *unpacked = NULL;
+    int status = 1;
+    if (plain_open_with_gzip(&plain, in, &allocator) == 0)
+        unpacked = fopencookie(&plain, "r", (cookie_io_functions_t){.read = read_unpacked});
+    if (unpacked != NULL) {
+        status = convert_unpacked(unpacked, out, messages, o);
+        while (status == 0 && getc(unpacked) != EOF)
+            continue; /* a compressed file has its checksum at the end */
+        fclose(unpacked);
+    }
+    const char *fault = unpacked == NULL ? "out of memory" : plain.damage;
+    if (fault != NULL)
+        fprintf(messages, "simple-kv: %s\n", fault);
+    plain_close(&plain);
+    return fault != NULL ? 1 : status;
+}

@@ -1,0 +1,48 @@
+/* The chains in a data directory, or in a tree of copies. */
+#ifndef KV_TOOLS_HISTORY_CHAINS_H
+#define KV_TOOLS_HISTORY_CHAINS_H
+
+#include "kv/base/allocator.h"
+#include "kv/disk/rewind.h"
+#include "kv/server/file_disk.h"
+
+struct chain {
+    struct chain *next; /* in the order of the paths */
+    struct chains *all;
+    char folder[FILE_DISK_PATH_BYTES], directory[FILE_DISK_PATH_BYTES]; /* "" = none */
+    struct file_disk history, live; /* open only during a scan or a load */
+    bool is_running; /* a node uses the directory */
+    struct rewind rewind;
+};
+
+/* The owner sets the first three fields, and zeroes the others. */
+struct chains {
+    const char *path; /* borrowed */
+    struct allocator allocator;
+    bool inexact;
+    const char *doing; /* for the progress */
+    uint64_t progress_mono_ms; /* when it is shown next; 0 = the work has not begun */
+    bool shows_progress; /* on the terminal */
+    struct chain *first;
+    char reason[FILE_DISK_REASON_BYTES]; /* after an error */
+};
+
+/* The functions with a result return 0; -ENOENT if a node has removed a file meanwhile; or another error. */
+
+/* Finds all chains, and scans each one for the target. */
+int chains_scan(struct chains *all, uint64_t target_ms);
+int chain_scan(struct chain *c, uint64_t target_ms);
+int chain_load(struct chain *c, const struct rewind_cut *cut, struct replica *r, struct moment now);
+void chains_close(struct chains *all);
+
+/* Prints how far the work is, if that is due. */
+void chains_show_progress(struct chains *all, unsigned percent);
+void chains_clear_progress(struct chains *all);
+
+/* Returns the path of the chain from all->path on, borrowed. */
+const char *chain_name(const struct chain *c);
+
+/* True if the chains are of one cluster, and of one shard. */
+bool chains_are_related(const struct chain *a, const struct chain *b);
+
+#endif

@@ -1,0 +1,58 @@
+#include "fence.h"
+
+#include "../shared/info_text.h"
+
+#define NO_CONFIG_FILE "ERR The server is running without a config file"
+
+static bool read_setting(struct remote *redis, const char *name, uint64_t *value)
+{
+    remote_ask(redis, "CONFIG GET", 1, (struct bytes[]){bytes_text(name)});
+    struct upstream_reply a = remote_read_any(redis);
+    if (a.kind != '*' || a.number != 2)
+        return false;
+    remote_read(redis, '$');
+    return bytes_parse_u64(remote_read(redis, '$').text, value);
+}
+
+bool fence_read(struct remote *redis, struct fence *settings)
+{
+    return read_setting(redis, "min-replicas-to-write", &settings->replicas) &&
+           read_setting(redis, "min-replicas-max-lag", &settings->lag);
+}
+
+uint64_t fence_run(struct remote *redis)
+{
+    struct fence settings;
+    return fence_read(redis, &settings) && settings.replicas == FENCE_REPLICAS ? settings.lag : 0;
+}
+
+bool fence_write(struct remote *redis, struct fence settings)
+{
+    return remote_try(redis, FENCE_REQUEST, settings.replicas, settings.lag).kind == '+';
+}
+
+/* In a failover, Sentinel lets Redis write all settings into its file. Without a CONFIG SET, the fence came from there. */
+static bool fence_may_be_saved(struct remote *redis)
+{
+    struct bytes calls = remote_try(redis, "INFO commandstats").text;
+    return info_text_count(calls, "cmdstat_config|rewrite") > 0 ||
+           info_text_count(calls, "cmdstat_config|set") == 0;
+}
+
+void fence_lift(struct remote *redis, struct fence settings)
+{
+    bool may_be_saved = fence_may_be_saved(redis);
+    if (!fence_write(redis, settings))
+        remote_fail(redis, STATUS_SERVER,
+                    "it still refuses writes; send it CONFIG SET min-replicas-to-write %" PRIu64,
+                    settings.replicas);
+    if (!may_be_saved)
+        return;
+    struct upstream_reply a = remote_try(redis, "CONFIG REWRITE");
+    if (a.kind == '-' && !bytes_equal(a.text, bytes_text(NO_CONFIG_FILE)))
+        remote_fail(
+            redis, STATUS_SERVER,
+            "it accepts writes, but the fence may return at a restart. Delete "
+            "\"min-replicas-to-write %u\" from its redis.conf. CONFIG REWRITE answered: %.*s",
+            FENCE_REPLICAS, (int)a.text.size, a.text.data);
+}

@@ -1,0 +1,401 @@
+/* Copies a running Redis into a dump.rdb, key by key.
+ *
+ * A reply of DUMP is type (1), value, version (2) and CRC-64 (8). A file has the same type and value, so this code
+ * needs to know no type. */
+#include "kv/tools/fetch.h"
+
+#include "../shared/copier.h"
+#include "../shared/info_text.h"
+#include "move_mark.h"
+
+#include "kv/base/check.h"
+#include "kv/rdb/crc64.h"
+#include "kv/rdb/read_value.h"
+#include "kv/rdb/write_file.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <signal.h>
+#include <stdlib.h>
+
+#define FOOTER_BYTES       10u
+#define HISTORY_BYTES      41u /* master_replid */
+#define VALKEY_VERSION_MIN 80u
+#define OLDEST_VERSION     9u
+
+/* Running writers may add so many keys that the copy lacks, or a tenth of all keys. */
+#define FEW_KEYS 1000u
+
+struct fetch {
+    struct remote redis; /* `info` has its INFO from before the copy */
+    struct copier copier;
+    struct steps steps;
+    FILE *dump; /* NULL = the keys are only read */
+    FILE *messages;
+    struct buffer frame; /* what the dump gets before a value, or at its end */
+    bool is_piped; /* by the script of 0.2.0, which knows a failure by the words of its reason */
+    bool begun; /* the dump has its header */
+    uint64_t database_written, total, crc;
+    uint64_t flushes; /* before the copy; see count_flushes() */
+};
+
+/* --- the dump --------------------------------------------------------------------------------- */
+
+static void put(struct fetch *f, struct bytes bytes)
+{
+    if (f->dump == NULL || bytes.size == 0)
+        return;
+    f->crc = crc64_add(f->crc, bytes.data, bytes.size);
+    fwrite(bytes.data, 1, bytes.size, f->dump);
+}
+
+static void put_frame(struct fetch *f)
+{
+    if (buffer_failed(&f->frame))
+        remote_fail(&f->redis, STATUS_CONNECT, "out of memory");
+    put(f, buffer_bytes(&f->frame));
+    buffer_truncate(&f->frame, 0);
+}
+
+/* Redis and Valkey give different meanings to some types, so the header must name the right one. */
+static void put_header(struct fetch *f, unsigned version)
+{
+    char header[20];
+    if (f->begun)
+        return;
+    f->begun = true;
+    snprintf(header, sizeof header, version >= VALKEY_VERSION_MIN ? "VALKEY%03u" : "REDIS%04u",
+             version);
+    put(f, bytes_of(header, 9));
+}
+
+/* Verifies a reply of DUMP, and removes its footer. The first one begins the dump. */
+static bool open_payload(struct fetch *f, struct bytes *payload)
+{
+    if (payload->size <= FOOTER_BYTES || !rdb_payload_is_intact(*payload)) {
+        remote_fail(&f->redis, STATUS_CONNECT,
+                    "an answer to DUMP is damaged, or not in the format of Redis");
+        return false;
+    }
+    payload->size -= FOOTER_BYTES;
+    put_header(f, get_u16(payload->data + payload->size));
+    return true;
+}
+
+static void put_key(struct copier *c, struct bytes name, uint64_t expires_ms, struct bytes payload)
+{
+    struct fetch *f = container_of(c, struct fetch, copier);
+    if (!open_payload(f, &payload))
+        return;
+    if (f->redis.database != f->database_written)
+        rdb_write_database(&f->frame, f->redis.database);
+    f->database_written = f->redis.database;
+    rdb_write_key(&f->frame, &(struct record){.key = name, .expires_ms = expires_ms},
+                  payload.data[0]);
+    put_frame(f);
+    put(f, bytes_after(payload, 1));
+}
+
+static void put_end(struct fetch *f)
+{
+    put_header(f, OLDEST_VERSION);
+    rdb_write_end(&f->frame, f->crc);
+    put_frame(f);
+    if (f->dump != NULL && (fflush(f->dump) != 0 || ferror(f->dump)))
+        steps_object(&f->steps, STATUS_FAILED, NULL, "cannot write the copy: %s", strerror(errno));
+}
+
+/* --- the server ------------------------------------------------------------------------------- */
+
+/* After an obstacle, reads only the first keys, which show whether the user lacks further rights. */
+static void copy_database(struct fetch *f, uint64_t database)
+{
+    struct remote *r = &f->redis;
+    struct key_names seen = {0}, page = {0}; /* SCAN can return a key twice */
+    uint64_t cursor = 0;
+    /* Some services have one database, and no SELECT. */
+    if (database != r->database && remote_run(r, "SELECT %" PRIu64, database))
+        r->database = database;
+    do {
+        for (int64_t left = remote_scan(r, "SCAN", &cursor); left > 0 && r->status == 0; left--) {
+            struct bytes name = remote_read(r, '$').text;
+            int fresh = key_names_add(&seen, name);
+            if (fresh < 0 || (fresh > 0 && key_names_add(&page, name) < 0))
+                remote_fail(r, STATUS_CONNECT, "out of memory");
+        }
+        for (const struct key_name *at = page.first; at != NULL && r->status == 0;)
+            copier_copy_some(&f->copier, &at);
+        key_names_clear(&page);
+        if (r->status == 0 && f->steps.status == 0)
+            fprintf(f->messages, "progress %" PRIu64 " %" PRIu64 "\n", f->copier.copied, f->total);
+    } while (cursor != 0 && r->status == 0 && f->steps.status == 0);
+    key_names_clear(&seen);
+}
+
+static bool is_wanted(const struct fetch *f, uint64_t database)
+{
+    return !f->redis.address.has_database || database == f->redis.address.database;
+}
+
+/* Counts the keys of the databases that are wanted, or of the others. */
+static uint64_t count_keys(const struct fetch *f, bool wanted)
+{
+    uint64_t database, keys, sum = 0;
+    for (struct bytes info = buffer_bytes(&f->redis.info);
+         info_text_take_database(&info, &database, &keys);)
+        sum += is_wanted(f, database) == wanted ? keys : 0;
+    return sum;
+}
+
+/* Of the wanted keys, counts those that do not expire. */
+static uint64_t count_lasting_keys(const struct fetch *f)
+{
+    uint64_t database, keys, sum = 0;
+    char field[32];
+    for (struct bytes info = buffer_bytes(&f->redis.info);
+         info_text_take_database(&info, &database, &keys);) {
+        snprintf(field, sizeof field, "db%" PRIu64, database);
+        uint64_t expiring = info_text_pair(remote_field(&f->redis, field), "expires");
+        sum += is_wanted(f, database) && keys > expiring ? keys - expiring : 0;
+    }
+    return sum;
+}
+
+/* Includes SWAPDB. If only one database is wanted, a FLUSHDB may be that of another one. */
+static uint64_t count_flushes(struct fetch *f)
+{
+    struct bytes calls = remote_try(&f->redis, "INFO commandstats").text;
+    return info_text_count(calls, "cmdstat_swapdb") + info_text_count(calls, "cmdstat_flushall") +
+           (f->redis.address.has_database ? 0 : info_text_count(calls, "cmdstat_flushdb"));
+}
+
+/* The user may lack the right to CONFIG, so the process counts as well as the fence. */
+static bool has_moved_into_target(struct remote *r)
+{
+    const char *text = getenv("KV_MOVE_RECORD");
+    struct bytes record = bytes_text(text != NULL ? text : ""), rest = record;
+    uint64_t database, keys;
+    if (!info_text_is(record, "state", "switched") ||
+        !info_text_take_database(&rest, &database, &keys))
+        return false;
+    uint64_t run = remote_field(r, "min_slaves_good_slaves").size > 0 ? fence_run(r) : 0;
+    return move_parse_note(record).process == move_process_of(&r->info) ||
+           (run != 0 && run == info_text_number(record, "run"));
+}
+
+static void object_to_moves(struct fetch *f)
+{
+    struct remote *r = &f->redis;
+    struct upstream_reply mark = remote_try(r, "DUMP " MOVE_MARK);
+    if (mark.kind == '$' && mark.number > 0)
+        steps_object(&f->steps, STATUS_SERVER, r->address.url,
+                     "it has only the incomplete copy of a move to it. Finish that move. If the "
+                     "cluster of that "
+                     "move has lost its data, send Redis DEL " MOVE_MARK
+                     ", and run the import again");
+    else if (has_moved_into_target(r))
+        steps_object(&f->steps, STATUS_SERVER, r->address.url,
+                     "it has moved into this cluster, so its data is stale, and would undo the "
+                     "writes since then. "
+                     "If you want that, first end the move: ./kv-cli.sh move --cancel FROM TO");
+}
+
+/* Returns false if this is the wrong server, so that no other obstacle matters. */
+static bool look_at_server(struct fetch *f)
+{
+    const char *url = f->redis.address.url;
+    char heading[sizeof "cannot copy " + UPSTREAM_TEXT_BYTES];
+    snprintf(heading, sizeof heading, "cannot copy %s", url);
+    remote_query(&f->redis, "INFO");
+    struct bytes info = buffer_bytes(&f->redis.info);
+    if (info_text_has_mode(info, "cluster"))
+        steps_object(&f->steps, STATUS_SERVER, NULL,
+                     "%s is a node of a Redis Cluster, and has only a part of the keys. Import the "
+                     "dump.rdb of each primary instead (redis-cli --rdb dump.rdb gets it)",
+                     url);
+    else if (info_text_has_mode(info, "sentinel"))
+        steps_object(&f->steps, STATUS_SERVER, NULL,
+                     "%s is a Sentinel, and has no keys. Use the address of the primary", url);
+    if (f->steps.status != 0)
+        return false;
+    if (info_text_is(info, "master_link_status", "down"))
+        steps_object(
+            &f->steps, STATUS_SERVER, f->is_piped ? NULL : heading,
+            "it is a replica whose link to its primary is down, so it may lack writes. Copy from "
+            "the primary; if that is lost, run REPLICAOF NO ONE on the replica first");
+    object_to_moves(f);
+    f->flushes = count_flushes(f);
+    f->copier.room_bytes = info_text_reply_room(info);
+    f->copier.has_expiretime = remote_try(&f->redis, "PEXPIRETIME key").kind == ':';
+    f->total = count_keys(f, true);
+    return true;
+}
+
+static void copy_functions(struct fetch *f)
+{
+    const char *skips = getenv("KV_SKIP_UNSUPPORTED");
+    struct upstream_reply a = copier_dump_libraries(&f->copier);
+    bool is_forbidden = a.kind == '-' && a.text.size >= 6 && memcmp(a.text.data, "NOPERM", 6) == 0;
+    /* Redis has had PEXPIRETIME and this field for as long as functions. */
+    bool is_unknown =
+        f->copier.has_expiretime && remote_field(&f->redis, "number_of_libraries").size == 0;
+    if (a.kind == '-' && f->copier.has_libraries && (skips == NULL || skips[0] == '\0'))
+        steps_object(
+            &f->steps, STATUS_SERVER, NULL,
+            "%s has functions, but refused FUNCTION DUMP: %.*s. Allow it (+function|dump), "
+            "or leave the functions out with --skip-unsupported",
+            f->redis.address.url, (int)a.text.size, a.text.data);
+    else if (is_forbidden || (a.kind == '-' && (f->copier.has_libraries || is_unknown)))
+        fputs("This user may not run FUNCTION DUMP. If the source has functions, they are left "
+              "out.\n",
+              f->messages);
+    f->dump = f->steps.status == 0 ? f->dump : NULL; /* an obstacle leaves the output empty */
+    if (a.kind == '$' && a.number > FOOTER_BYTES && open_payload(f, &a.text))
+        put(f, a.text);
+}
+
+/* A replica that has changed its primary without a new sync has the old history as its second one. */
+static void check_completeness(struct fetch *f, struct bytes history)
+{
+    struct remote *r = &f->redis;
+    uint64_t lasting = count_lasting_keys(f), copied = f->copier.copied;
+    bool has_synced = remote_field(r, "master_host").size > 0 &&
+                      !bytes_equal(remote_field(r, "master_replid"), history) &&
+                      !bytes_equal(remote_field(r, "master_replid2"), history);
+    if (has_synced || count_flushes(f) > f->flushes)
+        steps_object(&f->steps, STATUS_SERVER, r->address.url,
+                     "a flush, SWAPDB or new sync has replaced its keys during the copy. Run the "
+                     "import again");
+    else if (lasting > copied + FEW_KEYS && lasting - copied > lasting / 10)
+        steps_object(&f->steps, STATUS_SERVER, r->address.url,
+                     "it has %" PRIu64 " keys, but the copy has only %" PRIu64
+                     ". Stop the programs that write to it, and run the import again",
+                     f->total, copied);
+}
+
+/* A user with the few rights of an import may not list the users, but is one of them. */
+static void tell_users(struct fetch *f)
+{
+    const char *login = f->redis.address.user;
+    struct upstream_reply a = remote_try(&f->redis, "ACL USERS");
+    if (a.kind == '*' ? a.number > 1 : login[0] != '\0' && strcmp(login, "default") != 0)
+        fputs("The source has named users, and an import copies none. Give the nodes an ACL file "
+              "with the lines of its ACL LIST.\n",
+              f->messages);
+}
+
+/* Only warns, because the keys that were read are worth having. */
+static void tell_losses(struct fetch *f)
+{
+    uint64_t before = remote_number(&f->redis, "evicted_keys");
+    uint64_t database = f->redis.address.database;
+    remote_query(&f->redis, "INFO");
+    uint64_t after = remote_number(&f->redis, "evicted_keys"), others = count_keys(f, false);
+    f->total = count_keys(f, true); /* shows if keys were added or deleted during the copy */
+    if (after > before)
+        fprintf(f->messages,
+                "The source is full (maxmemory), and has evicted %" PRIu64
+                " %s during the copy. The copy may lack evicted keys.\n",
+                after - before, after - before == 1 ? "key" : "keys");
+    if (others > 0)
+        fprintf(f->messages,
+                "Only database %" PRIu64 " is copied. The other databases have %" PRIu64
+                " %s; to copy all, leave out /%" PRIu64 ".\n",
+                database, others, others == 1 ? "key" : "keys", database);
+    if (remote_field_is(&f->redis, "master_link_status", "down"))
+        fputs("The source is a replica, and has lost the link to its primary during the copy. The "
+              "copy may lack writes.\n",
+              f->messages);
+}
+
+static void copy_server(struct fetch *f)
+{
+    uint64_t database, keys, first = f->redis.address.database;
+    if (!look_at_server(f))
+        return;
+    char history[HISTORY_BYTES];
+    struct bytes id = remote_field(&f->redis, "master_replid");
+    snprintf(history, sizeof history, "%.*s", (int)id.size, id.data);
+    copy_functions(f);
+    copy_database(f, first); /* in any case: a proxy may list no databases */
+    for (struct bytes info = buffer_bytes(&f->redis.info);
+         info_text_take_database(&info, &database, &keys);) {
+        if (database != first && is_wanted(f, database))
+            copy_database(f, database);
+    }
+    if (f->steps.status == 0)
+        tell_losses(f);
+    if (f->steps.status == 0 && !f->is_piped) /* that script sends a fixed list of requests */
+        tell_users(f);
+    if (f->steps.status == 0)
+        check_completeness(f, bytes_text(history));
+    if (f->steps.status == 0 && f->redis.status == 0)
+        put_end(f);
+}
+
+static void object_to_failure(struct fetch *f)
+{
+    const struct remote *r = &f->redis;
+    const char *reason = r->io.reason, *advice = upstream_advice(reason);
+    char hint[UPSTREAM_TEXT_BYTES] = "", place[2 * COPIER_SHOWN_BYTES] = "";
+    bool names_ca = strstr(reason, "certificate is not valid") != NULL && r->address.ca != NULL;
+    if (advice != NULL)
+        snprintf(hint, sizeof hint, " (%s%s%s)", advice, names_ca ? ", now " : "",
+                 names_ca ? r->address.ca : "");
+    if (f->copier.has_failed_key)
+        snprintf(place, sizeof place, "; stopped at the key \"%s\" in database %" PRIu64,
+                 f->copier.failed_key, r->database);
+    bool is_refusal = strncmp(reason, REMOTE_REFUSAL, strlen(REMOTE_REFUSAL)) == 0;
+    reason += is_refusal ? strlen(REMOTE_REFUSAL) : 0;
+    if (f->is_piped) {
+        steps_object(&f->steps, STATUS_FAILED, is_refusal ? "a request was refused" : NULL, "%s",
+                     reason);
+    } else if (is_refusal) {
+        reason += strncmp(reason, "ERR ", 4) == 0 ? 4 : 0;
+        const char *end = strstr(reason, ", with args");
+        steps_object(&f->steps, STATUS_SERVER, NULL, "%s answered: %.*s%s%s", r->address.url,
+                     end != NULL ? (int)(end - reason) : -1, reason, hint, place);
+    } else if (r->io.is_known) {
+        steps_object(&f->steps, STATUS_CONNECT, NULL, "the copy of %s was not complete: %s%s",
+                     r->address.url, reason, place);
+    } else {
+        steps_object(&f->steps, STATUS_CONNECT, NULL, "cannot reach %s: %s%s", r->address.url,
+                     reason, hint);
+    }
+}
+
+int fetch_run(const char *source, FILE *in, FILE *out, FILE *messages)
+{
+    bool only_requests = strcmp(source, "requests") == 0;
+    struct allocator allocator = allocator_of_c_library();
+    struct fetch f = {.copier = {.source = &f.redis, .take = put_key},
+                      .dump = only_requests ? NULL : out,
+                      .messages = messages,
+                      .is_piped = only_requests || strcmp(source, "dump") == 0,
+                      .database_written = UINT64_MAX};
+    struct remote *r = &f.redis;
+    remote_init(r, "Redis", &allocator);
+    buffer_init(&f.frame, &allocator);
+    signal(SIGPIPE, SIG_IGN);
+    if (f.is_piped) {
+        strcpy(r->address.url, "the source");
+        r->status =
+            upstream_attach(&r->io, in, only_requests ? out : NULL) != 0 ? STATUS_FAILED : 0;
+    } else if (upstream_parse_address(&r->io, source, &r->address) != 0) {
+        steps_object(&f.steps, STATUS_USAGE, NULL, "%s", r->io.reason);
+    } else {
+        remote_connect(r);
+    }
+    if (f.steps.status == 0)
+        copy_server(&f);
+    if (r->status != 0)
+        object_to_failure(&f);
+    int status = f.is_piped ? f.steps.status != 0 : steps_go_ahead(&f.steps, messages);
+    if (f.is_piped)
+        fputs(f.steps.obstacles, messages);
+    else if (status == 0)
+        fprintf(messages, "%s has %" PRIu64 "\n", r->address.url, f.total);
+    remote_close(r);
+    buffer_close(&f.frame);
+    return status;
+}

@@ -1,0 +1,185 @@
+/* The three steps of --reshard: checks all shards, moves the keys, and confirms the result.
+ *
+ * All requests go to leader ports, so a copy is as safe as any answered write before the old one is deleted. */
+#include "kv/tools/reshard.h"
+
+#include "reshard_state.h"
+
+#include "kv/server/shards_file.h"
+
+#include <signal.h>
+#include <stdlib.h>
+
+#define MAP_BYTES_MAX (1u << 20)
+
+static int read_new_map(struct reshard *r, FILE *in)
+{
+    char error[SHARDS_FILE_ERROR_BYTES];
+    uint8_t *text = buffer_reserve(&r->page, MAP_BYTES_MAX);
+    if (text == NULL)
+        return steps_object(&r->steps, STATUS_FAILED, NULL, "out of memory");
+    size_t size = fread(text, 1, MAP_BYTES_MAX, in);
+    if (ferror(in) || size == MAP_BYTES_MAX)
+        return steps_object(&r->steps, STATUS_USAGE, NULL,
+                            "cannot read the map, or it has more than 1 MiB");
+    if (!shards_file_read(&r->map, bytes_of(text, size), NULL, error))
+        return steps_object(&r->steps, STATUS_USAGE, NULL, "the map is not valid: %s", error);
+    return 0;
+}
+
+/* Lets the variables of kv-cli.sh stand in for those of upstream.h that are not set. So one advice is right for both. */
+static int adopt_variables(struct reshard *r)
+{
+    static const char *const NAMES[][2] = {
+        {"KV_CA", "REDIS_CA"}, {"KV_CERT", "REDIS_CERT"}, {"KV_CERT_KEY", "REDIS_CERT_KEY"}};
+    for (size_t i = 0; i < sizeof NAMES / sizeof *NAMES; i++) {
+        const char *value = getenv(NAMES[i][0]);
+        if (value != NULL)
+            setenv(NAMES[i][1], value, 0);
+    }
+    struct upstream problem;
+    char password[UPSTREAM_PASSWORD_BYTES] = "";
+    if (getenv("REDIS_PASSWORD") == NULL && upstream_read_password(&problem, password) != 0)
+        return steps_object(&r->steps, STATUS_USAGE, NULL, "%s", problem.reason);
+    setenv("REDIS_PASSWORD", password, 0);
+    return 0;
+}
+
+static int read_step(struct reshard *r, const char *step)
+{
+    static const char *const STEPS[] = {"live",   "even",     "copy",
+                                        "finish", "keep-new", "drop-strays"};
+    struct bytes name = bytes_of(step, strcspn(step, ":"));
+    while (r->step < RESHARD_DROP_STRAYS && !bytes_equal(name, bytes_text(STEPS[r->step])))
+        r->step++;
+    if (!bytes_equal(name, bytes_text(STEPS[r->step])))
+        return steps_object(&r->steps, STATUS_USAGE, NULL,
+                            "--reshard takes live, even, copy, finish, keep-new or drop-strays");
+    /* The applications usually stand still during `finish`. */
+    const char *usual = r->step < RESHARD_COPY ? "1" : "10";
+    char *end = NULL;
+    double seconds = strtod(step[name.size] == ':' ? step + name.size + 1 : usual, &end);
+    if (*end != '\0' || !(seconds >= 0.01 && seconds <= 3600))
+        return steps_object(&r->steps, STATUS_USAGE, NULL,
+                            "--max-pause takes seconds, from 0.01 to 3600");
+    r->max_pause_ms = (uint64_t)(seconds * 1000);
+    return 0;
+}
+
+static uint32_t even_share(const struct shard_map *map, uint32_t shard)
+{
+    return SHARD_SLOTS / map->shard_count + (shard < SHARD_SLOTS % map->shard_count);
+}
+
+/* Each shard that has too many slots gives away its last ones. */
+static void even_out(struct shard_map *map)
+{
+    uint32_t to = 0;
+    for (uint32_t slot = SHARD_SLOTS; slot-- > 0;) {
+        uint32_t from = map->owners[slot];
+        if (map->shards[from].slot_count <= even_share(map, from))
+            continue;
+        while (map->shards[to].slot_count >= even_share(map, to))
+            to++;
+        map->owners[slot] = (uint8_t)to;
+        map->shards[from].slot_count--;
+        map->shards[to].slot_count++;
+    }
+}
+
+/* Strays can be told from the copies of an interrupted run only after the take-over, which needs all shards. */
+static int check_all(struct reshard *r)
+{
+    uint32_t holder;
+    reshard_connect(r);
+    bool has_all = r->steps.status == 0;
+    int status = has_all ? reshard_take_over(r) : reshard_read_newest_map(r, &holder);
+    if (status == 0 && r->step == RESHARD_EVEN) {
+        r->map = r->current;
+        even_out(&r->map);
+    }
+    if (status == 0) {
+        reshard_check_move(r);
+        reshard_check_users(r);
+    }
+    if (status == 0 && has_all)
+        reshard_check_strays(r);
+    for (uint32_t i = 0; status == 0 && i < r->map.shard_count; i++)
+        reshard_take_failure(r, &r->leaders[i]);
+    return steps_go_ahead(&r->steps, r->messages);
+}
+
+/* With a stored map, no file can change the slots of a node of 0.4.0, and all nodes know the addresses of a new shard. */
+static int store_map(struct reshard *r)
+{
+    bool is_missing = r->current.version.epoch == 0, moves = !reshard_map_is_in_force(r);
+    if (r->step == RESHARD_COPY ? !(is_missing && moves) : !(is_missing || moves))
+        return 0;
+    reshard_next_version(r);
+    return reshard_spread_map(r, "RESHARD ADOPT");
+}
+
+static int move_and_confirm(struct reshard *r)
+{
+    int status = reshard_settle_strays(r);
+    status = status != 0 ? status : reshard_live(r);
+    for (uint32_t i = 0; status == 0 && i < r->map.shard_count; i++) {
+        steps_confirm(&r->leaders[i]);
+        status = reshard_take_failure(r, &r->leaders[i]);
+    }
+    return status;
+}
+
+static int run_step(struct reshard *r)
+{
+    int status = check_all(r);
+    status = status != 0 ? status : store_map(r);
+    if (status == 0 && r->step != RESHARD_COPY)
+        status = move_and_confirm(r);
+    /* Many obstacles could leave no room for the last line. */
+    steps_go_ahead(&r->steps, r->messages);
+    if (status != 0)
+        return steps_object(
+            &r->steps, status, NULL, "stopped%s; no key is lost, and the command can run again",
+            status == STATUS_CONNECT && r->run != 0
+                ? " (has a leader changed, a disk failed or filled up, or another reshard begun?)"
+                : "");
+    for (uint32_t i = 0; r->step == RESHARD_EVEN && i < r->map.shard_count; i++)
+        shards_file_print_line(r->out, &r->map, i);
+    if (r->step == RESHARD_COPY)
+        fputs("The shards are ready. Give every node the new map, and run: reshard finish\n",
+              r->out);
+    else if (r->step >= RESHARD_FINISH)
+        fputs("Every key is on its shard. Start the applications.\n", r->out);
+    if (fflush(r->out) != 0 && r->step == RESHARD_EVEN)
+        return steps_object(&r->steps, STATUS_FAILED, NULL,
+                            "cannot print the new map; run the command again");
+    if (r->step < RESHARD_COPY)
+        fputs("Every key is on its shard. Write the new map into the file of every node.\n",
+              r->messages);
+    return 0;
+}
+
+int reshard_run(const char *step, FILE *in, FILE *out, FILE *messages)
+{
+    struct reshard *r = calloc(1, sizeof *r);
+    if (r == NULL) {
+        fputs("simple-kv: out of memory\n", messages);
+        return STATUS_FAILED;
+    }
+    r->out = out;
+    r->messages = messages;
+    r->allocator = allocator_of_c_library();
+    buffer_init(&r->page, &r->allocator);
+    signal(SIGPIPE, SIG_IGN);
+    int status = read_step(r, step);
+    status = status != 0 ? status : read_new_map(r, in);
+    status = status != 0 ? status : adopt_variables(r);
+    status = status != 0 ? status : run_step(r);
+    steps_go_ahead(&r->steps, messages);
+    for (uint32_t i = 0; i < SHARDS_MAX; i++)
+        remote_close(&r->leaders[i]);
+    buffer_close(&r->page);
+    free(r);
+    return status;
+}

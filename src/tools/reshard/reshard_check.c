@@ -1,0 +1,128 @@
+/* Finds the reasons for which the hand-overs from `current` to `map` could not finish, or would lose keys. */
+#include "../shared/key_names.h"
+#include "reshard_state.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+enum evicted_keys { EVICTS_NONE, EVICTS_EXPIRING, EVICTS_ANY };
+
+struct plan {
+    bool moves[SHARDS_MAX][SHARDS_MAX]; /* from, to */
+    bool gives[SHARDS_MAX], gets[SHARDS_MAX];
+    uint64_t limit_bytes[SHARDS_MAX]; /* 0 = the shard always has room */
+    /* Of the keys that their next shard cannot evict. */
+    uint64_t bytes[SHARDS_MAX][SHARDS_MAX], held_bytes[SHARDS_MAX];
+};
+
+static enum evicted_keys evicted_by(const struct reshard *r, uint32_t shard)
+{
+    if (r->policies[shard] == EVICTION_NONE)
+        return EVICTS_NONE;
+    return r->policies[shard] >= EVICTION_VOLATILE_LRU ? EVICTS_EXPIRING : EVICTS_ANY;
+}
+
+void reshard_check_policies(struct reshard *r, uint32_t from, uint32_t to)
+{
+    if (evicted_by(r, to) > evicted_by(r, from) && r->leaders[from].status == 0)
+        steps_object(&r->steps, STATUS_FAILED, NULL,
+                     "shard %s could evict keys (%s) that shard %s keeps; give both the same "
+                     "maxmemory-policy",
+                     r->map.shards[to].name, eviction_policy_name(r->policies[to]),
+                     r->map.shards[from].name);
+}
+
+static void check_shard(struct reshard *r, struct plan *p, uint32_t shard)
+{
+    struct remote *n = &r->leaders[shard];
+    if (p->gets[shard] && !remote_field_is(n, "policy", "noeviction") &&
+        !remote_field_is(n, "fills_caches", "yes"))
+        remote_fail(n, STATUS_FAILED, "a cache of 0.4.0 cannot get slots; upgrade first");
+    remote_query(n, "TRANSFER STATUS");
+    eviction_policy_parse(remote_field(n, "policy"), &r->policies[shard]);
+    struct bytes absent = remote_field(n, "absent_nodes");
+    /* These nodes may have writes of their local ports. They can return between `copy` and `finish`. */
+    if (p->gives[shard] && absent.size > 0 && r->step != RESHARD_COPY)
+        steps_object(&r->steps, STATUS_SERVER, NULL,
+                     "shard %s needs all its nodes to give slots away; start or forget: %.*s",
+                     n->name, (int)absent.size, absent.data);
+    remote_query(n, "INFO memory");
+    if (p->gets[shard] && evicted_by(r, shard) != EVICTS_ANY)
+        p->limit_bytes[shard] = remote_number(n, "maxmemory");
+}
+
+/* With hash tags, the number of slots says nothing about their size. */
+static void measure_shard(struct reshard *r, struct plan *p, uint32_t shard)
+{
+    struct remote *n = &r->leaders[shard];
+    uint64_t cursor = 0;
+    do {
+        struct key_names page = {0};
+        for (int64_t left = reshard_scan(n, "SCAN", &cursor); left > 0 && n->status == 0; left--) {
+            struct bytes key = remote_read(n, '$').text;
+            if (r->current.owners[shard_slot_of(key)] == shard && key_names_add(&page, key) < 0)
+                remote_fail(n, STATUS_FAILED, "this program is out of memory");
+        }
+        for (const struct key_name *at = page.first; at != NULL;) {
+            struct bytes key = key_names_next(&at);
+            remote_ask(n, "MEMORY USAGE", 1, &key);
+            remote_ask(n, "PTTL", 1, &key);
+        }
+        for (const struct key_name *at = page.first; at != NULL;) {
+            uint32_t to = r->map.owners[shard_slot_of(key_names_next(&at))];
+            int64_t bytes = remote_read(n, 0).number, ttl_ms = remote_read(n, ':').number;
+            if (bytes > 0 && (ttl_ms < 0 || evicted_by(r, to) == EVICTS_NONE)) {
+                p->bytes[shard][to] += (uint64_t)bytes;
+                p->held_bytes[shard] += (uint64_t)bytes;
+            }
+        }
+        key_names_clear(&page);
+    } while (cursor != 0 && n->status == 0);
+}
+
+/* Goes through the hand-overs in their order: a shard may get slots before it gives others away. */
+static void check_hand_overs(struct reshard *r, struct plan *p)
+{
+    uint64_t peak_bytes[SHARDS_MAX] = {0};
+    for (uint32_t slot = 0; slot < SHARD_SLOTS; slot++) {
+        uint32_t from = r->current.owners[slot], to = r->map.owners[slot];
+        if (from == to || p->moves[from][to])
+            continue;
+        p->moves[from][to] = true;
+        reshard_check_policies(r, from, to);
+        p->held_bytes[from] -= p->bytes[from][to];
+        p->held_bytes[to] += p->bytes[from][to];
+        peak_bytes[to] = p->held_bytes[to] > peak_bytes[to] ? p->held_bytes[to] : peak_bytes[to];
+    }
+    for (uint32_t i = 0; i < r->map.shard_count; i++) {
+        if (p->limit_bytes[i] != 0 && peak_bytes[i] > p->limit_bytes[i])
+            steps_object(&r->steps, STATUS_SERVER, NULL,
+                         "shard %s needs %" PRIu64 " KiB for keys that it cannot evict, but its "
+                         "maxmemory is %" PRIu64 " KiB; raise it, or move fewer slots",
+                         r->map.shards[i].name, peak_bytes[i] >> 10, p->limit_bytes[i] >> 10);
+    }
+}
+
+void reshard_check_move(struct reshard *r)
+{
+    struct plan *p = calloc(1, sizeof *p);
+    bool has_limits = false;
+    if (p == NULL) {
+        steps_object(&r->steps, STATUS_FAILED, NULL, "out of memory");
+        return;
+    }
+    for (uint32_t slot = 0; slot < SHARD_SLOTS; slot++) {
+        if (r->current.owners[slot] != r->map.owners[slot])
+            p->gives[r->current.owners[slot]] = p->gets[r->map.owners[slot]] = true;
+    }
+    for (uint32_t i = 0; i < r->map.shard_count; i++) {
+        check_shard(r, p, i);
+        has_limits |= p->limit_bytes[i] != 0;
+    }
+    for (uint32_t i = 0; has_limits && i < r->map.shard_count; i++) {
+        if (p->gives[i] || p->gets[i])
+            measure_shard(r, p, i);
+    }
+    check_hand_overs(r, p);
+    free(p);
+}

@@ -1,0 +1,110 @@
+/* What the files of --reshard share. A function that returns an exit status has noted the reason in `steps`. */
+#ifndef KV_TOOLS_RESHARD_RESHARD_STATE_H
+#define KV_TOOLS_RESHARD_RESHARD_STATE_H
+
+#include "../shared/steps.h"
+
+#include "kv/data/eviction.h"
+
+/* The hash that `reshard copy` of 0.3.0 and 0.4.0 leaves on the new shard: see reshard_strays.c. */
+#define RESHARD_NOTES "simple-kv:reshard"
+
+/* Each step from RESHARD_FINISH on is a form of `finish`. */
+enum reshard_step {
+    RESHARD_LIVE,
+    RESHARD_EVEN,
+    RESHARD_COPY,
+    RESHARD_FINISH,
+    RESHARD_KEEP_NEW,
+    RESHARD_DROP_STRAYS
+};
+
+struct reshard {
+    struct shard_map map; /* that the user wants */
+    struct remote leaders[SHARDS_MAX];
+    const struct shard_node *entrances[SHARDS_MAX]; /* in `map`: where `leaders` have connected */
+    struct allocator allocator;
+    FILE *out, *messages;
+    struct steps steps;
+    enum reshard_step step;
+    uint64_t run, max_pause_ms;
+    struct shard_map current; /* in force, with the shards of `map` in their order */
+    struct shard_map scratch;
+    struct buffer page; /* the text of a map */
+    uint64_t swept; /* keys that reshard_sweep() has deleted */
+    uint64_t strays[SHARDS_MAX]; /* keys of foreign slots that are no copies of a live move */
+    bool has_backup_map, backup_differs; /* a shard of 0.4.0 has started from a backup */
+    bool owners_may_have_deleted; /* the strays that they lack */
+    enum eviction_policy policies[SHARDS_MAX]; /* EVICTION_NONE also without a limit */
+    uint64_t
+        copied_users[SHARDS_MAX]; /* the version of the stored users that this run has written */
+};
+
+/* --- reshard_shards.c --- */
+
+/* Notes the failure of a connection, if there is one. Returns its status. */
+int reshard_take_failure(struct reshard *r, const struct remote *n);
+
+/* Connects to the entrance of a shard, logs in, and sends RESHARD. The remote gets the name of the shard. Reads KV_USER,
+ * REDIS_PASSWORD, REDIS_CA (if set, with TLS), REDIS_CERT and KV_TIMEOUT. The caller closes it, also after a failure. */
+void reshard_open(struct reshard *r, struct remote *n, uint32_t shard);
+
+/* Opens `leaders`, and notes the obstacles in `steps`. */
+void reshard_connect(struct reshard *r);
+
+/* True if `map` has the slots of `current`. */
+bool reshard_map_is_in_force(const struct reshard *r);
+
+/* Shuts out all other runs, finishes or calls off their hand-over, and deletes their copies. Sets `current` and `strays`. */
+int reshard_take_over(struct reshard *r);
+
+/* Only sets `current`, to the newest map of the shards that have not failed. holder: gets a shard that has this map. */
+int reshard_read_newest_map(struct reshard *r, uint32_t *holder);
+
+/* Gives `current` the next epoch and a new token. */
+void reshard_next_version(struct reshard *r);
+
+/* Sends `current` to a shard, or to all. step: "RESHARD ADOPT" or "RESHARD PLAN". */
+int reshard_send_map(struct reshard *r, uint32_t shard, const char *step);
+int reshard_spread_map(struct reshard *r, const char *step);
+
+/* Deletes the stale copies on a shard, and counts its strays. */
+int reshard_sweep(struct reshard *r, uint32_t shard);
+
+/* remote_scan(), with the message of earlier versions. */
+int64_t reshard_scan(struct remote *n, const char *command, uint64_t *cursor);
+
+/* --- reshard_check.c: these functions only note obstacles --- */
+
+/* Checks the shards that give or get slots, and sets `policies`. Replaces the `info` of the leaders. */
+void reshard_check_move(struct reshard *r);
+
+/* Objects if a shard could evict keys that are safe where they come from. */
+void reshard_check_policies(struct reshard *r, uint32_t from, uint32_t to);
+
+/* --- reshard_users.c --- */
+
+/* By `current`. */
+bool reshard_has_slots(const struct reshard *r, uint32_t shard);
+
+/* Notes an obstacle if slots would move to a shard with other stored users. */
+void reshard_check_users(struct reshard *r);
+
+/* Gives a shard without slots the stored users of another one. It fails instead if a client has changed its own.
+ * copied_version: in and out; begins as 0. */
+void reshard_share_users(struct remote *from, struct remote *to, uint64_t *copied_version);
+
+/* --- reshard_strays.c --- */
+
+/* Notes an obstacle if this step must not decide about the strays. */
+void reshard_check_strays(struct reshard *r);
+
+/* Moves the strays to their owners, or deletes them. Fails if some are left. */
+int reshard_settle_strays(struct reshard *r);
+
+/* --- reshard_live.c --- */
+
+/* Moves the slots until they are as in `map`. All shards must have stored `current`. */
+int reshard_live(struct reshard *r);
+
+#endif

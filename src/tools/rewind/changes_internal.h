@@ -1,0 +1,83 @@
+/* Shared by the files of --changes. The program keeps the name and two digests of each key, but no values. */
+#ifndef KV_TOOLS_REWIND_CHANGES_INTERNAL_H
+#define KV_TOOLS_REWIND_CHANGES_INTERNAL_H
+
+#include "../convert/export_keys.h"
+
+#include "kv/base/glob.h"
+#include "kv/client/backup_slots.h"
+
+#define CHANGES_PATTERNS_MAX 16u
+
+/* Libraries of functions are compared like the keys of one more database. */
+#define CHANGES_LIBRARIES (UINT8_MAX + 1u)
+
+enum changes_side { SIDE_PRESENT, SIDE_THEN, SIDES };
+
+enum fate {
+    FATE_RETURNS,
+    FATE_REVERTS,
+    FATE_DELETED,
+    FATE_KEPT, /* by --keep-new */
+    FATE_EQUAL,
+    FATE_OUTSIDE, /* of the slots of the present */
+    FATES
+};
+
+struct compared_key {
+    uint64_t digest[SIDES]; /* of the value and the expiry; 0 = the key is absent */
+    /* Its place in "then". A joined backup can have a key twice: the last one counts. */
+    uint64_t number;
+    int64_t growth_bytes; /* roughly, if "then" replaces the present */
+    uint16_t database, name_bytes;
+    uint8_t fate;
+    uint8_t name[];
+};
+
+/* Of the key that is being read. */
+struct key_digest {
+    uint64_t sum, last; /* of the hashes of its elements; that of the last one */
+    uint64_t last_name; /* the hash of the last element's kind and name */
+    uint64_t items, bytes;
+    bool has_string, is_visible;
+};
+
+struct changes {
+    struct exchange x; /* reads one backup after the other */
+    struct glob patterns[CHANGES_PATTERNS_MAX];
+    size_t pattern_count;
+    bool keeps_new;
+
+    struct compared_key **table; /* owned, with its keys; open addressing; NULL = a free place */
+    size_t capacity, count;
+    uint64_t seed; /* so that no client can choose values with equal digests */
+    struct backup_slots slots[SIDES];
+
+    /* The current reading: */
+    enum changes_side side;
+    uint64_t number; /* of the key, from 1 */
+    bool is_wanted; /* the key */
+    struct key_digest digest;
+    bool copies_growing; /* the keys that grow, or the others */
+
+    uint64_t records, done_bytes, total_bytes, reported_s; /* for the progress */
+};
+
+static inline struct bytes compared_name(const struct compared_key *k)
+{
+    return bytes_of(k->name, k->name_bytes);
+}
+
+/* changes_keys.c */
+/* Returns NULL if neither backup has the key. */
+struct compared_key *changes_find(const struct changes *c, unsigned database, struct bytes name);
+/* Reads the digests of c->side from c->x.in. Returns 0, or an error that it has reported. */
+int changes_read_digests(struct changes *c);
+void changes_free_keys(struct changes *c);
+/* Takes each record of a reading, and now and then reports the progress. */
+void changes_count_record(struct changes *c);
+
+/* changes_report.c */
+void changes_print_report(const struct changes *c);
+
+#endif

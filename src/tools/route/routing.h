@@ -1,0 +1,44 @@
+/* What the files of --route share. They note each failure in `steps`. */
+#ifndef KV_TOOLS_ROUTE_ROUTING_H
+#define KV_TOOLS_ROUTE_ROUTING_H
+
+#include "../shared/steps.h"
+#include "pour.h"
+
+struct routing {
+    struct allocator allocator;
+    struct steps steps;
+    char password[UPSTREAM_PASSWORD_BYTES], labels[SHARDS_MAX][sizeof "shard " + SHARD_NAME_BYTES];
+    const char *entrance; /* NULL = there are no shards, and `map` has only one */
+    struct shard_map map, scratch; /* `map.own` is the shard of the entrance */
+    struct remote entrance_node, leaders[SHARDS_MAX];
+    struct sink sinks[SHARDS_MAX];
+    bool is_concerned[SHARDS_MAX];
+    uint8_t wanted[SHARD_SLOTS], missing[SHARD_SLOTS];
+    char **options; /* of the restore, up to "--" */
+    bool is_partial, skips, only_tries;
+    size_t source_count;
+    struct source sources[]; /* the oldest data first */
+};
+
+/* Connects to the entrance, and sets `map`. False after a failure. */
+bool routing_read_map(struct routing *r);
+
+/* Connects to a leader port of the shard. Only a leader with a majority answers. The caller takes the remote's failure. */
+struct remote *routing_open_shard(struct routing *r, uint32_t shard);
+
+/* error: a negative errno; 0 = none. */
+void routing_object_to_error(struct routing *r, const char *who, int error);
+
+/* Sets `is_concerned` for the shards that own these slots. */
+void routing_concern_owners(struct routing *r, const uint8_t slots[SHARD_SLOTS]);
+
+/* Decides which slots each source gives. Sets `wanted` and `is_concerned`. */
+void routing_choose_files(struct routing *r);
+
+/* The tasks return the exit status. words: the options and files. */
+int routing_back_up(struct routing *r);
+int routing_print_old_header(struct routing *r);
+int routing_restore(struct routing *r, char **words);
+
+#endif

@@ -1,0 +1,31 @@
+/* Reads a reply of INFO, or another text with lines "field:value". */
+#ifndef KV_TOOLS_SHARED_INFO_TEXT_H
+#define KV_TOOLS_SHARED_INFO_TEXT_H
+
+#include "kv/base/bytes.h"
+
+/* Return the value of a field; empty or 0 if there is none. */
+struct bytes info_text_field(struct bytes info, const char *field);
+uint64_t info_text_number(struct bytes info, const char *field);
+bool info_text_is(struct bytes info, const char *field, const char *value);
+
+/* Returns the first number of a field such as "cmdstat_get:calls=12,usec=30"; 0 if there is none. */
+uint64_t info_text_count(struct bytes info, const char *field);
+
+/* Returns a number of a value such as "keys=12,expires=3"; 0 if there is none. */
+uint64_t info_text_pair(struct bytes pairs, const char *name);
+
+/* mode: "standalone", "cluster" or "sentinel". */
+bool info_text_has_mode(struct bytes info, const char *mode);
+
+/* Takes the lines up to the next one such as "db0:keys=12,expires=0". False if there is none. */
+bool info_text_take_database(struct bytes *info, uint64_t *database, uint64_t *keys);
+
+/* Returns how many bytes of values a tool may request at once. Unread replies count for the maxmemory of Redis, which
+ * evicts keys to make room for them. */
+uint64_t info_text_reply_room(struct bytes info);
+
+/* Values that a tool requests at once if the server does not say how large they are. */
+#define INFO_TEXT_UNKNOWN_VALUES 4u
+
+#endif

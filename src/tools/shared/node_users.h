@@ -1,0 +1,24 @@
+/* Reads the users of a node, and replaces its stored ones, with TRANSFER USERS. A list has a line "NAME RULES" for each
+ * user. The rules contain hashes of passwords, so no message may show them. */
+#ifndef KV_TOOLS_SHARED_NODE_USERS_H
+#define KV_TOOLS_SHARED_NODE_USERS_H
+
+#include "remote.h"
+
+struct node_users {
+    bool is_known; /* false = the node is older than 0.5.0, or has failed; all else is then empty */
+    bool is_open; /* clients need no login */
+    uint64_t version; /* of `stored`; 0 = the cluster has never had stored users */
+    struct buffer of_files, stored; /* lists; `stored` is sorted by name */
+};
+
+/* The caller closes `users`, also after a failure. */
+void node_users_read(struct node_users *users, struct remote *node);
+void node_users_close(struct node_users *users);
+
+/* Replaces the stored users if they still have this version, and returns their new version. With the present list, it only
+ * proves that the cluster could store another one.
+ * leader: a connection of the leader port that has read the users. list: sorted by name. */
+uint64_t node_users_replace(struct remote *leader, uint64_t version, struct bytes list);
+
+#endif

@@ -1,0 +1,109 @@
+/* A connection to a Redis or to a node, with or without TLS. It blocks, so only tools use it.
+ *
+ * A function that fails returns -1, and leaves a message in `reason`. */
+#ifndef KV_TOOLS_SHARED_UPSTREAM_H
+#define KV_TOOLS_SHARED_UPSTREAM_H
+
+#include "kv/base/buffer.h"
+
+#include <openssl/ssl.h>
+#include <stdio.h>
+#include <uv.h>
+
+#define UPSTREAM_TEXT_BYTES     1024u
+#define UPSTREAM_PASSWORD_BYTES 2048
+#define UPSTREAM_SILENCE_S      60
+#define UPSTREAM_NOT_PROTOCOL   "the answer is not in the protocol of Redis"
+
+/* The exit statuses of kv-cli.sh. */
+enum { STATUS_FAILED = 1, STATUS_USAGE, STATUS_CONNECT, STATUS_SERVER };
+
+/* Where a Redis is, and how to log in. */
+struct upstream_address {
+    bool has_database; /* false = all databases are meant */
+    uint64_t database;
+    char url[UPSTREAM_TEXT_BYTES]; /* with the port, and without the login: for messages */
+    char host[UPSTREAM_TEXT_BYTES], port[8];
+    char user[UPSTREAM_TEXT_BYTES]; /* "" = the default user */
+    const char *password; /* "" = none. This and the files are borrowed from the environment */
+    const char *ca; /* NULL = no TLS */
+    const char *certificate; /* of the client; "" = none */
+    const char *key; /* of the certificate; can be the same file */
+};
+
+/* See remote_init(). */
+struct upstream {
+    BIO *in, *out; /* owned, and the same for a socket. out: NULL = requests are discarded */
+    struct buffer requests, replies;
+    /* Borrowed, or NULL. While this connection waits, it calls upstream_receive() for that one. */
+    struct upstream *beside;
+    size_t parsed; /* bytes of `replies` that belong to the last reply */
+    double timeout_s; /* for an answer while `is_known` is false */
+    bool is_known; /* set by the caller: it is a Redis, and may be silent for UPSTREAM_SILENCE_S */
+    struct {
+        bool runs, has_sent;
+        bool is_cut; /* a request was sent in part, and no byte may follow */
+        uv_mutex_t lock; /* for the BIOs and the fields above */
+        uv_cond_t stop;
+        uv_thread_t thread;
+    } keeper; /* see upstream_keep_alive() */
+    char reason[2 * UPSTREAM_TEXT_BYTES];
+};
+
+struct upstream_reply {
+    uint8_t kind; /* the first byte; '$' also for the null and the verbatim string of RESP3 */
+    int64_t number; /* of ':', or the size of '$' and '*' */
+    struct bytes text; /* borrowed until the next reply is read */
+};
+
+/* Returns KV_TIMEOUT, or its default. */
+double upstream_timeout_s(void);
+
+/* Reads redis://[USER:@]HOST[:PORT] or rediss://…, and the variables REDIS_PASSWORD, REDIS_CA, REDIS_CERT and
+ * REDIS_CERT_KEY.
+ * Sets only the `reason` of c. It does not repeat a wrong address, because a part of it may be a password. */
+int upstream_parse_address(struct upstream *c, const char *text, struct upstream_address *a);
+
+/* Reads the first password of KV_PASSWORD_FILE; "" if there is none. Sets only the `reason` of c. */
+int upstream_read_password(struct upstream *c, char password[UPSTREAM_PASSWORD_BYTES]);
+
+/* Reads HOST:PORT, and the variables of kv-cli.sh: KV_PASSWORD_FILE, KV_USER, KV_CA, KV_CERT and KV_CERT_KEY. The
+ * address borrows `password`. Sets only the `reason` of c. */
+int upstream_parse_node_address(struct upstream *c, const char *text, struct upstream_address *a,
+                                char password[UPSTREAM_PASSWORD_BYTES]);
+
+/* Return what a user can do if a Redis, or a node, cannot be reached or read for this reason; NULL if nothing is known. */
+const char *upstream_advice(const char *reason);
+const char *upstream_node_advice(const char *reason);
+
+/* Connects, and verifies the server's certificate. Does not log in. */
+int upstream_connect(struct upstream *c, const struct upstream_address *a);
+
+/* From now on, a thread sends empty lines while the connection idles, so that no idle timeout of the server or of a proxy
+ * closes it. They get no reply, and need no rights. c must keep its address until upstream_close(). */
+int upstream_keep_alive(struct upstream *c);
+
+/* Uses a connection that another program has made. requests: NULL = discard them. */
+int upstream_attach(struct upstream *c, FILE *replies, FILE *requests);
+
+void upstream_close(struct upstream *c);
+
+/* Sends the queued requests if it must wait, and reads one reply; of an array, only its size. */
+int upstream_read(struct upstream *c, struct upstream_reply *reply);
+
+/* For a stream of bytes. The first sends `requests`. The second does that, too, and waits until it can add to `replies`.
+ * Both end upstream_keep_alive(), because an empty line would damage the stream. */
+int upstream_send(struct upstream *c);
+int upstream_read_more(struct upstream *c);
+
+/* Adds the bytes that have arrived to `replies`, without waiting. False if the connection has ended; a read will say why. */
+bool upstream_receive(struct upstream *c);
+
+/* Returns the time of a clock that never jumps. */
+uint64_t upstream_clock_ms(void);
+
+/* Sets `reason`, and returns -1. */
+__attribute__((format(printf, 2, 3))) int upstream_fail(struct upstream *c, const char *format,
+                                                        ...);
+
+#endif
