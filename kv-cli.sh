@@ -1314,12 +1314,19 @@ part() { # FILE: reads it from PARTS
 }
 
 cmd_backup() { part transfer.sh && part backup.sh && part shards.sh && save_shards backup "$@"; }
+
 cmd_restore() { part transfer.sh && part restore.sh && part shards.sh && restore_shards "$@"; }
+
 cmd_export() { part transfer.sh && part backup.sh && part shards.sh && save_shards export_keys "$@"; }
+
 cmd_import() { part transfer.sh && part restore.sh && part shards.sh && import_shards "$@"; }
+
 cmd_rewind() { part transfer.sh && part rewind.sh && rewind "$@"; }
+
 cmd_move() { part transfer.sh && part move.sh && move "$@"; }
+
 cmd_reshard() { part transfer.sh && part reshard.sh && reshard "$@"; }
+
 cmd_test() { part test.sh && test_cluster "$@"; }
 cmd_safe-to-stop() { part safety.sh && safe_to_stop "$@"; }
 cmd_up() { part local.sh && up "$@"; }
@@ -1449,9 +1456,9 @@ main() {
     trap finish EXIT
     make_work_directory
     [[ $command =~ ^(help|secret|down|logs)$ ]] || require_login_files
+    NODE_NAMED=$NODE
     if [[ " ${DATA[*]} ${COLLECTIONS[*]} " == *" $command "* ]]; then
-        # shellcheck disable=SC2034 # backup.sh and shards.sh read it
-        NODE_NAMED=$NODE NODE=${NODE:-${NAMES[0]}}
+        NODE=${NODE:-${NAMES[0]}}
         await_joined
     fi
     [[ " ${COLLECTIONS[*]} " != *" $command "* ]] || part collections.sh

@@ -13,6 +13,7 @@
 #include "kv/tools/reshard.h"
 #include "kv/tools/rewind_run.h"
 #include "kv/tools/route.h"
+#include "kv/tools/subcommands.h"
 #include "kv/tools/sync_answer.h"
 #include "kv/tools/unpack.h"
 #include "kv/tools/verify.h"
@@ -42,6 +43,9 @@ static int run(int argc, char **argv)
         return sync_answer_run(stdin, stdout, argv[1]);
     if (argc == 3 && strcmp(argv[0], CONVERTER_PROGRAM_NAME) == 0)
         return sync_answer_save(stdin, stdout, argv[1], argv[2]);
+    const struct subcommand *command = argc > 1 ? subcommands_find(argv[1]) : NULL;
+    if (command != NULL)
+        return subcommands_run(command, argv + 2);
     if (argc > 1 && strcmp(argv[1], "--move") == 0)
         return move_run(argv + 2);
     if (argc > 1 && strcmp(argv[1], "--route") == 0)

@@ -114,6 +114,13 @@ void remote_check(struct remote *r, struct upstream_reply reply)
         remote_fail(r, STATUS_SERVER, REMOTE_REFUSAL "%.*s", (int)reply.text.size, reply.text.data);
 }
 
+bool remote_refused_with(const struct remote *r, const char *code)
+{
+    size_t size = strlen(REMOTE_REFUSAL);
+    return r->status == STATUS_SERVER && strncmp(r->io.reason, REMOTE_REFUSAL, size) == 0 &&
+           strncmp(r->io.reason + size, code, strlen(code)) == 0;
+}
+
 struct upstream_reply remote_read(struct remote *r, uint8_t kind)
 {
     struct upstream_reply a = remote_read_any(r);

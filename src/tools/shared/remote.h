@@ -56,6 +56,9 @@ struct upstream_reply remote_read(struct remote *r, uint8_t kind);
 /* Fails with the text of a reply, if that is an error. */
 void remote_check(struct remote *r, struct upstream_reply reply);
 
+/* True if the failure is an error reply that begins with `code`, such as "NOAUTH"; "" = any. */
+bool remote_refused_with(const struct remote *r, const char *code);
+
 /* Passes the push messages that have arrived to `on_push`. No reply may be unread, here and in the functions below. */
 void remote_take_pushes(struct remote *r);
 

@@ -72,11 +72,17 @@ void steps_would_delete(struct steps *s, const struct deletion *d)
 
 int steps_go_ahead(struct steps *s, FILE *messages)
 {
+    return steps_go_ahead_as(s, messages, "simple-kv");
+}
+
+int steps_go_ahead_as(struct steps *s, FILE *messages, const char *speaker)
+{
     int status = s->status;
     for (struct bytes lines = bytes_text(status != 0 ? s->obstacles : s->deletions);
          lines.size > 0;) {
         struct bytes line = bytes_take_until(&lines, '\n');
-        fprintf(messages, "%s%.*s\n", status != 0 ? "simple-kv: " : "", (int)line.size, line.data);
+        fprintf(messages, "%s%s%.*s\n", status != 0 ? speaker : "", status != 0 ? ": " : "",
+                (int)line.size, line.data);
     }
     *s = (struct steps){0};
     return status;

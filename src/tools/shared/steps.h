@@ -52,6 +52,7 @@ void steps_would_delete(struct steps *s, const struct deletion *d);
 /* Prints all obstacles, and returns the exit status. If there is none, prints the deletions, and returns 0. Afterwards
  * `s` is empty. */
 int steps_go_ahead(struct steps *s, FILE *messages);
+int steps_go_ahead_as(struct steps *s, FILE *messages, const char *speaker);
 
 /* Returns true when a majority of the cluster has the writes of this connection to a node. Otherwise the remote fails. */
 bool steps_confirm(struct remote *node);

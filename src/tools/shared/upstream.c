@@ -213,6 +213,7 @@ int upstream_connect(struct upstream *c, const struct upstream_address *a)
                        ? upstream_fail(c, "no connection within %g s", c->timeout_s)
                        : -1;
     }
+    c->is_connected = true;
     return 0;
 }
 

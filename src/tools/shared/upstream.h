@@ -39,6 +39,7 @@ struct upstream {
     struct upstream *beside;
     size_t parsed; /* bytes of `replies` that belong to the last reply */
     double timeout_s; /* for an answer while `is_known` is false */
+    bool is_connected; /* upstream_connect() has succeeded */
     bool is_known; /* set by the caller: it is a Redis, and may be silent for UPSTREAM_SILENCE_S */
     struct {
         bool runs, has_sent;

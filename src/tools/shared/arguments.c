@@ -1,0 +1,143 @@
+/* The arguments and variables that all subcommands have in common. They are those of kv-cli.sh. */
+#include "tool.h"
+
+#include <ctype.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define NAME_CHARACTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._-"
+
+const char *tool_option_value(char ***at, const char *option)
+{
+    const char *word = **at;
+    size_t size = strlen(option);
+    if (strncmp(word, option, size) != 0 || (word[size] != '\0' && word[size] != '='))
+        return NULL;
+    if (word[size] == '=')
+        return word + size + 1;
+    return (*at)[1] != NULL ? *++*at : "";
+}
+
+const struct tool_node *tool_find_node(const struct tool *t, const char *name)
+{
+    for (size_t i = 0; i < t->node_count; i++) {
+        if (strcmp(t->nodes[i].name, name) == 0)
+            return &t->nodes[i];
+    }
+    return NULL;
+}
+
+bool tool_is_address(const char *word)
+{
+    const char *end = word;
+    while (isalpha((uint8_t)*end) || *end == '+')
+        end++;
+    return end != word && strncmp(end, "://", 3) == 0;
+}
+
+const char *tool_nodes_text(void)
+{
+    const char *given = getenv("KV_NODES"), *of_script = getenv("SIMPLE_KV_NODES");
+    return given != NULL && given[0] != '\0' ? given
+           : of_script != NULL               ? of_script
+                                             : "localhost:8080";
+}
+
+static int add_node(struct tool *t, const char *entry, int size)
+{
+    struct tool_node *node = &t->nodes[t->node_count];
+    const char *equals = memchr(entry, '=', (size_t)size),
+               *host = equals != NULL ? equals + 1 : entry;
+    if (equals != NULL)
+        snprintf(node->name, sizeof node->name, "%.*s", (int)(equals - entry), entry);
+    else
+        snprintf(node->name, sizeof node->name, "node%zu", t->node_count + 1);
+    snprintf(node->address, sizeof node->address, "%.*s", size - (int)(host - entry), host);
+    const char *port = strrchr(node->address, ':');
+    size_t digits = port != NULL && port != node->address ? strspn(port + 1, "0123456789") : 0;
+    if (node->name[0] == '\0' || node->name[strspn(node->name, NAME_CHARACTERS)] != '\0' ||
+        digits == 0 || digits > 5 || port[1 + digits] != '\0')
+        return tool_misused(t, "KV_NODES: \"%.*s\" should be name=host:port or host:port", size,
+                            entry);
+    if (port != strchr(node->address, ':') && host[0] != '[') /* IPv6 */
+        snprintf(node->address, sizeof node->address, "[%.*s]%.*s", (int)(port - node->address),
+                 host, (int)digits + 1, host + (port - node->address));
+    if (tool_find_node(t, node->name) != NULL)
+        return tool_misused(t, "KV_NODES names %s twice", node->name);
+    t->node_count++;
+    return 0;
+}
+
+static int read_nodes(struct tool *t)
+{
+    const char *text = tool_nodes_text();
+    size_t most = 1;
+    int status = 0;
+    for (const char *at = text; *at != '\0'; at++)
+        most += *at == ',' || *at == ' ';
+    t->nodes = calloc(most, sizeof *t->nodes);
+    if (t->nodes == NULL)
+        return tool_fail(t, STATUS_FAILED, "out of memory");
+    for (text += strspn(text, ", "); *text != '\0' && status == 0; text += strspn(text, ", ")) {
+        size_t size = strcspn(text, ", ");
+        status = add_node(t, text, (int)size);
+        text += size;
+    }
+    return status == 0 && t->node_count == 0 ? tool_misused(t, "KV_NODES names no node") : status;
+}
+
+static int check_variables(const struct tool *t)
+{
+    static const char *const FILES[] = {"KV_PASSWORD_FILE", "KV_CA", "KV_CERT", "KV_CERT_KEY",
+                                        NULL};
+    const char *timeout = getenv("KV_TIMEOUT");
+    char *end = NULL;
+    if (timeout != NULL && timeout[0] != '\0' && (!(strtod(timeout, &end) > 0) || *end != '\0'))
+        return tool_misused(t, "KV_TIMEOUT=%s should be a number of seconds", timeout);
+    for (const char *const *name = FILES; *name != NULL; name++) {
+        const char *path = getenv(*name);
+        struct stat file;
+        if (path == NULL || path[0] == '\0' || (name == FILES && strcmp(path, "none") == 0))
+            continue;
+        if (stat(path, &file) != 0)
+            return tool_misused(t, "%s: there is no file %s", *name, path);
+        if (S_ISDIR(file.st_mode) || access(path, R_OK) != 0)
+            return tool_misused(t, "%s: this user cannot read %s", *name, path);
+    }
+    return 0;
+}
+
+static int choose_node(struct tool *t, const char *name)
+{
+    char names[UPSTREAM_TEXT_BYTES] = "";
+    t->named = name != NULL ? tool_find_node(t, name) : NULL;
+    t->node = t->named != NULL ? t->named : &t->nodes[0];
+    if (name == NULL || t->named != NULL)
+        return 0;
+    if (name[0] == '\0')
+        return tool_misused(t, "-n takes the name of a node");
+    for (size_t i = 0; i < t->node_count; i++)
+        snprintf(names + strlen(names), sizeof names - strlen(names), " %s", t->nodes[i].name);
+    return tool_misused(t, "-n: no node \"%s\"; the nodes are%s", name, names);
+}
+
+int tool_read_arguments(struct tool *t, char **arguments)
+{
+    const char *name = NULL, *value;
+    char **kept = t->words = arguments;
+    bool only_words = false;
+    for (char **at = arguments; *at != NULL; at++) {
+        if (!only_words && strcmp(*at, "--") == 0)
+            only_words = true;
+        else if (!only_words && ((value = tool_option_value(&at, "-n")) != NULL ||
+                                 (value = tool_option_value(&at, "--node")) != NULL))
+            name = value;
+        else
+            *kept++ = *at;
+    }
+    *kept = NULL;
+    int status = read_nodes(t);
+    status = status != 0 ? status : choose_node(t, name);
+    return status != 0 ? status : check_variables(t);
+}

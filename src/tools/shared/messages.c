@@ -1,0 +1,203 @@
+/* What a subcommand says to its user, and asks. */
+#include "tool.h"
+
+#include "kv/options/escape.h"
+
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdlib.h>
+#include <strings.h>
+#include <unistd.h>
+
+#define MEBIBYTE (UINT64_C(1) << 20)
+
+__attribute__((format(printf, 2, 0))) static void
+say_between(const char *before, const char *format, va_list arguments, const char *after)
+{
+    char text[TOOL_COMMAND_BYTES], shown[TOOL_COMMAND_BYTES];
+    vsnprintf(text, sizeof text, format, arguments);
+    for (const char *line = text; line != NULL; before = "") {
+        const char *end = strchr(line, '\n');
+        escape_text(shown, sizeof shown, line, end != NULL ? (size_t)(end - line) : strlen(line),
+                    ESCAPE_TEXT);
+        fprintf(stderr, "%s%s%s\n", before, shown, end != NULL ? "" : after);
+        line = end != NULL ? end + 1 : NULL;
+    }
+}
+
+void tool_say(const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    say_between("", format, arguments, "");
+    va_end(arguments);
+}
+
+void tool_warn(const struct tool *t, const char *format, ...)
+{
+    char before[TOOL_NAME_BYTES];
+    va_list arguments;
+    snprintf(before, sizeof before, "%s: warning: ", t->speaker);
+    va_start(arguments, format);
+    say_between(before, format, arguments, "");
+    va_end(arguments);
+}
+
+int tool_fail(const struct tool *t, int status, const char *format, ...)
+{
+    char before[TOOL_NAME_BYTES];
+    va_list arguments;
+    snprintf(before, sizeof before, "%s: ", t->speaker);
+    va_start(arguments, format);
+    say_between(before, format, arguments, "");
+    va_end(arguments);
+    return status;
+}
+
+int tool_misused(const struct tool *t, const char *format, ...)
+{
+    char before[TOOL_NAME_BYTES], help[TOOL_NAME_BYTES];
+    va_list arguments;
+    snprintf(before, sizeof before, "%s: ", t->speaker);
+    if (getenv("SIMPLE_KV_CLI") != NULL)
+        snprintf(help, sizeof help, " (%s help)", t->cli);
+    else
+        snprintf(help, sizeof help, " (simple-kv %s --help)", t->command->name);
+    va_start(arguments, format);
+    say_between(before, format, arguments, help);
+    va_end(arguments);
+    return STATUS_USAGE;
+}
+
+int tool_unknown_word(const struct tool *t, const char *word)
+{
+    const char *login = strstr(word, "://"), *host = strrchr(word, '@');
+    if (login == NULL || host == NULL || host < login)
+        return tool_misused(t, "%s does not know %s", t->command->name, word);
+    return tool_misused(t, "%s does not know %.*s://%s", t->command->name, (int)(login - word),
+                        word, host + 1);
+}
+
+int tool_go_ahead(struct tool *t)
+{
+    return steps_go_ahead_as(&t->steps, stderr, t->speaker);
+}
+
+/* --- questions -------------------------------------------------------------------------------- */
+
+/* A terminal of Docker would mix stdout with stderr. So kv-cli.sh gives a container pipes, and lists its own terminals. */
+bool tool_is_terminal(int fd)
+{
+    const char *terminals = getenv("SIMPLE_KV_TERMINALS");
+    return terminals != NULL ? strchr(terminals, '0' + fd) != NULL : isatty(fd) == 1;
+}
+
+void tool_ask(const char *question, char *answer, size_t answer_bytes)
+{
+    char shown[TOOL_COMMAND_BYTES];
+    escape_text(shown, sizeof shown, question, strlen(question), ESCAPE_TEXT);
+    fputs(shown, stderr);
+    if (fgets(answer, (int)answer_bytes, stdin) == NULL)
+        answer[0] = '\0';
+    char *begin = answer + strspn(answer, " \t");
+    size_t size = strlen(begin);
+    while (size > 0 && strchr(" \t\r\n", begin[size - 1]) != NULL)
+        size--;
+    memmove(answer, begin, size);
+    answer[size] = '\0';
+}
+
+bool tool_agrees(const char *question)
+{
+    char whole[TOOL_COMMAND_BYTES], answer[TOOL_NAME_BYTES];
+    snprintf(whole, sizeof whole, "%s [y/N] ", question);
+    tool_ask(whole, answer, sizeof answer);
+    return strcasecmp(answer, "y") == 0 || strcasecmp(answer, "yes") == 0;
+}
+
+/* --- commands to repeat ----------------------------------------------------------------------- */
+
+static void put_quoted(FILE *out, const char *word)
+{
+    static const char PLAIN[] =
+        "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_./:=,@+-";
+    char shown[TOOL_COMMAND_BYTES];
+    if (word[0] != '\0' && word[strspn(word, PLAIN)] == '\0') {
+        fputs(word, out);
+        return;
+    }
+    /* In $'…', the shell takes back the escapes that a terminal needs. */
+    bool needs_escapes =
+        escape_text(shown, sizeof shown, word, strlen(word), ESCAPE_TEXT) != strlen(word);
+    fputs(needs_escapes ? "$'" : "'", out);
+    for (const uint8_t *at = (const uint8_t *)word; *at != '\0'; at++) {
+        if (needs_escapes && (*at < ' ' || *at > '~' || *at == '\\' || *at == '\''))
+            fprintf(out, "\\x%02x", *at);
+        else if (*at == '\'')
+            fputs("'\\''", out);
+        else
+            fputc(*at, out);
+    }
+    fputc('\'', out);
+}
+
+/* They may have been set for this one command, and without them it would reach another cluster. */
+static void put_variables(FILE *out)
+{
+    static const char *const NAMES[] = {"KV_NODES", "KV_PASSWORD_FILE", "KV_USER",    "KV_CA",
+                                        "KV_CERT",  "KV_CERT_KEY",      "KV_RUN_DIR", NULL};
+    const char *implied = getenv("SIMPLE_KV_IMPLIED"); /* by the file .env */
+    for (const char *const *name = NAMES; *name != NULL; name++) {
+        char word[TOOL_NAME_BYTES];
+        const char *value = getenv(*name);
+        snprintf(word, sizeof word, " %s ", *name);
+        if (value == NULL || value[0] == '\0' || (implied != NULL && strstr(implied, word) != NULL))
+            continue;
+        fprintf(out, "%s=", *name);
+        put_quoted(out, value);
+        fputc(' ', out);
+    }
+}
+
+const char *tool_command(const struct tool *t, const struct tool_node *node,
+                         const char *const *words, char out[TOOL_COMMAND_BYTES])
+{
+    const char *script = getenv("SIMPLE_KV_SCRIPT"), *sudo = getenv("SUDO_USER");
+    FILE *text = fmemopen(memset(out, 0, TOOL_COMMAND_BYTES), TOOL_COMMAND_BYTES - 1, "w");
+    if (text == NULL)
+        return out;
+    fputs(sudo != NULL && sudo[0] != '\0' ? "sudo " : "", text);
+    put_variables(text);
+    put_quoted(text, script != NULL ? script : t->speaker);
+    if (script == NULL)
+        fprintf(text, " %s", *words++);
+    if (node != NULL)
+        fprintf(text, " -n %s", node->name);
+    for (; *words != NULL; words++) {
+        fputc(' ', text);
+        put_quoted(text, *words);
+    }
+    fclose(text);
+    return out;
+}
+
+/* --- progress --------------------------------------------------------------------------------- */
+
+void meter_add(struct meter *m, size_t bytes)
+{
+    bool is_news = m->bytes == 0 || (m->bytes + bytes) / MEBIBYTE != m->bytes / MEBIBYTE;
+    m->bytes += bytes;
+    if (bytes == 0 || !is_news || !tool_is_terminal(STDERR_FILENO))
+        return;
+    fprintf(stderr, "\r%" PRIu64, m->bytes / MEBIBYTE);
+    if (m->total_bytes != 0)
+        fprintf(stderr, " of %" PRIu64, (m->total_bytes + MEBIBYTE - 1) / MEBIBYTE);
+    fputs(" MiB", stderr);
+}
+
+void meter_end(struct meter *m)
+{
+    if (m->bytes != 0 && tool_is_terminal(STDERR_FILENO))
+        fputc('\n', stderr);
+    m->bytes = 0;
+}

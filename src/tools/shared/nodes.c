@@ -1,0 +1,107 @@
+/* A subcommand's connections to the nodes of KV_NODES. */
+#include "tool.h"
+
+#include <stdlib.h>
+
+#define JOIN_WAIT_MS  30000u
+#define JOIN_QUIET_MS 3000u /* every start takes a moment, which needs no explanation */
+#define JOIN_POLL_MS  100u
+
+static void prepare_remote(struct tool *t, const struct tool_node *node, struct remote *r)
+{
+    remote_init(r, node->name, &t->allocator);
+    if (upstream_parse_node_address(&r->io, node->address, &r->address, t->password) != 0)
+        r->status = STATUS_USAGE;
+}
+
+int tool_connect(struct tool *t, const struct tool_node *node, struct remote *r)
+{
+    prepare_remote(t, node, r);
+    /* With a name, a node without a password accepts any login. */
+    if (t->password[0] != '\0' && r->address.user[0] == '\0')
+        strcpy(r->address.user, "default");
+    remote_connect(r);
+    return r->status;
+}
+
+int tool_look(struct tool *t, const struct tool_node *node, struct remote *r)
+{
+    tool_connect(t, node, r);
+    remote_query(r, "INFO simple-kv");
+    if (remote_field(r, "peers_linked").size == 0)
+        remote_fail(r, STATUS_SERVER, "what answers there is not simple-kv");
+    return r->status;
+}
+
+static int tell_refusal(const struct tool *t, const struct tool_node *node, const struct remote *r)
+{
+    const char *error = r->io.reason + strlen(REMOTE_REFUSAL), *file = getenv("KV_PASSWORD_FILE");
+    char advice[2 * UPSTREAM_TEXT_BYTES] = "";
+    if (remote_refused_with(r, "NOAUTH"))
+        strcpy(advice, " (KV_PASSWORD_FILE names the file with the password)");
+    else if (remote_refused_with(r, "WRONGPASS") && file != NULL)
+        snprintf(advice, sizeof advice, " (user %s, password in %s)", r->address.user, file);
+    else if (remote_refused_with(r, "ERR unknown command"))
+        snprintf(advice, sizeof advice, " (%s needs it; remove the rename-command for it)",
+                 t->command->name);
+    error = remote_refused_with(r, "WRONGPASS") ? "wrong user name or password"
+            : remote_refused_with(r, "ERR ")    ? error + strlen("ERR ")
+                                                : error;
+    return tool_fail(t, r->status, "%s (%s) answered: ERROR %s%s", node->name, node->address, error,
+                     advice);
+}
+
+int tool_complain(const struct tool *t, const struct tool_node *node, const struct remote *r)
+{
+    const char *reason = r->io.reason, *start = getenv("SIMPLE_KV_START");
+    char help[2 * UPSTREAM_TEXT_BYTES];
+    if (remote_refused_with(r, ""))
+        return tell_refusal(t, node, r);
+    if (r->status != STATUS_CONNECT)
+        return tool_fail(t, r->status, "%s (%s): %s", node->name, node->address, reason);
+    if (strstr(reason, "certificate") != NULL && r->address.ca != NULL)
+        snprintf(help, sizeof help, "KV_CA is %s", r->address.ca);
+    else if (strstr(reason, "handshake failure") != NULL)
+        strcpy(help, "it has no certificate? Without KV_CA, nothing uses TLS");
+    else if (strstr(reason, "refused") != NULL && start != NULL)
+        snprintf(help, sizeof help, "no node runs there; %s starts the nodes of this machine%s",
+                 start,
+                 t->named != NULL || t->node_count == 1 ? "" : "; -n NODE asks another node");
+    else if (!r->io.is_connected)
+        snprintf(help, sizeof help, "KV_NODES says where the nodes are, now %s", tool_nodes_text());
+    else
+        snprintf(help, sizeof help, "%s status shows which nodes are up", t->cli);
+    return tool_fail(t, r->status, "cannot reach %s at %s: %s (%s)", node->name, node->address,
+                     reason, help);
+}
+
+/* why: gets what the node waits for. */
+static bool is_joining(struct tool *t, char *why, size_t why_bytes)
+{
+    struct remote r;
+    prepare_remote(t, t->node, &r);
+    r.address.user[0] = '\0'; /* PING needs no login */
+    r.address.password = "";
+    remote_connect(&r);
+    remote_run(&r, "PING");
+    bool joins = remote_refused_with(&r, "LOADING ") &&
+                 !remote_refused_with(&r, "LOADING this cluster is closed");
+    snprintf(why, why_bytes, "%.*s", (int)why_bytes - 1,
+             joins ? r.io.reason + strlen(REMOTE_REFUSAL "LOADING ") : "");
+    remote_close(&r);
+    return joins;
+}
+
+void tool_await_joined(struct tool *t)
+{
+    char why[2 * UPSTREAM_TEXT_BYTES];
+    bool has_told = false;
+    uint64_t begin_ms = upstream_clock_ms();
+    while (is_joining(t, why, sizeof why) && upstream_clock_ms() - begin_ms < JOIN_WAIT_MS) {
+        if (!has_told && upstream_clock_ms() - begin_ms >= JOIN_QUIET_MS) {
+            tool_say("Waiting for %s: %s", t->node->name, why);
+            has_told = true;
+        }
+        uv_sleep(JOIN_POLL_MS);
+    }
+}

@@ -1,0 +1,36 @@
+/* Temporary files that nothing has to remove. */
+#define _GNU_SOURCE
+#include "tool.h"
+
+#include <fcntl.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+const char *tool_temporary_directory(void)
+{
+    const char *given = getenv("TMPDIR");
+    return given != NULL && given[0] != '\0' ? given : "/tmp";
+}
+
+FILE *tool_temporary_file(void)
+{
+    char path[PATH_MAX];
+    int fd = open(tool_temporary_directory(), O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
+    if (fd < 0) { /* some file systems need a name, at least for a moment */
+        snprintf(path, sizeof path, "%s/simple-kv-XXXXXX", tool_temporary_directory());
+        if ((fd = mkostemp(path, O_CLOEXEC)) < 0)
+            return NULL;
+        unlink(path);
+    }
+    FILE *file = fdopen(fd, "w+");
+    if (file == NULL)
+        close(fd);
+    return file;
+}
+
+int tool_cannot_copy(const struct tool *t, const char *what, int error, const char *consequence)
+{
+    return tool_fail(t, STATUS_FAILED,
+                     "cannot copy %s to %s: %s (TMPDIR names another directory)%s", what,
+                     tool_temporary_directory(), strerror(error), consequence);
+}

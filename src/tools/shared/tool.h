@@ -1,0 +1,149 @@
+/* What each subcommand gets: its arguments, the nodes of KV_NODES, and the person at the terminal.
+ *
+ * Data goes to stdout, and messages to stderr. A function that returns an exit status has printed the reason unless it
+ * is 0. kv-cli.sh describes itself in the variables SIMPLE_KV_…, so that advice names what the user has typed. */
+#ifndef KV_TOOLS_SHARED_TOOL_H
+#define KV_TOOLS_SHARED_TOOL_H
+
+#include "steps.h"
+
+#include <limits.h>
+
+#define TOOL_NAME_BYTES    256u
+#define TOOL_COMMAND_BYTES 16384u
+
+struct tool_node {
+    char name[TOOL_NAME_BYTES], address[UPSTREAM_TEXT_BYTES]; /* HOST:PORT */
+};
+
+struct tool {
+    const struct subcommand *command;
+    char **words; /* the arguments, without -n NODE and the first "--"; ends with NULL */
+    struct tool_node *nodes; /* of KV_NODES, in its order; at least one */
+    size_t node_count;
+    const struct tool_node *named; /* by -n; NULL = none */
+    const struct tool_node
+        *node; /* the one to ask: `named`, or the first. A tool may choose another */
+    const char *speaker; /* begins an error: "kv-cli.sh", "kv-cli" or "simple-kv" */
+    const char *cli; /* for advice such as "./kv-cli.sh status" */
+    struct allocator allocator;
+    struct steps steps;
+    char password[UPSTREAM_PASSWORD_BYTES];
+    struct {
+        bool is_watched;
+        uv_thread_t watcher;
+        uv_mutex_t lock;
+        char last_words[TOOL_COMMAND_BYTES], unfinished[PATH_MAX];
+    } end; /* only for ending.c */
+};
+
+struct subcommand {
+    const char *name, *summary;
+    /* For --help. The text about -n and the variables is added. NULL = it has no -n and no KV_NODES: `words` are all
+     * its arguments, and it answers --help itself. */
+    const char *usage;
+    bool handles_signals; /* so tool_last_words() and tool_unfinished() do not work after one */
+    int (*run)(struct tool *t); /* returns the exit status */
+};
+
+/* --- messages (messages.c). Each is one text, to which a newline is added ---------------------- */
+
+/* Control characters other than newlines are escaped. */
+__attribute__((format(printf, 1, 2))) void tool_say(const char *format, ...);
+
+/* "SPEAKER: warning: …" */
+__attribute__((format(printf, 2, 3))) void tool_warn(const struct tool *t, const char *format, ...);
+
+/* "SPEAKER: …". Returns `status`. */
+__attribute__((format(printf, 3, 4))) int tool_fail(const struct tool *t, int status,
+                                                    const char *format, ...);
+
+/* Also says where the help is. Returns STATUS_USAGE. */
+__attribute__((format(printf, 2, 3))) int tool_misused(const struct tool *t, const char *format,
+                                                       ...);
+
+/* Says that the subcommand does not know this word, without the password of an address. Returns STATUS_USAGE. */
+int tool_unknown_word(const struct tool *t, const char *word);
+
+/* steps_go_ahead() for t->steps. */
+int tool_go_ahead(struct tool *t);
+
+/* Whether a person is at this standard stream, also through a container. */
+bool tool_is_terminal(int fd);
+
+/* Prints the question, and reads one line, without its end. At the end of the input, the answer is empty. */
+void tool_ask(const char *question, char *answer, size_t answer_bytes);
+
+/* Adds " [y/N] ". */
+bool tool_agrees(const char *question);
+
+/* Writes a command as the user would have to type it, with the variables that choose the cluster, and returns `out`.
+ * node: for -n; NULL = none. words: the subcommand and its arguments, up to a NULL. */
+const char *tool_command(const struct tool *t, const struct tool_node *node,
+                         const char *const *words, char out[TOOL_COMMAND_BYTES]);
+
+/* On a terminal, shows "3 of 9 MiB" in one line that it overwrites. Begins zeroed, but for `total_bytes`; 0 = unknown. */
+struct meter {
+    uint64_t total_bytes, bytes;
+};
+void meter_add(struct meter *m, size_t bytes);
+void meter_end(struct meter *m);
+
+/* --- arguments (arguments.c) ------------------------------------------------------------------ */
+
+/* Sets `words` and the nodes, and checks the variables. Returns the exit status. */
+int tool_read_arguments(struct tool *t, char **arguments);
+
+/* If **at is "OPTION=VALUE", or OPTION, returns the value; "" if it is missing. Then *at is the last word that was used.
+ * Returns NULL for other words. */
+const char *tool_option_value(char ***at, const char *option);
+
+/* KV_NODES, or its default. */
+const char *tool_nodes_text(void);
+
+/* NULL if KV_NODES has no such name. */
+const struct tool_node *tool_find_node(const struct tool *t, const char *name);
+
+/* True for "redis://…" and other words with a scheme. */
+bool tool_is_address(const char *word);
+
+/* --- nodes (nodes.c) -------------------------------------------------------------------------- */
+
+/* Connects and logs in. The caller closes `r`, also after a failure. Says nothing, and returns r->status. Until a call
+ * of remote_query() has succeeded, an answer may take KV_TIMEOUT. */
+int tool_connect(struct tool *t, const struct tool_node *node, struct remote *r);
+
+/* The same, and then r->info has the fields that kv-cli.sh calls INFO, such as "state" and "peers_linked". */
+int tool_look(struct tool *t, const struct tool_node *node, struct remote *r);
+
+/* Says why a connection has failed, and what may help. Returns r->status. */
+int tool_complain(const struct tool *t, const struct tool_node *node, const struct remote *r);
+
+/* A node that has just started serves clients when it has what its peers have. Waits 30 s at most for t->node. */
+void tool_await_joined(struct tool *t);
+
+/* --- temporary files (temporary.c) ------------------------------------------------------------ */
+
+/* TMPDIR, or its default. */
+const char *tool_temporary_directory(void);
+
+/* Opens a private file there, to write and read. It has no name, so it goes with the process. NULL, with errno. */
+FILE *tool_temporary_file(void);
+
+/* Says that `what` could not be copied there. error: an errno. consequence: such as "; nothing was written", or "".
+ * Returns STATUS_FAILED. */
+int tool_cannot_copy(const struct tool *t, const char *what, int error, const char *consequence);
+
+/* --- the end, also by SIGINT, SIGTERM or SIGHUP (ending.c) ------------------------------------ */
+
+/* Sets what is said last, however the tool ends; "" = nothing. */
+__attribute__((format(printf, 2, 3))) void tool_last_words(struct tool *t, const char *format, ...);
+
+/* Sets a file that is removed then; "" = none. */
+void tool_unfinished(struct tool *t, const char *path);
+
+/* Around run(). */
+void tool_begin(struct tool *t);
+void tool_end(struct tool *t);
+
+#endif
