@@ -119,4 +119,5 @@ def test_a_node_that_was_never_a_member_brings_its_data(kv):
     lone.stop().options["peers"] = peers
     lone.start()
     wait_voters(nodes)
-    assert ask(others[0], "GET", "own") == b"v"
+    # Joined clusters merge their data, which need not be done when the voters are settled.
+    eventually(lambda: ask(others[0], "GET", "own") == b"v", 20, "the cluster has the key")
