@@ -1,0 +1,35 @@
+/* A parcel is a plain backup, as RESTORE takes it. These functions make parcels of the files that users have.
+ *
+ * Each returns an exit status, and has printed the reason unless it is 0. */
+#ifndef KV_TOOLS_RESTORE_PARCEL_H
+#define KV_TOOLS_RESTORE_PARCEL_H
+
+#include "../shared/tool.h"
+
+struct parcel {
+    const char *name; /* borrowed, for messages */
+    FILE *file; /* can seek, and is flushed; its position does not matter. NULL = none */
+};
+
+struct unpacking {
+    bool takes_json; /* JSON lines instead of a backup */
+    bool skips_unsupported; /* of a dump.rdb */
+    uint32_t databases; /* that the nodes have */
+};
+
+/* Verifies a backup or a dump.rdb, which may be packed by zstd or gzip. Unless it is a plain backup in a regular file, it
+ * is converted into a temporary file. path: borrowed as the name; "-" = stdin. */
+int parcel_open(struct tool *t, const char *path, const struct unpacking *how, struct parcel *p);
+
+/* The same for a stream, from its position. in: borrowed. The caller has set p->name. */
+int parcel_convert(struct tool *t, FILE *in, const struct unpacking *how, struct parcel *p);
+
+/* Also takes a parcel that is zeroed. */
+void parcel_close(struct parcel *p);
+
+/* Writes one backup with the newest data of each slot, and flushes `out`. It names the slots that the parcels account
+ * for. Unless `is_partial`, these must be all. parcels: borrowed. */
+int parcel_join(struct tool *t, const struct parcel *parcels, size_t count, bool is_partial,
+                FILE *out);
+
+#endif
