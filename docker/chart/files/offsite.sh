@@ -48,12 +48,14 @@ list_files() {
 
 unsent() { grep -vxFf "$mark.sent"; }
 
-# Sets the target, and forgets what was sent elsewhere. Every ten minutes, it forgets all: a lifecycle rule may have removed files.
+# Sets the target, and forgets what was sent elsewhere. Ten minutes after it has last done so, it forgets all, so that
+# check_target asks for each file again: a lifecycle rule may have removed some.
 use_branch() { # NUMBER
-    branch=$1 target=$home
+    branch=$1 target=$home now=$(date +%s)
     [ "$branch" = 1 ] || target=$home/branch-$branch
-    heading="$target $(($(date +%s) / 600))"
-    grep -qsxF -- "$heading" "$mark.sent" || { echo "$heading" >"$mark.sent" && echo "$branch" >"$mark.branch"; }
+    read -r since sent_to 2>/dev/null <"$mark.sent" && [ "$sent_to" = "$target" ] &&
+        [ "$since" -le "$now" ] && [ "$since" -gt $((now - 600)) ] && return
+    echo "$now $target" >"$mark.sent" && echo "$branch" >"$mark.branch"
 }
 
 # Starts rclone for the files in a list. It asks for each file by name, because the bucket may hold very many.
@@ -69,24 +71,33 @@ await_small() { # for the last process, which a signal then ends, too
     return "$status"
 }
 
-# A copy takes a timeout for a missing file, and goes on. With many files, it would wait for hours without a word.
-# Other errors are left to the copy: keys that may not list get one for each missing file.
-target_answers() { # LIST
-    sed 's/ [0-9]* [0-9]*$//;q' "$1" >"$mark.probe"
-    rclone lsf -R --no-traverse --files-from-raw "$mark.probe" -- "$target" >"$mark.check" 2>&1 &
-    await_small || ! grep -i timeout "$mark.check" >&2 || fail "rclone could not copy to $target, which does not answer"
+# Lists in $mark.found those of the names that the target has.
+look_up() { # NAMES
+    rclone lsf -R --files-only --no-traverse --checkers 32 --files-from-raw "$1" -- "$target" >"$mark.found" &
+    await_small || fail "rclone could not copy to $target, which does not answer whether it has the files"
 }
 
 # A disk that was rolled back repeats the names of files, with other contents. The two histories must not share a folder.
-# Returns 2 if the target has a file of the list with another size or time.
-check_target() { # LIST
-    [ -s "$1" ] || return 0
-    target_answers "$1" || return
-    start_copy "$1" --dry-run >"$mark.check" 2>&1
+compare_found() {
+    [ -s "$mark.found" ] || return 0
+    start_copy "$mark.found" --dry-run >"$mark.check" 2>&1
     ! await_small || return 0
     ! grep -q 'immutable file modified' "$mark.check" || return 2
     grep -v 'dry-run' "$mark.check" >&2
     fail "rclone could not copy all files to $target"
+}
+
+# The files of the list that the target has count as sent. Returns 2 if one of them has another size or time there.
+# A silent target is asked for one file only. rclone 1.60 hangs if look-ups fail, and each checker has over two names.
+check_target() { # LIST
+    first=1 last=1
+    while sed -n "$first,${last}s/ [0-9]* [0-9]*\$//p" "$1" >"$mark.batch" || return; do
+        [ -s "$mark.batch" ] || return 0
+        look_up "$mark.batch" && compare_found || return
+        awk 'FILENAME == ARGV[1] { found[$0] = 1; next } { file = $0; sub(/ [0-9]+ [0-9]+$/, "") } $0 in found { print file }' \
+            "$mark.found" "$1" >>"$mark.sent"
+        first=$((last + 1)) last=$((last + 64))
+    done
 }
 
 choose_target() {
@@ -108,9 +119,11 @@ finish_copy() { # LIST PID
     done <"$1" >>"$mark.sent"
 }
 
+list_segments() { grep -Ev "$large" "$mark.files" | unsent >"$mark.small"; }
+
 copy_segments() { # [checked]
-    grep -Ev "$large" "$mark.files" | unsent >"$mark.small" || return 0
-    [ $# = 1 ] || check_target "$mark.small" || return
+    [ $# = 1 ] || ! list_segments || check_target "$mark.small" || return
+    list_segments || return 0
     start_copy "$mark.small" --order-by=name
     small_pid=$!
     finish_copy "$mark.small" "$small_pid"

@@ -12,7 +12,7 @@ import pytest
 
 from bucket import SECRET, Bucket, Copier
 from clitest import Cli
-from kvtest import BINARY, REPOSITORY, eventually, free_ports
+from kvtest import BINARY, FAKETIME, REPOSITORY, eventually, free_ports
 
 GUIDE = (REPOSITORY / "docs/guide/offsite.md").read_text()
 
@@ -153,6 +153,33 @@ def test_segments_do_not_wait_for_a_base_and_only_the_first_base_is_needed(copie
         assert copier.process.wait(60) == 0
         copier.mark.unlink()
     assert len(copied(copier)) == 6
+
+
+def clock_at(unix_s):
+    """The variables that set the clock of a copier, but not the times of files."""
+    return {"LD_PRELOAD": FAKETIME, "FAKETIME": f"{unix_s - time.time():+.0f}", "NO_FAKE_STAT": 1}
+
+
+def test_a_file_that_has_left_the_bucket_is_sent_again_ten_minutes_after_the_last_check(copiers, put, tmp_path):
+    put(numbered("journal", 1))
+    copier, sent = copiers(OFFSITE_REMOTE=tmp_path / "far"), tmp_path / "far/node1" / numbered("journal", 1)
+    checked_s = time.time() // 600 * 600 - 200
+    assert copier.once(**clock_at(checked_s)) == 0
+    for later_s, is_checked in (300, False), (900, True), (1200, False), (0, True):  # at last, the clock goes back
+        sent.unlink(missing_ok=True)
+        assert copier.once(**clock_at(checked_s + later_s)) == 0 and sent.exists() == is_checked
+
+
+def test_a_first_base_that_the_bucket_has_does_not_wait_for_the_second(copiers, put, tmp_path):
+    put(numbered("base", 1, 1))
+    put(numbered("journal", 1))
+    copier = copiers(OFFSITE_REMOTE=tmp_path / "far")
+    assert copier.once(**clock_at(time.time() - 700)) == 0
+    copier.mark.unlink()
+    put(numbered("base", 2, 2), size=10**7)
+    copier.start(RCLONE_BWLIMIT="1k")
+    eventually(copier.mark.exists, 20, "a complete copy without the second base")
+    assert copier.process.poll() is None
 
 
 def test_a_history_that_gives_way_during_a_slow_copy_is_no_success(copiers, put, tmp_path):
