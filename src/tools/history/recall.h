@@ -1,0 +1,99 @@
+/* Recalls an earlier moment: chooses among all histories of some places, and makes a backup of that moment for each shard.
+ * docs/internals/rewind.md has the rules.
+ *
+ * These functions print what they have chosen, their warnings, and the details of a refusal to standard error. The caller
+ * prints `reason`, and decides only by the fields. */
+#ifndef KV_TOOLS_HISTORY_RECALL_H
+#define KV_TOOLS_HISTORY_RECALL_H
+
+#include "kv/base/buffer.h"
+#include "kv/client/shard_map.h"
+#include "kv/tools/when.h"
+
+#include <stdio.h>
+
+#define RECALL_REASON_BYTES 1024u
+
+/* A data directory, or a tree of copies such as a bucket, which may have several shards. The texts are borrowed. */
+struct recall_place {
+    const char *name; /* of the node, or the directory as the user has typed it */
+    const char *directory;
+    const char *shard; /* of the node; NULL or "" = the history says it, if there is one */
+    bool is_node; /* -n picks it; otherwise --from does */
+    bool lacks_majority; /* its node runs, but is not current */
+};
+
+/* A rewind that a message suggests. It has the user's --match, --keep-new and --inexact, unless `options` replaces them. */
+struct recall_command {
+    const char *when;
+    const char *node; /* for -n, in place of the user's -n and --from; NULL = see `from` */
+    const char *const *
+        from; /* in place of the user's --from; ends with NULL. NULL = as the user has given them */
+    const char *options; /* words that need no quotes; NULL = those of the user */
+};
+
+struct recall_request {
+    const struct recall_place *places; /* borrowed until recall_close(); the running nodes first */
+    size_t place_count;
+    const char *when; /* "before-flush", "latest", or what when_parse() reads */
+    bool inexact; /* --inexact: the user accepts parts of requests, and an early end */
+    bool
+        can_consent; /* a question follows, or nothing is written: --try, or neither --yes nor --output */
+    bool is_for_file; /* --output: the backup of a single shard need not name its slots */
+    /* Prints a command that the user can paste, without indentation or newline. */
+    void (*print_command)(void *owner, const struct recall_command *command, FILE *out);
+    void *owner;
+};
+
+enum recall_fate {
+    RECALL_REWOUND, /* it has a backup */
+    RECALL_SPARED, /* before-flush does not mean it, so it must stay as it is */
+    RECALL_HAD_NO_SLOTS /* at that time: the keys of its present slots are in the backups of other shards */
+};
+
+/* A shard, or a cluster without shards. */
+struct recall_shard {
+    char name[SHARD_NAME_BYTES + 1]; /* "" = none */
+    enum recall_fate fate;
+    const struct recall_place *place; /* the chosen one; of a spared shard, the first one */
+    /* The other fields are only for RECALL_REWOUND. */
+    FILE *backup; /* owned; has no name, and is at its start */
+    uint64_t reached_ms; /* of its newest write */
+    uint64_t keys;
+    bool names_slots; /* false: it is the only backup, and is of a cluster that had no shards */
+    uint8_t slots[SHARD_SLOTS]; /* 1 = it has all keys of the slot. All are 1 unless names_slots */
+    uint32_t sides_left_out; /* of a partition; the messages say how to get their keys */
+    uint32_t user_count;
+    struct buffer users; /* the stored users of that moment, as node_users_replace() takes them */
+};
+
+struct recall {
+    struct allocator allocator;
+    struct recall_shard *shards; /* owned; sorted by name */
+    size_t shard_count, backup_count; /* after RECALL_DONE, there is at least one backup */
+    char when[WHEN_TEXT_BYTES]; /* means the same moment in a later command, unlike "10m" */
+    bool
+        needs_consent; /* it is inexact or ends early, so a later command with --yes needs --inexact */
+    char reason
+        [RECALL_REASON_BYTES]; /* unless RECALL_DONE: one sentence, without a prefix or a period */
+};
+
+enum recall_outcome {
+    RECALL_DONE,
+    RECALL_REFUSED, /* the histories lack the moment, have forked, or need consent */
+    RECALL_FAILED, /* a file cannot be read or written, or memory has run out */
+    RECALL_MISUSED /* `when` is no time */
+};
+
+/* Makes the backups in TMPDIR. r: the caller's memory, which must not move; call recall_close() after each outcome. */
+enum recall_outcome recall_moment(struct recall *r, const struct recall_request *request);
+void recall_close(struct recall *r);
+
+/* Prints the times and flushes of each shard to standard output. Uses only the places of the request.
+ *
+ * has_flush  out: before-flush has something to undo
+ * reason     out: as in struct recall */
+enum recall_outcome recall_list(const struct recall_request *request, bool *has_flush,
+                                char reason[RECALL_REASON_BYTES]);
+
+#endif
