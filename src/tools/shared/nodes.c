@@ -27,7 +27,7 @@ int tool_connect(struct tool *t, const struct tool_node *node, struct remote *r)
 int tool_look(struct tool *t, const struct tool_node *node, struct remote *r)
 {
     tool_connect(t, node, r);
-    remote_query(r, "INFO simple-kv");
+    remote_query(r, "INFO everything");
     if (remote_field(r, "peers_linked").size == 0)
         remote_fail(r, STATUS_SERVER, "what answers there is not simple-kv");
     return r->status;
