@@ -1,0 +1,188 @@
+#include "current.h"
+
+#include <inttypes.h>
+
+bool current_reaches_majority(const struct remote *node)
+{
+    if (remote_field(node, "reaches_majority").size > 0)
+        return remote_field_is(node, "reaches_majority", "1");
+    /* Before 0.5.0, a node does not say so itself. */
+    return 2 * remote_number(node, "peers_linked") >= remote_number(node, "peers_expected");
+}
+
+bool current_has_all_writes(const struct remote *node)
+{
+    bool joins = remote_field(node, "state").size > 0 ? remote_field_is(node, "state", "joining")
+                                                      : remote_field_is(node, "loading", "1");
+    return node->status == 0 && !joins && current_reaches_majority(node);
+}
+
+/* --- another node ----------------------------------------------------------------------------- */
+
+/* Looks for a line that begins "name=NAME address=ADDRESS" with either of the two. */
+static bool lists_peer(struct bytes peers, struct bytes name, const char *address)
+{
+    while (peers.size > 0) {
+        struct bytes line = bytes_take_until(&peers, '\n');
+        struct bytes its_name = bytes_take_word(&line), its_address = bytes_take_word(&line);
+        if (bytes_equal(bytes_take_until(&its_name, '='), bytes_text("name")) &&
+            bytes_equal(bytes_take_until(&its_address, '='), bytes_text("address")) &&
+            (bytes_equal(its_name, name) || bytes_equal(its_address, bytes_text(address))))
+            return true;
+    }
+    return false;
+}
+
+/* What is known of the cluster of a node that cannot be used. KV_NODES may also list other shards, whose nodes can have
+ * the same names. */
+struct kin {
+    char shard[SHARD_NAME_BYTES + 1];
+    const struct buffer *peers; /* the reply to PEERS; NULL = the node does not answer */
+};
+
+static void copy_shard_name(const struct remote *node, char name[SHARD_NAME_BYTES + 1])
+{
+    struct bytes shard = remote_field(node, "shard");
+    snprintf(name, SHARD_NAME_BYTES + 1, "%.*s", (int)shard.size,
+             shard.size > 0 ? (const char *)shard.data : "");
+}
+
+static bool can_stand_in(const struct kin *k, const struct tool_node *node, const struct remote *r)
+{
+    return current_has_all_writes(r) && remote_number(r, "peers_linked") > 0 &&
+           bytes_equal(remote_field(r, "shard"), bytes_text(k->shard)) &&
+           (k->peers == NULL ||
+            lists_peer(buffer_bytes(k->peers), remote_field(r, "name"), node->address));
+}
+
+static void choose_stand_in(struct tool *t, const struct kin *k, struct current *c)
+{
+    const struct tool_node *first = t->node;
+    for (size_t i = 0; i < t->node_count && t->node == first; i++) {
+        const struct tool_node *node = &t->nodes[i];
+        struct remote r;
+        if (node == first)
+            continue;
+        if (tool_look(t, node, &r) == 0 && can_stand_in(k, node, &r)) {
+            tool_say("%s %s; reading from %s", first->name,
+                     c->is_stale ? "is cut off, or still joins" : "does not answer", node->name);
+            *c = (struct current){.is_empty = remote_field_is(&r, "keys", "0")};
+            t->node = node;
+        }
+        remote_close(&r);
+    }
+}
+
+struct current current_choose_node(struct tool *t)
+{
+    struct remote r;
+    struct kin k = {0};
+    bool answers = tool_look(t, t->node, &r) == 0;
+    struct current c = {.is_stale = answers && !current_has_all_writes(&r),
+                        .is_empty = answers && remote_field_is(&r, "keys", "0")};
+    if (c.is_stale) {
+        copy_shard_name(&r, k.shard);
+        remote_query(&r, "PEERS");
+        k.peers = &r.info;
+    }
+    /* A node that refuses runs, and the tool gets its own answer. */
+    if (t->named == NULL && (answers ? c.is_stale : !remote_refused_with(&r, "")))
+        choose_stand_in(t, &k, &c);
+    remote_close(&r);
+    return c;
+}
+
+/* --- shards ----------------------------------------------------------------------------------- */
+
+/* If the node has another port than the one in KV_NODES, it is in a container. */
+static uint64_t leader_port_from_outside(const struct remote *node)
+{
+    uint64_t port = remote_number(node, "leader_port");
+    bool is_published = !remote_field_is(node, "tcp_port", node->address.port) &&
+                        remote_field(node, "leader_port_published").size > 0;
+    return port != 0 && is_published ? remote_number(node, "leader_port_published") : port;
+}
+
+/* Before 0.5.0, only the leader port shows the other shards. */
+static void count_old_shards(struct tool *t, uint64_t leader_port, struct current_shard *s)
+{
+    struct tool_node leader = *t->node;
+    struct remote r;
+    if (leader_port == 0) {
+        s->name[0] = '\0';
+        return;
+    }
+    int host_bytes = (int)(strrchr(t->node->address, ':') - t->node->address);
+    snprintf(leader.address, sizeof leader.address, "%.*s:%" PRIu64, host_bytes, t->node->address,
+             leader_port);
+    tool_connect(t, &leader, &r);
+    remote_query(&r, "RESHARD");
+    bool has_own = false;
+    struct bytes names = remote_field(&r, "with_slots");
+    for (struct bytes name; (name = bytes_take_word(&names)).size > 0; s->count++)
+        has_own |= bytes_equal(name, bytes_text(s->name));
+    if (s->count == 1 && has_own)
+        s->name[0] = '\0';
+    remote_close(&r);
+}
+
+/* After the version, each shard has a line with its name and nodes. With only --cluster-enabled, it has no nodes. */
+static uint32_t count_shards_with_nodes(struct bytes map)
+{
+    uint32_t count = 0;
+    bytes_take_until(&map, '\n');
+    for (struct bytes line; (line = bytes_take_until(&map, '\n')).size > 0;) {
+        bytes_take_word(&line);
+        count += bytes_take_word(&line).size > 0;
+    }
+    return count;
+}
+
+/* The caller closes `r`, which has the failure if the node does not tell. */
+static struct current_shard ask_for_shard(struct tool *t, struct remote *r)
+{
+    struct current_shard s = {0};
+    if (tool_look(t, t->node, r) == 0)
+        copy_shard_name(r, s.name);
+    if (s.name[0] == '\0')
+        return s;
+    uint64_t leader_port = leader_port_from_outside(r);
+    remote_query(r, "RESHARD MAP");
+    /* The replies of 0.3.0 and 0.4.0. */
+    if (remote_refused_with(r, "ERR wrong number") ||
+        remote_refused_with(r, "ERR This instance has cluster support") ||
+        remote_refused_with(r, "ERR slots move only")) {
+        r->status = 0;
+        count_old_shards(t, leader_port, &s);
+    } else if (r->status == 0) {
+        s.count = count_shards_with_nodes(buffer_bytes(&r->info));
+        s.shows_map = s.count > 0;
+        if (!s.shows_map)
+            s.name[0] = '\0';
+    }
+    return s;
+}
+
+struct current_shard current_find_shard(struct tool *t)
+{
+    struct remote r;
+    struct current_shard s = ask_for_shard(t, &r);
+    remote_close(&r);
+    return s;
+}
+
+int current_require_shard(struct tool *t, const char *what, bool insists, struct current_shard *s)
+{
+    struct remote r;
+    int status = 0;
+    *s = ask_for_shard(t, &r);
+    if (r.status != 0 && (insists || s->name[0] != '\0' || !remote_refused_with(&r, "")))
+        status = tool_complain(t, t->node, &r);
+    else if (s->name[0] != '\0' && !s->shows_map)
+        status = tool_fail(t, STATUS_FAILED,
+                           "%s belongs to shard %s, and is older than 0.5.0, so %s could miss "
+                           "keys; upgrade the nodes first",
+                           t->node->name, s->name, what);
+    remote_close(&r);
+    return status;
+}

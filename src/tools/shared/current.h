@@ -1,0 +1,36 @@
+/* Finds a node that has the current data, and the shard that a node belongs to. */
+#ifndef KV_TOOLS_SHARED_CURRENT_H
+#define KV_TOOLS_SHARED_CURRENT_H
+
+#include "tool.h"
+
+/* These two take a node after tool_look(). The second also demands that it has finished joining. */
+bool current_reaches_majority(const struct remote *node);
+bool current_has_all_writes(const struct remote *node);
+
+/* What is known of the chosen node; both are false if it does not tell. */
+struct current {
+    bool is_stale; /* it may lack writes */
+    bool is_empty; /* it has no keys */
+};
+
+/* If t->node is down or stale, and -n has not named it, sets t->node to a current node of the same cluster, and says so. */
+struct current current_choose_node(struct tool *t);
+
+struct current_shard {
+    char name[SHARD_NAME_BYTES + 1]; /* "" = there are no shards */
+    uint32_t count; /* of all shards; 0 = unknown */
+    bool shows_map; /* a node before 0.5.0 does not */
+};
+
+/* Asks t->node, and says nothing. If the node does not tell, the result has what is known. */
+struct current_shard current_find_shard(struct tool *t);
+
+/* The same, but fails unless there are no shards, or the node shows its map. Returns the exit status.
+ *
+ * what       needs to know, such as "restore"
+ * insists    also fail if the node refuses INFO. Otherwise it then counts as a node without shards, so that the tool's
+ *            own command gets its own answer. */
+int current_require_shard(struct tool *t, const char *what, bool insists, struct current_shard *s);
+
+#endif

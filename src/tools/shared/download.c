@@ -1,0 +1,70 @@
+#include "download.h"
+
+#include "kv/disk/segment_reader.h"
+
+#include <errno.h>
+#include <inttypes.h>
+
+/* Returns how many bytes at the front are verified, or an error. */
+static int64_t verify_arrived(struct segment_reader *reader, struct bytes in)
+{
+    struct segment_entry e;
+    int64_t size = 1, verified = 0;
+    while (size > 0 && !reader->complete) {
+        struct bytes rest = bytes_after(in, (size_t)verified);
+        size = reader->offset == 0 ? segment_reader_begin(reader, rest, false)
+                                   : segment_reader_next(reader, rest, false, &e);
+        verified += size;
+    }
+    return size < 0 ? size : verified;
+}
+
+static enum download_end download_broken(struct upstream *io, const struct segment_reader *reader,
+                                         const char *how)
+{
+    upstream_fail(io, "the backup %s at offset %" PRIu64, how, reader->offset);
+    return DOWNLOAD_BROKEN;
+}
+
+static enum download_end download_rest(struct upstream *io, FILE *out, struct meter *meter)
+{
+    struct segment_reader reader = {0};
+    for (;;) {
+        struct bytes in = buffer_bytes(&io->replies);
+        int64_t size = verify_arrived(&reader, in);
+        if (size < 0)
+            return download_broken(
+                io, &reader, size == -EBADMSG ? "is damaged" : "is of another format version");
+        if (fwrite(in.data, 1, (size_t)size, out) != (size_t)size)
+            return DOWNLOAD_UNWRITTEN;
+        buffer_consume(&io->replies, (size_t)size);
+        meter_add(meter, (size_t)size);
+        if (reader.complete)
+            return fflush(out) == 0 ? DOWNLOAD_WHOLE : DOWNLOAD_UNWRITTEN;
+        if (upstream_read_more(io) != 0)
+            return BIO_should_retry(io->in) ? DOWNLOAD_SILENT
+                                            : download_broken(io, &reader, "is cut off");
+    }
+}
+
+enum download_end download_backup(struct remote *node, FILE *out)
+{
+    struct upstream *io = &node->io;
+    struct meter meter = {0};
+    buffer_consume(&io->replies, io->parsed);
+    io->parsed = 0;
+    io->is_known = false;
+    io->timeout_s = DOWNLOAD_PATIENCE * upstream_timeout_s();
+    remote_ask(node, "BACKUP", 0, NULL);
+    if (node->status == 0 && upstream_read_more(io) != 0)
+        node->status = STATUS_CONNECT;
+    if (node->status == 0 && buffer_bytes(&io->replies).data[0] != (uint8_t)SEGMENT_MAGIC[0])
+        remote_read(node, (uint8_t)SEGMENT_MAGIC[0]); /* fails, with the node's reason */
+    if (node->status != 0)
+        return DOWNLOAD_REFUSED;
+    enum download_end end = download_rest(io, out, &meter);
+    int error = errno;
+    meter_end(&meter);
+    errno = error;
+    return end;
+}

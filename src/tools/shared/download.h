@@ -1,0 +1,22 @@
+/* Takes a backup from a node, and verifies it as it passes. */
+#ifndef KV_TOOLS_SHARED_DOWNLOAD_H
+#define KV_TOOLS_SHARED_DOWNLOAD_H
+
+#include "tool.h"
+
+/* A node may be silent for so many times KV_TIMEOUT, because a long command of another client holds up the backup.
+ * src/cli/backup.sh has the same number. */
+#define DOWNLOAD_PATIENCE 12
+
+enum download_end {
+    DOWNLOAD_WHOLE,
+    DOWNLOAD_REFUSED, /* the remote has failed before the backup began */
+    DOWNLOAD_BROKEN, /* cut off or damaged; node->io.reason says how */
+    DOWNLOAD_SILENT, /* node->io.reason says for how long */
+    DOWNLOAD_UNWRITTEN /* errno says why */
+};
+
+/* Sends BACKUP, and writes the backup to `out`, which it flushes. The connection is of no use afterwards. */
+enum download_end download_backup(struct remote *node, FILE *out);
+
+#endif
