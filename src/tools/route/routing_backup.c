@@ -1,83 +1,90 @@
-/* Joins the backups of all shards into one. */
+#include "routing_backup.h"
+
+#include "../shared/download.h"
 #include "kv/formats/flat_file.h"
 #include "routing.h"
 
 #include <errno.h>
 #include <inttypes.h>
+#include <stdlib.h>
 #include <unistd.h>
 
 /* How often a backup asks the shards for slots that were moving. */
 #define BACKUP_ROUNDS 10u
 
-/* The node ends the connection after the backup, and only the end mark shows that it is whole. */
-static int download(struct remote *n, struct source *s, struct allocator *allocator)
+struct joining {
+    struct routing_backup *b;
+    struct routing *r;
+    struct source shard;
+};
+
+static bool joining_goes_on(const struct joining *j)
 {
-    remote_ask(n, "BACKUP", 0, NULL);
-    while (n->status == 0 && upstream_read_more(&n->io) == 0) {
-        struct bytes got = buffer_bytes(&n->io.replies);
-        if (ftello(s->file) == 0 && got.data[n->io.parsed] == '-')
-            remote_read(n, 0);
-        else if (fwrite(got.data + n->io.parsed, got.size - n->io.parsed, 1, s->file) != 1)
-            return -errno;
-        buffer_truncate(&n->io.replies, n->io.parsed = 0);
-    }
-    return fflush(s->file) != 0 ? -errno : pour_survey(s, allocator);
+    return j->r->steps.status == 0 && j->b->write_error == 0 && j->b->temporary_error == 0;
 }
 
-/* The file that this backup replaces may have the only copy of a shard's keys. kv-cli.sh looks for this message. */
-static void tell_loss(const struct source *s, const struct source *before)
+/* False unless j->shard has a whole backup. If slots move meanwhile, the node cuts it off, and that is no failure. */
+static bool fetch_shard(struct joining *j, struct remote *n)
 {
-    uint64_t had = 0, has = 0;
-    for (uint32_t slot = 0; slot < SHARD_SLOTS; slot++) {
-        had += s->gives[slot] * before->keys[slot];
-        has += s->gives[slot] * s->keys[slot];
-    }
-    if (has * 10 < had)
-        fprintf(stderr,
-                "%s has %" PRIu64 " keys, but the old file has %" PRIu64 " in these slots\n",
-                s->name, has, had);
-}
-
-/* Adds the missing slots that the shard has. If slots move meanwhile, its backup is cut off, and they stay missing. */
-static void back_up_shard(struct routing *r, struct remote *n, struct source *s)
-{
-    *s = (struct source){.name = n->name, .file = flat_file_temporary(), .home = r->sinks};
-    int error = s->file == NULL ? -errno : download(n, s, &r->allocator);
-    if (steps_take_failure(&r->steps, n, NULL) && error != -EBADMSG)
-        routing_object_to_error(r, "the temporary file in TMPDIR", error);
-    if (error == 0 && !s->slots.are_stated)
+    struct routing *r = j->r;
+    FILE *file = flat_file_temporary();
+    j->shard = (struct source){.name = n->name, .file = file, .home = r->sinks};
+    enum download_end end = file == NULL ? DOWNLOAD_UNWRITTEN : download_backup(n, file);
+    if (end == DOWNLOAD_UNWRITTEN)
+        j->b->temporary_error = errno;
+    if (end == DOWNLOAD_SILENT)
+        n->status = STATUS_CONNECT;
+    if (!steps_take_failure(&r->steps, n, NULL) || end != DOWNLOAD_WHOLE)
+        return false;
+    routing_object_to_error(r, "the temporary file in TMPDIR",
+                            pour_survey(&j->shard, &r->allocator));
+    if (r->steps.status == 0 && !j->shard.slots.are_stated)
         steps_object(
             &r->steps, STATUS_FAILED, n->name,
             "its backup names no slots: its leader is older than 0.5.0, or cannot trust its map");
-    for (uint32_t slot = 0; slot < SHARD_SLOTS && error == 0; slot++) {
-        s->gives[slot] &= r->missing[slot];
-        r->missing[slot] ^= s->gives[slot];
+    return r->steps.status == 0;
+}
+
+/* The kv-cli.sh of 0.5.0 looks for the words of both messages. */
+static void tell_losses(struct routing_backup *b, const struct source *s)
+{
+    uint64_t had = 0, has = 0;
+    for (uint32_t slot = 0; slot < SHARD_SLOTS && b->keys_before != NULL; slot++) {
+        had += s->gives[slot] * b->keys_before[slot];
+        has += s->gives[slot] * s->keys[slot];
     }
-    /* One key through the local port must not stop all backups. kv-cli.sh looks for this message, and fails at its end. */
-    if (error == 0 && s->strays > 0)
+    /* One key through the local port must not stop all backups. */
+    b->strays += s->strays;
+    if (s->strays > 0)
         fprintf(stderr, "%s: the file lacks %" PRIu64 " keys that are on the wrong shard\n",
-                n->name, s->strays);
-    if (error == 0)
-        tell_loss(s, &r->sources[0]);
-    if (error == 0 && r->steps.status == 0)
-        routing_object_to_error(r, "cannot write",
-                                pour(s, (uint8_t[SHARD_SLOTS]){0}, r->sinks, &r->allocator));
+                s->name, s->strays);
+    if (has * 10 >= had)
+        return;
+    b->shrunk_shards++;
+    fprintf(stderr, "%s has %" PRIu64 " keys, but the old file has %" PRIu64 " in these slots\n",
+            s->name, has, had);
+}
+
+/* Adds the missing slots that the shard has. */
+static void back_up_shard(struct joining *j, struct remote *n)
+{
+    struct routing *r = j->r;
+    struct source *s = &j->shard;
+    if (fetch_shard(j, n)) {
+        for (uint32_t slot = 0; slot < SHARD_SLOTS; slot++) {
+            s->gives[slot] &= r->missing[slot];
+            r->missing[slot] ^= s->gives[slot];
+        }
+        tell_losses(j->b, s);
+        j->b->write_error = -pour(s, (uint8_t[SHARD_SLOTS]){0}, r->sinks, &r->allocator);
+    }
     pour_close(s);
 }
 
-int routing_back_up(struct routing *r)
+static void back_up_missing_slots(struct joining *j)
 {
-    struct source *before = &r->sources[r->source_count++];
-    *before = (struct source){.name = "the old file", .file = isatty(STDIN_FILENO) ? NULL : stdin};
-    if (before->file != NULL)
-        pour_survey(before, &r->allocator); /* of a damaged file, the intact part counts */
-    memset(r->missing, 1, SHARD_SLOTS);
-    if (!routing_read_map(r))
-        return steps_go_ahead(&r->steps, stderr);
-    routing_object_to_error(
-        r, "cannot write",
-        pour_begin(r->sinks, stdout, r->missing, remote_time_ms(&r->entrance_node), &r->allocator));
-    for (unsigned round = 0; r->steps.status == 0 && memchr(r->missing, 1, SHARD_SLOTS) != NULL;
+    struct routing *r = j->r;
+    for (unsigned round = 0; joining_goes_on(j) && memchr(r->missing, 1, SHARD_SLOTS) != NULL;
          round++) {
         memset(r->is_concerned, 0, sizeof r->is_concerned);
         sleep(round > 0);
@@ -89,12 +96,61 @@ int routing_back_up(struct routing *r)
             routing_concern_owners(r, r->missing);
         for (uint32_t i = 0; i < r->map.shard_count; i++) {
             if (r->is_concerned[i] &&
-                steps_take_failure(&r->steps, routing_open_shard(r, i), NULL) &&
-                r->steps.status == 0)
-                back_up_shard(r, &r->leaders[i], &r->sources[1]);
+                steps_take_failure(&r->steps, routing_open_shard(r, i), NULL) && joining_goes_on(j))
+                back_up_shard(j, &r->leaders[i]);
         }
     }
-    int error = pour_end(r->sinks, -r->steps.status);
-    routing_object_to_error(r, "cannot write", r->steps.status == 0 ? error : 0);
+}
+
+static void join_backups(struct joining *j)
+{
+    struct routing *r = j->r;
+    memset(r->missing, 1, SHARD_SLOTS);
+    if (!routing_read_map(r))
+        return;
+    uint64_t now_ms = remote_time_ms(&r->entrance_node);
+    j->b->write_error = -pour_begin(r->sinks, j->b->out, r->missing, now_ms, &r->allocator);
+    back_up_missing_slots(j);
+    if (joining_goes_on(j))
+        j->b->write_error = -pour_end(r->sinks, 0);
+    else
+        pour_end(r->sinks, -ECANCELED);
+}
+
+int routing_join_backups(struct routing_backup *b, struct steps *steps)
+{
+    struct joining *j = calloc(1, sizeof *j);
+    struct routing *r = calloc(1, sizeof *r);
+    int status = STATUS_FAILED;
+    if (j != NULL && r != NULL) {
+        j->b = b;
+        j->r = r;
+        r->allocator = allocator_of_c_library();
+        r->entrance = b->entrance;
+        join_backups(j);
+        *steps = r->steps;
+        status = joining_goes_on(j) ? 0 : steps->status != 0 ? steps->status : STATUS_FAILED;
+        remote_close(&r->entrance_node);
+        for (uint32_t i = 0; i < SHARDS_MAX; i++)
+            remote_close(&r->leaders[i]);
+    } else {
+        steps_object(steps, status, NULL, "out of memory");
+    }
+    free(r);
+    free(j);
+    return status;
+}
+
+/* --route backup, which has the old file on stdin. */
+int routing_back_up(struct routing *r)
+{
+    struct source *before = &r->sources[r->source_count++];
+    struct routing_backup b = {.entrance = r->entrance, .out = stdout, .keys_before = before->keys};
+    *before = (struct source){.name = "the old file", .file = isatty(STDIN_FILENO) ? NULL : stdin};
+    if (before->file != NULL)
+        pour_survey(before, &r->allocator); /* of a damaged file, the intact part counts */
+    routing_join_backups(&b, &r->steps);
+    routing_object_to_error(r, "the temporary file in TMPDIR", -b.temporary_error);
+    routing_object_to_error(r, "cannot write", -b.write_error);
     return steps_go_ahead(&r->steps, stderr);
 }

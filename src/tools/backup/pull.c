@@ -1,0 +1,90 @@
+#include "pull.h"
+
+#include "../route/routing_backup.h"
+#include "../shared/download.h"
+
+#include <errno.h>
+
+int pull_prepare(struct tool *t, struct pull *p)
+{
+    struct remote r;
+    if (p->of_all_shards)
+        return 0;
+    p->current = current_choose_node(t);
+    tool_connect(t, t->node, &r);
+    /* A node answers this also while it refuses writes. */
+    int status = remote_run(&r, "COUNT") ? 0 : tool_complain(t, t->node, &r);
+    remote_close(&r);
+    if (status == 0 && p->current.is_stale)
+        tool_warn(t,
+                  "%s does not reach a majority of the nodes, so it may lack their writes (%s "
+                  "status shows which nodes are up)",
+                  t->node->name, t->cli);
+    return status;
+}
+
+static int pull_from_node(struct tool *t, struct pull *p, FILE *out)
+{
+    struct remote r;
+    int status = 0;
+    tool_connect(t, t->node, &r);
+    switch (download_backup(&r, out)) {
+    case DOWNLOAD_WHOLE:
+        break;
+    case DOWNLOAD_REFUSED:
+        status = tool_complain(t, t->node, &r);
+        break;
+    case DOWNLOAD_BROKEN:
+    case DOWNLOAD_SILENT:
+        status = tool_fail(t, STATUS_CONNECT, "the backup of %s was not complete: %s",
+                           t->node->name, r.io.reason);
+        break;
+    case DOWNLOAD_UNWRITTEN:
+        p->write_error = errno;
+        status = STATUS_FAILED;
+        break;
+    }
+    remote_close(&r);
+    return status;
+}
+
+static int pull_from_shards(struct tool *t, struct pull *p, FILE *out)
+{
+    struct routing_backup b = {
+        .entrance = t->node->address, .out = out, .keys_before = p->keys_before};
+    int status = routing_join_backups(&b, &t->steps);
+    p->strays = b.strays;
+    p->shrunk_shards = b.shrunk_shards;
+    p->write_error = b.write_error;
+    if (b.temporary_error != 0)
+        tool_cannot_copy(t, "the backup of a shard", b.temporary_error, "");
+    if (tool_go_ahead(t) != 0)
+        tool_fail(t, status, "the backup of all shards was not complete");
+    return status;
+}
+
+int pull_backup(struct tool *t, struct pull *p, FILE *out)
+{
+    return p->of_all_shards ? pull_from_shards(t, p, out) : pull_from_node(t, p, out);
+}
+
+int pull_to_temporary_file(struct tool *t, struct pull *p, FILE **file)
+{
+    int status = pull_prepare(t, p);
+    *file = NULL;
+    if (status != 0)
+        return status;
+    FILE *out = tool_temporary_file();
+    if (out == NULL)
+        return tool_cannot_copy(t, "the cluster's data", errno, "");
+    status = pull_backup(t, p, out);
+    if (status == 0 && fseeko(out, 0, SEEK_SET) != 0)
+        p->write_error = errno;
+    if (p->write_error != 0)
+        status = tool_cannot_copy(t, "the cluster's data", p->write_error, "");
+    if (status == 0)
+        *file = out;
+    else
+        fclose(out);
+    return status;
+}
