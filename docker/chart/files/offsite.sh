@@ -58,7 +58,7 @@ use_branch() { # NUMBER
     echo "$now $target" >"$mark.sent" && echo "$branch" >"$mark.branch"
 }
 
-# Starts rclone for the files in a list. It asks for each file by name, because the bucket may hold very many.
+# Starts rclone for files that check_target has not found. All requests name a file: the bucket may hold very many.
 start_copy() { # LIST OPTION
     sed 's/ [0-9]* [0-9]*$//' "$1" >"$1.names"
     rclone copy --immutable --no-traverse --files-from-raw "$1.names" "$2" -- "$folder" "$target" &
@@ -71,16 +71,19 @@ await_small() { # for the last process, which a signal then ends, too
     return "$status"
 }
 
-# Lists in $mark.found those of the names that the target has.
+# Lists in $mark.found those of the names that the target has. A copy takes a failed look-up in its destination for a
+# missing file, and overwrites the file despite --immutable. Only a failed look-up in a source is an error.
 look_up() { # NAMES
     rclone lsf -R --files-only --no-traverse --checkers 32 --files-from-raw "$1" -- "$target" >"$mark.found" &
     await_small || fail "rclone could not copy to $target, which does not answer whether it has the files"
 }
 
 # A disk that was rolled back repeats the names of files, with other contents. The two histories must not share a folder.
+# The target is the source of this dry run: see look_up.
 compare_found() {
     [ -s "$mark.found" ] || return 0
-    start_copy "$mark.found" --dry-run >"$mark.check" 2>&1
+    rclone copy --dry-run --immutable --no-traverse --checkers 32 --files-from-raw "$mark.found" -- "$target" "$folder" \
+        >"$mark.check" 2>&1 &
     ! await_small || return 0
     ! grep -q 'immutable file modified' "$mark.check" || return 2
     grep -v 'dry-run' "$mark.check" >&2

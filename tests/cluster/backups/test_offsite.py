@@ -1,5 +1,6 @@
 """Off-site copies: offsite.sh with rclone and SeaweedFS, and the recovery of docs/guide/offsite.md."""
 
+import itertools
 import os
 import re
 import shlex
@@ -126,6 +127,31 @@ def test_the_history_of_a_disk_that_was_rolled_back_gets_its_own_folder(copiers,
     assert copier.once() == 0 and copied(copier) == wanted
     shutil.rmtree(copier.mark.parent)  # as after a reboot
     assert copier.once() == 0 and copied(copier) == wanted
+
+
+@pytest.mark.parametrize("answered, status", [(0, 403), (0, 503), (1, 500)])
+def test_a_failed_look_up_replaces_no_file_and_is_no_success(bucket, copiers, put, answered, status):
+    name, asked = numbered("journal", 1), itertools.count()
+    put(name, size=200)
+    copier = copiers(RCLONE_LOW_LEVEL_RETRIES=1)
+
+    def sizes():
+        return set(bucket.rclone("lsf", "-R", "--files-only", "-F", "ps", copier.variables["OFFSITE_REMOTE"]).split())
+    assert copier.once() == 0
+    copier.mark.unlink()
+    put(name, size=100)  # the disk was rolled back
+    with bucket.failing_look_ups(lambda path: path.endswith(name) and next(asked) >= answered and status) as proxy:
+        assert (copier.once(**proxy), sizes(), copier.mark.exists()) == (1, {f"node1/{name};200"}, False)
+    with bucket.failing_look_ups(lambda path: None) as proxy:
+        assert (copier.once(**proxy), sizes()) == (0, {f"node1/{name};200", f"node1/branch-2/{name};100"})
+
+
+def test_many_failed_look_ups_end_the_round(bucket, copiers, put):
+    for number in range(1, 201):
+        put(numbered("journal", number))
+    copier = copiers()
+    with bucket.failing_look_ups(lambda path: not path.endswith(numbered("journal", 1)) and 403) as proxy:
+        assert copier.once(**proxy) == 1 and not copied(copier)
 
 
 def test_a_file_that_the_node_removes_during_the_copy_is_a_gap(copiers, put, tmp_path):

@@ -9,7 +9,10 @@ import os
 import shutil
 import signal
 import subprocess
-from contextlib import suppress
+import threading
+from contextlib import contextmanager, suppress
+from http.client import HTTPConnection
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
 import pytest
@@ -29,6 +32,29 @@ env_auth = false
 access_key_id = {KEY}
 secret_access_key = {SECRET}
 """
+
+
+class Proxy(BaseHTTPRequestHandler):
+    """Passes requests on to SeaweedFS, except for the look-ups to which its server's `failure` gives a status."""
+
+    protocol_version = "HTTP/1.1"
+
+    def do_HEAD(self):
+        if status := self.server.failure(self.path):
+            self.send_error(status)
+        else:
+            self.do_PUT()
+
+    def do_PUT(self):
+        onward = HTTPConnection("127.0.0.1", 8333)
+        onward.request(self.command, self.path, self.rfile.read(int(self.headers["Content-Length"] or 0)), self.headers)
+        reply = onward.getresponse()
+        self.send_response_only(reply.status)
+        for name, value in reply.getheaders():
+            self.send_header(name, value)
+        self.end_headers()
+        self.wfile.write(reply.read())
+        onward.close()
 
 
 class Bucket:
@@ -82,6 +108,20 @@ class Bucket:
     def freeze(self, is_frozen):
         """Connections succeed, but no request reaches the server."""
         self._filter("tcp dport 8333 tcp flags & psh == psh drop", is_frozen)
+
+    @contextmanager
+    def failing_look_ups(self, failure):
+        """Yields the variables that send a copier through a proxy. failure(path) returns an HTTP status, or None."""
+        with netns.entered(f"/proc/{self.namespace.pid}/ns/net"):  # threads inherit it
+            server = ThreadingHTTPServer(("127.0.0.1", 0), Proxy)
+            server.failure = failure
+            server.socket.listen(128)
+            threading.Thread(target=server.serve_forever, args=[0.05], daemon=True).start()
+        try:
+            yield {"RCLONE_CONFIG_S3_ENDPOINT": f"http://127.0.0.1:{server.server_port}"}
+        finally:
+            server.shutdown()
+            server.server_close()
 
     def rclone(self, *arguments, cwd=None):
         done = subprocess.run([*self.inside, "rclone", *map(str, arguments)], env=self.environment, cwd=cwd, text=True,

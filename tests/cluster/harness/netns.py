@@ -52,24 +52,28 @@ def _enter(descriptor):
         raise OSError(ctypes.get_errno(), "setns")
 
 
+@contextmanager
+def entered(path):
+    """Puts the calling thread into the namespace of this file."""
+    home = os.open("/proc/thread-self/ns/net", os.O_RDONLY)
+    there = os.open(path, os.O_RDONLY)
+    try:
+        _enter(there)
+        try:
+            yield
+        finally:
+            _enter(home)
+    finally:
+        os.close(there)
+        os.close(home)
+
+
 class Host:
     def __init__(self, name, address):
         self.name, self.address = name, address
 
-    @contextmanager
     def entered(self):
-        """For the calling thread."""
-        home = os.open("/proc/thread-self/ns/net", os.O_RDONLY)
-        there = os.open(f"/run/netns/{self.name}", os.O_RDONLY)
-        try:
-            _enter(there)
-            try:
-                yield
-            finally:
-                _enter(home)
-        finally:
-            os.close(there)
-            os.close(home)
+        return entered(f"/run/netns/{self.name}")
 
 
 class Network:
