@@ -35,6 +35,13 @@ int steps_object(struct steps *s, int status, const char *who, const char *forma
     return status;
 }
 
+void steps_add(struct steps *s, const struct steps *more)
+{
+    size_t used = strlen(s->obstacles);
+    snprintf(s->obstacles + used, STEPS_TEXT_BYTES - used, "%s", more->obstacles);
+    s->status = s->status != 0 ? s->status : more->status;
+}
+
 bool steps_take_failure(struct steps *s, const struct remote *r, const char *advice)
 {
     if (r->status != 0 && advice != NULL)

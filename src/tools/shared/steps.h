@@ -39,6 +39,9 @@ struct deletion {
 __attribute__((format(printf, 4, 5))) int steps_object(struct steps *s, int status, const char *who,
                                                        const char *format, ...);
 
+/* Notes the obstacles of `more`, too. */
+void steps_add(struct steps *s, const struct steps *more);
+
 /* Notes the failure of a remote, if it has one. advice: NULL = none. Returns true if the remote can still be asked. */
 bool steps_take_failure(struct steps *s, const struct remote *r, const char *advice);
 

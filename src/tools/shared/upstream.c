@@ -69,7 +69,8 @@ static int fail_in_openssl(struct upstream *c)
     SSL *ssl = NULL;
     unsigned long error = ERR_peek_error_data(&detail, NULL);
     BIO_get_ssl(c->in, &ssl);
-    if (ssl != NULL && SSL_get_verify_result(ssl) != X509_V_OK)
+    c->is_distrusted = ssl != NULL && SSL_get_verify_result(ssl) != X509_V_OK;
+    if (c->is_distrusted)
         return upstream_fail(c, "its certificate is not valid here: %s",
                              X509_verify_cert_error_string(SSL_get_verify_result(ssl)));
     if (ERR_SYSTEM_ERROR(error))

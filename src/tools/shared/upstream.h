@@ -41,6 +41,7 @@ struct upstream {
     double timeout_s; /* for an answer while `is_known` is false */
     bool is_connected; /* upstream_connect() has succeeded */
     bool is_known; /* set by the caller: it is a Redis, and may be silent for UPSTREAM_SILENCE_S */
+    bool is_distrusted; /* the server's certificate is not valid */
     struct {
         bool runs, has_sent;
         bool is_cut; /* a request was sent in part, and no byte may follow */
@@ -64,6 +65,10 @@ double upstream_timeout_s(void);
  * REDIS_CERT_KEY.
  * Sets only the `reason` of c. It does not repeat a wrong address, because a part of it may be a password. */
 int upstream_parse_address(struct upstream *c, const char *text, struct upstream_address *a);
+
+/* The same, but also takes [USER:]PASSWORD@ before the host. The address then borrows `password`. */
+int upstream_parse_login_address(struct upstream *c, const char *text, struct upstream_address *a,
+                                 char password[UPSTREAM_PASSWORD_BYTES]);
 
 /* Reads the first password of KV_PASSWORD_FILE; "" if there is none. Sets only the `reason` of c. */
 int upstream_read_password(struct upstream *c, char password[UPSTREAM_PASSWORD_BYTES]);

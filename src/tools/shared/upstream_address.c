@@ -15,8 +15,8 @@
 
 #define ADDRESS_PATTERN                                                                            \
     "^(redis|valkey)(s?)://"                                                                       \
-    "(([^:]*):(.*)@)?([A-Za-z0-9._-]+|\\[[0-9A-Fa-f:.]+\\])(:([0-9]{1,5}))?(/[0-9]{0,9})?$"
-enum { AT_TLS = 2, AT_USER = 4, AT_PASSWORD, AT_HOST, AT_PORT = 8, AT_DATABASE, AT_COUNT };
+    "((([^:]*):)?(.*)@)?([A-Za-z0-9._-]+|\\[[0-9A-Fa-f:.]+\\])(:([0-9]{1,5}))?(/[0-9]{0,9})?$"
+enum { AT_TLS = 2, AT_USER = 5, AT_PASSWORD, AT_HOST, AT_PORT = 9, AT_DATABASE, AT_COUNT };
 
 /* Copies a part of the address, and decodes each %XX. */
 static void decode(char *out, const char *text, regmatch_t part)
@@ -43,7 +43,8 @@ double upstream_timeout_s(void)
     return timeout_s > TIMEOUT_S_MAX ? TIMEOUT_S_MAX : timeout_s > 0 ? timeout_s : TIMEOUT_S;
 }
 
-int upstream_parse_address(struct upstream *c, const char *text, struct upstream_address *a)
+int upstream_parse_login_address(struct upstream *c, const char *text, struct upstream_address *a,
+                                 char password[UPSTREAM_PASSWORD_BYTES])
 {
     regex_t pattern;
     regmatch_t at[AT_COUNT];
@@ -56,10 +57,10 @@ int upstream_parse_address(struct upstream *c, const char *text, struct upstream
         return upstream_fail(
             c, "the address should be redis://[USER:PASSWORD@]HOST[:PORT][/DATABASE], or "
                "rediss://… for TLS");
-    if (at[AT_PASSWORD].rm_so != at[AT_PASSWORD].rm_eo)
-        return upstream_fail(
-            c,
-            "other users can read this password in the process list; set REDIS_PASSWORD instead");
+    if (at[AT_PASSWORD].rm_so != at[AT_PASSWORD].rm_eo) {
+        decode(password, text, at[AT_PASSWORD]);
+        a->password = password;
+    }
     decode(a->user, text, at[AT_USER]);
     if (at[AT_PORT].rm_so >= 0)
         decode(a->port, text, at[AT_PORT]);
@@ -86,6 +87,17 @@ int upstream_parse_address(struct upstream *c, const char *text, struct upstream
     if (a->key[0] != '\0' && access(a->key, R_OK) != 0)
         return upstream_fail(c, "REDIS_CERT_KEY: cannot read %s", a->key);
     return 0;
+}
+
+int upstream_parse_address(struct upstream *c, const char *text, struct upstream_address *a)
+{
+    char password[UPSTREAM_PASSWORD_BYTES];
+    int outcome = upstream_parse_login_address(c, text, a, password);
+    if (a->password != password)
+        return outcome;
+    a->password = "";
+    return upstream_fail(
+        c, "other users can read this password in the process list; set REDIS_PASSWORD instead");
 }
 
 _Static_assert(UPSTREAM_PASSWORD_BYTES >= ACCESS_PASSWORD_BYTES_MAX + sizeof "\r\n", "a line fits");
