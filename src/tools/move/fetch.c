@@ -2,37 +2,49 @@
  *
  * A reply of DUMP is type (1), value, version (2) and CRC-64 (8). A file has the same type and value, so this code
  * needs to know no type. */
-#include "kv/tools/fetch.h"
+#include "fetch.h"
 
 #include "../shared/copier.h"
 #include "../shared/info_text.h"
+#include "../shared/tool.h"
 #include "move_mark.h"
+#include "move_sources.h"
+#include "protection.h"
 
 #include "kv/base/check.h"
 #include "kv/rdb/crc64.h"
 #include "kv/rdb/read_value.h"
 #include "kv/rdb/write_file.h"
+#include "kv/tools/fetch.h"
 
 #include <errno.h>
 #include <inttypes.h>
 #include <signal.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 #define FOOTER_BYTES       10u
 #define HISTORY_BYTES      41u /* master_replid */
 #define VALKEY_VERSION_MIN 80u
 #define OLDEST_VERSION     9u
+#define LOG_INTERVAL_MS    10000u
 
 /* Running writers may add so many keys that the copy lacks, or a tenth of all keys. */
 #define FEW_KEYS 1000u
 
 struct fetch {
+    const struct fetch_request *request;
+    struct allocator allocator;
     struct remote redis; /* `info` has its INFO from before the copy */
     struct copier copier;
     struct steps steps;
+    int write_error;
     FILE *dump; /* NULL = the keys are only read */
     FILE *messages;
     struct buffer frame; /* what the dump gets before a value, or at its end */
+    bool is_for_script; /* --fetch: a script reads the messages, and describes the target */
+    bool shows_progress; /* in a line of the terminal that is not finished */
+    uint64_t progress_ms; /* when a log last got it */
     bool is_piped; /* by the script of 0.2.0, which knows a failure by the words of its reason */
     bool begun; /* the dump has its header */
     uint64_t database_written, total, crc;
@@ -46,7 +58,8 @@ static void put(struct fetch *f, struct bytes bytes)
     if (f->dump == NULL || bytes.size == 0)
         return;
     f->crc = crc64_add(f->crc, bytes.data, bytes.size);
-    fwrite(bytes.data, 1, bytes.size, f->dump);
+    if (fwrite(bytes.data, 1, bytes.size, f->dump) != bytes.size && f->write_error == 0)
+        f->write_error = errno;
 }
 
 static void put_frame(struct fetch *f)
@@ -101,11 +114,25 @@ static void put_end(struct fetch *f)
     put_header(f, OLDEST_VERSION);
     rdb_write_end(&f->frame, f->crc);
     put_frame(f);
-    if (f->dump != NULL && (fflush(f->dump) != 0 || ferror(f->dump)))
-        steps_object(&f->steps, STATUS_FAILED, NULL, "cannot write the copy: %s", strerror(errno));
+    if (f->dump != NULL && fflush(f->dump) != 0 && f->write_error == 0)
+        f->write_error = errno;
 }
 
 /* --- the server ------------------------------------------------------------------------------- */
+
+static void show_progress(struct fetch *f)
+{
+    bool is_terminal = tool_is_terminal(STDERR_FILENO);
+    if (f->is_for_script) {
+        fprintf(f->messages, "progress %" PRIu64 " %" PRIu64 "\n", f->copier.copied, f->total);
+    } else if (is_terminal || upstream_clock_ms() >= f->progress_ms + LOG_INTERVAL_MS) {
+        fprintf(f->messages, "%sReading %s: %" PRIu64 " of %" PRIu64 " keys%s",
+                is_terminal ? "\r" : "", f->redis.address.url, f->copier.copied, f->total,
+                is_terminal ? "" : "\n");
+        f->shows_progress = is_terminal;
+        f->progress_ms = upstream_clock_ms();
+    }
+}
 
 /* After an obstacle, reads only the first keys, which show whether the user lacks further rights. */
 static void copy_database(struct fetch *f, uint64_t database)
@@ -127,8 +154,8 @@ static void copy_database(struct fetch *f, uint64_t database)
             copier_copy_some(&f->copier, &at);
         key_names_clear(&page);
         if (r->status == 0 && f->steps.status == 0)
-            fprintf(f->messages, "progress %" PRIu64 " %" PRIu64 "\n", f->copier.copied, f->total);
-    } while (cursor != 0 && r->status == 0 && f->steps.status == 0);
+            show_progress(f);
+    } while (cursor != 0 && r->status == 0 && f->steps.status == 0 && f->write_error == 0);
     key_names_clear(&seen);
 }
 
@@ -169,18 +196,25 @@ static uint64_t count_flushes(struct fetch *f)
            (f->redis.address.has_database ? 0 : info_text_count(calls, "cmdstat_flushdb"));
 }
 
-/* The user may lack the right to CONFIG, so the process counts as well as the fence. */
-static bool has_moved_into_target(struct remote *r)
+static bool lists_keys(struct bytes info)
 {
-    const char *text = getenv("KV_MOVE_RECORD");
-    struct bytes record = bytes_text(text != NULL ? text : ""), rest = record;
     uint64_t database, keys;
-    if (!info_text_is(record, "state", "switched") ||
-        !info_text_take_database(&rest, &database, &keys))
-        return false;
-    uint64_t run = remote_field(r, "min_slaves_good_slaves").size > 0 ? fence_run(r) : 0;
-    return move_parse_note(record).process == move_process_of(&r->info) ||
-           (run != 0 && run == info_text_number(record, "run"));
+    return info_text_take_database(&info, &database, &keys);
+}
+
+/* An empty target has no writes to undo. A cluster that has become a shard may have given all its keys to others. */
+static bool has_moved_into_target(struct fetch *f)
+{
+    const char *told = f->is_for_script ? getenv("KV_MOVE_RECORD") : NULL;
+    bool has_keys = told != NULL && lists_keys(bytes_text(told));
+    bool has_moved = told != NULL && move_sources_have(bytes_text(told), &f->redis);
+    for (size_t i = 0; i < f->request->node_count; i++) {
+        struct remote *node = f->request->nodes[i];
+        has_keys |= lists_keys(remote_try(node, "INFO keyspace").text);
+        has_moved |= move_sources_have(remote_try(node, "TRANSFER STATUS").text, &f->redis);
+        steps_take_failure(&f->steps, node, NULL);
+    }
+    return has_keys && has_moved;
 }
 
 static void object_to_moves(struct fetch *f)
@@ -193,11 +227,12 @@ static void object_to_moves(struct fetch *f)
                      "cluster of that "
                      "move has lost its data, send Redis DEL " MOVE_MARK
                      ", and run the import again");
-    else if (has_moved_into_target(r))
+    else if (!f->request->forces && has_moved_into_target(f))
         steps_object(&f->steps, STATUS_SERVER, r->address.url,
                      "it has moved into this cluster, so its data is stale, and would undo the "
                      "writes since then. "
-                     "If you want that, first end the move: ./kv-cli.sh move --cancel FROM TO");
+                     "If you want that, add --force. If the move was a rehearsal, end it with "
+                     "./kv-cli.sh move --cancel FROM TO");
 }
 
 /* Returns false if this is the wrong server, so that no other obstacle matters. */
@@ -224,6 +259,9 @@ static bool look_at_server(struct fetch *f)
             "it is a replica whose link to its primary is down, so it may lack writes. Copy from "
             "the primary; if that is lost, run REPLICAOF NO ONE on the replica first");
     object_to_moves(f);
+    for (size_t i = 0; i < f->request->node_count && f->redis.status == 0; i++)
+        protection_check(&f->steps, &f->redis.address, &f->request->nodes[i]->address,
+                         f->request->nodes[i]->name);
     f->flushes = count_flushes(f);
     f->copier.room_bytes = info_text_reply_room(info);
     f->copier.has_expiretime = remote_try(&f->redis, "PEXPIRETIME key").kind == ':';
@@ -233,13 +271,12 @@ static bool look_at_server(struct fetch *f)
 
 static void copy_functions(struct fetch *f)
 {
-    const char *skips = getenv("KV_SKIP_UNSUPPORTED");
     struct upstream_reply a = copier_dump_libraries(&f->copier);
-    bool is_forbidden = a.kind == '-' && a.text.size >= 6 && memcmp(a.text.data, "NOPERM", 6) == 0;
+    bool is_forbidden = move_is_refusal(a, "NOPERM");
     /* Redis has had PEXPIRETIME and this field for as long as functions. */
     bool is_unknown =
         f->copier.has_expiretime && remote_field(&f->redis, "number_of_libraries").size == 0;
-    if (a.kind == '-' && f->copier.has_libraries && (skips == NULL || skips[0] == '\0'))
+    if (a.kind == '-' && f->copier.has_libraries && !f->request->skips_unsupported)
         steps_object(
             &f->steps, STATUS_SERVER, NULL,
             "%s has functions, but refused FUNCTION DUMP: %.*s. Allow it (+function|dump), "
@@ -323,6 +360,10 @@ static void copy_server(struct fetch *f)
         if (database != first && is_wanted(f, database))
             copy_database(f, database);
     }
+    if (f->shows_progress)
+        fputc('\n', f->messages);
+    if (f->write_error != 0)
+        return;
     if (f->steps.status == 0)
         tell_losses(f);
     if (f->steps.status == 0 && !f->is_piped) /* that script sends a fixed list of requests */
@@ -338,20 +379,20 @@ static void object_to_failure(struct fetch *f)
     const struct remote *r = &f->redis;
     const char *reason = r->io.reason, *advice = upstream_advice(reason);
     char hint[UPSTREAM_TEXT_BYTES] = "", place[2 * COPIER_SHOWN_BYTES] = "";
-    bool names_ca = strstr(reason, "certificate is not valid") != NULL && r->address.ca != NULL;
+    bool names_ca = r->io.is_distrusted;
     if (advice != NULL)
         snprintf(hint, sizeof hint, " (%s%s%s)", advice, names_ca ? ", now " : "",
                  names_ca ? r->address.ca : "");
     if (f->copier.has_failed_key)
         snprintf(place, sizeof place, "; stopped at the key \"%s\" in database %" PRIu64,
                  f->copier.failed_key, r->database);
-    bool is_refusal = strncmp(reason, REMOTE_REFUSAL, strlen(REMOTE_REFUSAL)) == 0;
+    bool is_refusal = remote_refused_with(r, "");
     reason += is_refusal ? strlen(REMOTE_REFUSAL) : 0;
     if (f->is_piped) {
         steps_object(&f->steps, STATUS_FAILED, is_refusal ? "a request was refused" : NULL, "%s",
                      reason);
     } else if (is_refusal) {
-        reason += strncmp(reason, "ERR ", 4) == 0 ? 4 : 0;
+        reason += remote_refused_with(r, "ERR ") ? strlen("ERR ") : 0;
         const char *end = strstr(reason, ", with args");
         steps_object(&f->steps, STATUS_SERVER, NULL, "%s answered: %.*s%s%s", r->address.url,
                      end != NULL ? (int)(end - reason) : -1, reason, hint, place);
@@ -364,38 +405,78 @@ static void object_to_failure(struct fetch *f)
     }
 }
 
+/* --- the two callers -------------------------------------------------------------------------- */
+
+static void fetch_init(struct fetch *f, const struct fetch_request *request, FILE *dump,
+                       FILE *messages)
+{
+    *f = (struct fetch){.request = request,
+                        .allocator = allocator_of_c_library(),
+                        .copier = {.source = &f->redis, .take = put_key},
+                        .dump = dump,
+                        .messages = messages,
+                        .progress_ms = upstream_clock_ms(),
+                        .database_written = UINT64_MAX};
+    remote_init(&f->redis, "Redis", &f->allocator);
+    buffer_init(&f->frame, &f->allocator);
+}
+
+/* has_address: false if the reason is in f->redis.io. */
+static void copy_and_close(struct fetch *f, bool has_address)
+{
+    if (!has_address)
+        steps_object(&f->steps, STATUS_USAGE, NULL, "%s", f->redis.io.reason);
+    else if (!f->is_piped)
+        remote_connect(&f->redis);
+    if (has_address)
+        copy_server(f);
+    if (f->redis.status != 0)
+        object_to_failure(f);
+    remote_close(&f->redis);
+    buffer_close(&f->frame);
+}
+
+int fetch_copy(const struct fetch_request *request, FILE *dump, struct steps *steps,
+               struct fetch_result *result)
+{
+    struct fetch f;
+    char password[UPSTREAM_PASSWORD_BYTES];
+    fetch_init(&f, request, dump, stderr);
+    copy_and_close(&f, upstream_parse_login_address(&f.redis.io, request->address, &f.redis.address,
+                                                    password) == 0);
+    *result = (struct fetch_result){
+        .copied = f.copier.copied, .keys = f.total, .write_error = f.write_error};
+    memcpy(result->url, f.redis.address.url, sizeof result->url);
+    if (f.write_error != 0)
+        return STATUS_FAILED;
+    steps_add(steps, &f.steps);
+    return f.steps.status;
+}
+
 int fetch_run(const char *source, FILE *in, FILE *out, FILE *messages)
 {
+    const char *skips = getenv("KV_SKIP_UNSUPPORTED");
+    const struct fetch_request request = {.skips_unsupported = skips != NULL && skips[0] != '\0'};
     bool only_requests = strcmp(source, "requests") == 0;
-    struct allocator allocator = allocator_of_c_library();
-    struct fetch f = {.copier = {.source = &f.redis, .take = put_key},
-                      .dump = only_requests ? NULL : out,
-                      .messages = messages,
-                      .is_piped = only_requests || strcmp(source, "dump") == 0,
-                      .database_written = UINT64_MAX};
+    struct fetch f;
     struct remote *r = &f.redis;
-    remote_init(r, "Redis", &allocator);
-    buffer_init(&f.frame, &allocator);
+    fetch_init(&f, &request, only_requests ? NULL : out, messages);
+    f.is_for_script = true;
+    f.is_piped = only_requests || strcmp(source, "dump") == 0;
     signal(SIGPIPE, SIG_IGN);
     if (f.is_piped) {
         strcpy(r->address.url, "the source");
         r->status =
             upstream_attach(&r->io, in, only_requests ? out : NULL) != 0 ? STATUS_FAILED : 0;
-    } else if (upstream_parse_address(&r->io, source, &r->address) != 0) {
-        steps_object(&f.steps, STATUS_USAGE, NULL, "%s", r->io.reason);
-    } else {
-        remote_connect(r);
     }
-    if (f.steps.status == 0)
-        copy_server(&f);
-    if (r->status != 0)
-        object_to_failure(&f);
+    copy_and_close(&f, f.is_piped || upstream_parse_address(&r->io, source, &r->address) == 0);
+    if (f.write_error != 0)
+        steps_object(&f.steps, STATUS_FAILED, NULL, "cannot write the copy: %s",
+                     strerror(f.write_error));
     int status = f.is_piped ? f.steps.status != 0 : steps_go_ahead(&f.steps, messages);
     if (f.is_piped)
         fputs(f.steps.obstacles, messages);
     else if (status == 0)
         fprintf(messages, "%s has %" PRIu64 "\n", r->address.url, f.total);
-    remote_close(r);
-    buffer_close(&f.frame);
     return status;
 }

@@ -22,9 +22,6 @@ struct fetch_result {
     int write_error; /* errno, if the dump could not be written; else 0 */
 };
 
-/* True if the word begins like an address, so that it is no name of a file or node. */
-bool fetch_is_address(const char *word);
-
 /* Writes and flushes `dump`, and prints its progress and warnings to stderr. Also refuses a target that has moved from this
  * Redis, and warns or refuses if Redis has a password and the target has none. Changes neither side.
  *

@@ -148,16 +148,10 @@ static bool has_expiring_fields(struct remote *node)
     return false;
 }
 
-static bool refuses_with(struct upstream_reply a, const char *code)
-{
-    size_t size = strlen(code);
-    return a.kind == '-' && a.text.size >= size && memcmp(a.text.data, code, size) == 0;
-}
-
 static bool lacks(struct remote *probe, const char *name, const char *arguments)
 {
     struct upstream_reply a = remote_try(probe, "%s %s", name, arguments);
-    return refuses_with(a, "NOPERM") || refuses_with(a, "ERR unknown");
+    return move_is_refusal(a, "NOPERM") || move_is_refusal(a, "ERR unknown");
 }
 
 /* probe: in a transaction, where Redis checks each request, but runs none. mirror_begin() checks its own commands. */
@@ -195,7 +189,7 @@ static void check_commands(struct move *m, struct remote *probe, const struct mo
                          commands[i].purpose);
     }
     struct upstream_reply a = remote_try(probe, back ? "SET key value" : "PING");
-    if (back && (refuses_with(a, "MISCONF") || (refuses_with(a, "NOREPLICAS") && !is_fenced)))
+    if (back && (move_is_refusal(a, "MISCONF") || (move_is_refusal(a, "NOREPLICAS") && !is_fenced)))
         remote_check(probe, a);
 }
 

@@ -20,7 +20,7 @@ void move_connect_like(struct move *m, struct remote *r, const struct remote *li
     remote_connect(r);
     if (is_node && r->status == 0) {
         remote_query(r, "TRANSFER STATUS");
-        if (strstr(r->io.reason, "unknown command") != NULL)
+        if (remote_refused_with(r, "ERR unknown command"))
             upstream_fail(&r->io, "a live move needs simple-kv 0.4.0 or later on all nodes");
     }
 }
@@ -29,6 +29,12 @@ void move_connect(struct move *m, struct remote *r)
 {
     remote_close(r);
     move_connect_like(m, r, r);
+}
+
+bool move_is_refusal(struct upstream_reply reply, const char *code)
+{
+    size_t size = strlen(code);
+    return reply.kind == '-' && reply.text.size >= size && memcmp(reply.text.data, code, size) == 0;
 }
 
 void move_read_record(struct move *m)

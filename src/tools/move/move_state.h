@@ -66,6 +66,9 @@ void move_connect(struct move *m, struct remote *r);
 /* Opens a further connection to the server of one of the mirror's remotes. */
 void move_connect_like(struct move *m, struct remote *r, const struct remote *like);
 
+/* True if the reply is an error that begins like this. */
+bool move_is_refusal(struct upstream_reply reply, const char *code);
+
 /* Reads the cluster's record into m->node->info. */
 void move_read_record(struct move *m);
 bool move_state_is(const struct move *m, const char *state);

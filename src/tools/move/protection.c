@@ -1,0 +1,34 @@
+#include "protection.h"
+
+#include "../shared/tool.h"
+
+static bool is_unprotected(const struct upstream_address *node, const char *name)
+{
+    struct allocator allocator = allocator_of_c_library();
+    struct remote r;
+    remote_init(&r, name, &allocator);
+    r.address = *node;
+    r.address.user[0] = '\0';
+    r.address.password = "";
+    remote_connect(&r);
+    bool answers = remote_run(&r, "COUNT");
+    remote_close(&r);
+    return answers;
+}
+
+/* A node keeps the settings with which it was started, and one without a password accepts any login. */
+void protection_check(struct steps *steps, const struct upstream_address *redis,
+                      const struct upstream_address *node, const char *node_name)
+{
+    if ((redis->password[0] == '\0' && redis->user[0] == '\0') || !is_unprotected(node, node_name))
+        return;
+    if (node->password != NULL && node->password[0] != '\0')
+        steps_object(steps, STATUS_FAILED, NULL,
+                     "%s has a password, but %s runs without the one in KV_PASSWORD_FILE "
+                     "(./kv-cli.sh restart applies it)",
+                     redis->url, node_name);
+    else
+        tool_say("%s has a password, but %s has none: every program that reaches it can read the "
+                 "copy. docs/guide/from-redis.md shows how to set one.",
+                 redis->url, node_name);
+}
