@@ -1,10 +1,322 @@
-#include "../shared/tool.h"
+/* `restore` and `import`: their arguments, the question, and what they report. */
+#include "../move/fetch.h"
+#include "delivery.h"
 
-static int not_yet(struct tool *t)
+#include <errno.h>
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#define PHRASE_BYTES 4096u
+
+struct order {
+    bool is_import;
+    bool asks; /* restore without --yes */
+    bool only_tries, forces;
+    struct delivery_wishes wishes;
+    const char **shards; /* owned; up to a NULL */
+    const char **paths; /* owned; up to a NULL. An import may have an address here */
+    size_t shard_count, path_count;
+    struct parcel *parcels; /* owned; one for each path */
+    struct fetch_result redis; /* url: "" = the keys come from files */
+};
+
+/* --- arguments -------------------------------------------------------------------------------- */
+
+static int take_word(struct tool *t, struct order *o, char ***at)
 {
-    return tool_fail(t, STATUS_USAGE, "use %s %s", t->cli, t->command->name);
+    const char *word = **at, *shard = o->is_import ? NULL : tool_option_value(at, "--shard");
+    if (shard != NULL && shard[0] == '\0')
+        return tool_misused(t, "--shard takes the name of a shard");
+    if (shard != NULL)
+        o->shards[o->shard_count++] = shard;
+    else if (strcmp(word, "--skip-unsupported") == 0)
+        o->wishes.skips_unsupported = true;
+    else if (strcmp(word, "--try") == 0)
+        o->only_tries = true;
+    else if (o->is_import && strcmp(word, "--force") == 0)
+        o->forces = true;
+    else if (!o->is_import && strcmp(word, "--partial") == 0)
+        o->wishes.is_partial = true;
+    else if (!o->is_import && (strcmp(word, "--yes") == 0 || strcmp(word, "-y") == 0))
+        o->asks = false;
+    else if (word[0] == '-' && word[1] != '\0')
+        return tool_unknown_word(t, word);
+    else if (!o->is_import && tool_is_address(word))
+        return tool_misused(
+            t, "restore takes a file, not an address; only import reads a running Redis");
+    else
+        o->paths[o->path_count++] = strcmp(word, "/dev/stdin") == 0 ? "-" : word;
+    return 0;
 }
 
-const struct subcommand restore_subcommand = {.name = "restore", .summary = "", .run = not_yet};
+__attribute__((format(printf, 2, 3))) static void add_to_phrase(char phrase[PHRASE_BYTES],
+                                                                const char *format, ...)
+{
+    va_list arguments;
+    size_t used = strlen(phrase);
+    va_start(arguments, format);
+    vsnprintf(phrase + used, PHRASE_BYTES - used, format, arguments);
+    va_end(arguments);
+}
 
-const struct subcommand import_subcommand = {.name = "import", .summary = "", .run = not_yet};
+/* Several words that are no files are more likely a mistake in the command. */
+static int check_paths(struct tool *t, const struct order *o)
+{
+    char unreadable[PHRASE_BYTES] = "";
+    if (o->path_count == 0 || (o->is_import && o->path_count > 1))
+        return tool_misused(t, "%s takes the name of a file, or - for stdin", t->command->name);
+    for (size_t i = 0; i < o->path_count && o->path_count > 1; i++) {
+        if (parcel_check_path(o->paths[i]) != 0)
+            add_to_phrase(unreadable, " %s", o->paths[i]);
+    }
+    if (unreadable[0] != '\0')
+        return tool_misused(t, "restore takes the name of a file, or of several, but cannot read%s",
+                            unreadable);
+    return 0;
+}
+
+static int read_order(struct tool *t, struct order *o)
+{
+    size_t most = 2; /* with "-" and NULL */
+    int status = 0;
+    for (char **at = t->words; *at != NULL; at++)
+        most++;
+    o->wishes.shards = o->shards = (const char **)calloc(most, sizeof *o->shards);
+    o->paths = (const char **)calloc(most, sizeof *o->paths);
+    o->parcels = calloc(most, sizeof *o->parcels);
+    if (o->shards == NULL || o->paths == NULL || o->parcels == NULL) {
+        tool_fail(t, STATUS_FAILED, "out of memory");
+        return STATUS_FAILED;
+    }
+    for (char **at = t->words; *at != NULL && status == 0; at++)
+        status = take_word(t, o, &at);
+    if (o->is_import && o->path_count == 0)
+        o->paths[o->path_count++] = "-";
+    return status != 0 ? status : check_paths(t, o);
+}
+
+/* --- look ------------------------------------------------------------------------------------- */
+
+static int fetch_dump(struct tool *t, struct order *o, struct delivery *d, FILE *dump)
+{
+    struct remote *nodes[SHARDS_MAX];
+    struct fetch_request request = {.address = o->paths[0],
+                                    .nodes = nodes,
+                                    .node_count = delivery_connect(d, nodes),
+                                    .skips_unsupported = o->wishes.skips_unsupported,
+                                    .forces = o->forces};
+    int status =
+        t->steps.status != 0 ? t->steps.status : fetch_copy(&request, dump, &t->steps, &o->redis);
+    if (o->redis.write_error != 0)
+        return tool_cannot_copy(t, o->redis.url, o->redis.write_error, "; nothing was written");
+    if (t->steps.status == 0)
+        return status;
+    steps_object(&t->steps, status, NULL, "nothing was written");
+    return tool_go_ahead(t);
+}
+
+static int fetch_parcel(struct tool *t, struct order *o, struct delivery *d,
+                        const struct unpacking *how)
+{
+    FILE *dump = tool_temporary_file();
+    if (dump == NULL)
+        return tool_cannot_copy(t, "the keys", errno, "; nothing was written");
+    int status = fetch_dump(t, o, d, dump);
+    o->parcels->name = o->redis.url;
+    if (status == 0 && fseeko(dump, 0, SEEK_SET) != 0)
+        status = tool_cannot_copy(t, o->redis.url, errno, "; nothing was written");
+    status = status != 0 ? status : parcel_convert(t, dump, how, o->parcels);
+    fclose(dump);
+    return status;
+}
+
+static int make_parcels(struct tool *t, struct order *o, struct delivery *d)
+{
+    const struct delivery_facts *f = delivery_facts(d);
+    struct unpacking how = {.takes_json = o->is_import,
+                            .skips_unsupported = o->wishes.skips_unsupported,
+                            .databases = f->databases};
+    int status = 0;
+    if (o->shard_count > 0 && !f->has_shards)
+        return tool_misused(t, "--shard: %s is no node of a shard", t->node->name);
+    if (tool_is_address(o->paths[0]))
+        return fetch_parcel(t, o, d, &how);
+    for (size_t i = 0; i < o->path_count && status == 0; i++)
+        status = parcel_open(t, o->paths[i], &how, &o->parcels[i]);
+    return status;
+}
+
+/* --- show ------------------------------------------------------------------------------------- */
+
+/* Scripts around kv-cli.sh take any message for a failure, except where it has always printed some. */
+static bool may_talk(const struct order *o, const struct delivery_facts *f)
+{
+    return getenv("SIMPLE_KV_CLI") == NULL || tool_is_terminal(STDERR_FILENO) || o->asks ||
+           o->only_tries || o->forces || f->has_shards;
+}
+
+static void tell_overwrites(const struct delivery_facts *f)
+{
+    char newer[PHRASE_BYTES] = "";
+    if (f->newer_keys > 0)
+        add_to_phrase(newer, "; written after the backup was made: %" PRIu64, f->newer_keys);
+    if (f->overwritten_keys > 0 && !f->has_shards) /* each shard has had its line */
+        tool_say("Keys that are overwritten: %" PRIu64 "%s; for example %s", f->overwritten_keys,
+                 newer, f->example);
+    if (f->overwritten_libraries > 0)
+        tool_say("Libraries of functions that get other code: %" PRIu64, f->overwritten_libraries);
+}
+
+/* Writes such as "7 keys over what the cluster holds now". */
+static void describe_write(const struct order *o, const struct delivery_facts *f,
+                           char phrase[PHRASE_BYTES])
+{
+    if (f->is_old)
+        add_to_phrase(phrase, "the keys over what ");
+    else
+        add_to_phrase(phrase, "%" PRIu64 " keys over what ", f->keys);
+    for (size_t i = 0; i < o->shard_count; i++)
+        add_to_phrase(phrase, "%sshard %s", i > 0 ? " and " : "", o->shards[i]);
+    add_to_phrase(phrase, "%s now",
+                  !f->has_shards        ? "the cluster holds"
+                  : o->shard_count == 0 ? "their shards hold"
+                  : o->shard_count == 1 ? " holds"
+                                        : " hold");
+}
+
+static int ask_to_write(struct tool *t, const struct order *o, const char *what)
+{
+    char question[PHRASE_BYTES] = "";
+    bool can_answer = tool_is_terminal(STDIN_FILENO);
+    for (size_t i = 0; i < o->path_count; i++)
+        can_answer &= strcmp(o->paths[i], "-") != 0;
+    if (!can_answer)
+        return tool_misused(t, "restore writes %s; --yes says that it may", what);
+    add_to_phrase(question, "Write %s, by way of %s?", what, t->node->name);
+    return tool_agrees(question) ? 0 : tool_fail(t, STATUS_FAILED, "nothing was written");
+}
+
+static int show_plan(struct tool *t, const struct order *o, const struct delivery_facts *f)
+{
+    char what[PHRASE_BYTES] = "";
+    describe_write(o, f, what);
+    if (may_talk(o, f))
+        tell_overwrites(f);
+    if (o->only_tries)
+        tool_say("This would write %s. Nothing was written.", what);
+    return o->asks && !o->only_tries ? ask_to_write(t, o, what) : 0;
+}
+
+/* --- apply ------------------------------------------------------------------------------------ */
+
+/* This also helps after a stale source that nothing could recognize. */
+static void tell_undo(const struct tool *t, const struct delivery_facts *f, bool is_complete)
+{
+    char when[32], command[TOOL_COMMAND_BYTES];
+    snprintf(when, sizeof when, "@%" PRIu64 ".%03" PRIu64, f->undo_ms / 1000, f->undo_ms % 1000);
+    /* With -n, a rewind leaves the other shards alone. */
+    const struct tool_node *node = !f->has_shards ? t->named : f->is_local ? t->node : NULL;
+    if (f->overwritten_keys > 0)
+        tool_say("Keys whose values %s replaced: %" PRIu64, is_complete ? "were" : "may have been",
+                 f->overwritten_keys);
+    if (f->undo_ms != 0)
+        tool_say("To undo this, and all later writes: %s",
+                 tool_command(t, node, (const char *[]){"rewind", when, NULL}, command));
+}
+
+static int write_keys(struct tool *t, const struct order *o, struct delivery *d)
+{
+    const struct delivery_facts *f = delivery_facts(d);
+    tool_last_words(t, "Some keys may have been written. To complete them, run the command again.");
+    int status = delivery_write(d);
+    tool_last_words(t, "%s", "");
+    if (f->has_begun && f->overwritten_keys + f->overwritten_libraries > 0 &&
+        (status != 0 || may_talk(o, f)))
+        tell_undo(t, f, status == 0);
+    if (status == 0 && o->redis.url[0] != '\0')
+        printf("%" PRIu64 " %s came; %s has %" PRIu64 "\n", f->written_keys,
+               f->written_keys == 1 ? "key" : "keys", o->redis.url, o->redis.keys);
+    else if (status == 0)
+        printf("OK %" PRIu64 " keys\n", f->written_keys);
+    return status;
+}
+
+static int carry_out(struct tool *t, struct order *o)
+{
+    struct delivery *d = NULL;
+    int status = read_order(t, o);
+    if (status == 0) {
+        tool_await_joined(t);
+        status = delivery_open(t, DELIVERY_TO_ALL, &d);
+    }
+    status = status != 0 ? status : make_parcels(t, o, d);
+    status = status != 0 ? status : delivery_check(d, o->parcels, o->path_count, &o->wishes);
+    status = status != 0 ? status : show_plan(t, o, delivery_facts(d));
+    if (status == 0 && !o->only_tries)
+        status = write_keys(t, o, d);
+    delivery_close(d);
+    for (size_t i = 0; i < o->path_count; i++)
+        parcel_close(&o->parcels[i]);
+    free(o->parcels);
+    free((void *)o->paths);
+    free((void *)o->shards);
+    return status;
+}
+
+static int run_restore(struct tool *t)
+{
+    return carry_out(t, &(struct order){.asks = true});
+}
+
+static int run_import(struct tool *t)
+{
+    return carry_out(t, &(struct order){.is_import = true});
+}
+
+const struct subcommand restore_subcommand = {
+    .name = "restore",
+    .summary = "write the keys of backups over what the cluster holds",
+    .usage =
+        "Usage: simple-kv restore [-n NODE] [OPTION…] FILE…|-\n"
+        "\n"
+        "Writes the keys of a backup, or of a dump.rdb of Redis, over what the cluster holds. "
+        "Other keys\n"
+        "stay. A file may be packed by zstd or gzip; - is stdin. Each key goes to its shard. Of "
+        "several\n"
+        "files, the newest data of each slot counts.\n"
+        "\n"
+        "It checks everything first, shows what it would overwrite, and asks. It succeeds when a "
+        "majority\n"
+        "of the nodes has the keys. Without leader ports, a missing majority only gets a warning.\n"
+        "\n"
+        "  -y, --yes           do not ask\n"
+        "  --try               only check, and show what would be overwritten\n"
+        "  --shard NAME        write only the keys of this shard; may be repeated\n"
+        "  --partial           go on although no file has some of the slots\n"
+        "  --skip-unsupported  leave out what simple-kv lacks, instead of writing nothing\n"
+        "  -n, --node NODE     use this node of KV_NODES (default: the first)\n",
+    .run = run_restore};
+
+const struct subcommand import_subcommand = {
+    .name = "import",
+    .summary = "write the keys of JSON lines, or of a running Redis",
+    .usage =
+        "Usage: simple-kv import [-n NODE] [OPTION…] [FILE|-|ADDRESS]\n"
+        "\n"
+        "Writes the keys of JSON lines, or of a dump.rdb of Redis, over what the cluster holds. It "
+        "checks\n"
+        "like restore, but does not ask. A file may be packed by zstd or gzip; the default is "
+        "stdin.\n"
+        "\n"
+        "ADDRESS is a running Redis: redis://[USER:PASSWORD@]HOST[:PORT], or rediss://… for TLS. "
+        "With\n"
+        "/NUMBER at the end, only this database is copied. REDIS_PASSWORD can hold the password.\n"
+        "REDIS_CA, REDIS_CERT and REDIS_CERT_KEY are like the variables below.\n"
+        "\n"
+        "  --try               only check, and show what would be overwritten\n"
+        "  --force             copy a Redis although the cluster has moved from it\n"
+        "  --skip-unsupported  leave out what simple-kv lacks, instead of writing nothing\n"
+        "  -n, --node NODE     use this node of KV_NODES (default: the first)\n",
+    .run = run_import};

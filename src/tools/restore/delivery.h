@@ -9,7 +9,8 @@
 
 #include "parcel.h"
 
-#define DELIVERY_EXAMPLE_BYTES 160u
+#define DELIVERY_EXAMPLE_BYTES     160u
+#define DELIVERY_DEFAULT_DATABASES 16u
 
 enum delivery_reach {
     DELIVERY_TO_ALL, /* if there are shards, each key goes to the leader of its shard */
@@ -45,6 +46,10 @@ struct delivery;
 /* Looks at t->node, and fails unless it accepts RESTORE from this user. Changes nothing. Call delivery_close() also after a
  * failure. */
 int delivery_open(struct tool *t, enum delivery_reach reach, struct delivery **d);
+
+/* For the caller's own questions: connects to the node, or to each shard that answers. Returns the number of connections,
+ * which are borrowed until the next check. Notes an obstacle in t->steps if the map is unknown. */
+size_t delivery_connect(struct delivery *d, struct remote *nodes[SHARDS_MAX]);
 
 /* Borrowed until delivery_close(). */
 const struct delivery_facts *delivery_facts(const struct delivery *d);

@@ -17,6 +17,9 @@ struct unpacking {
     uint32_t databases; /* that the nodes have */
 };
 
+/* Returns 0, or the errno that says why parcel_open() cannot read this path. Prints nothing. */
+int parcel_check_path(const char *path);
+
 /* Verifies a backup or a dump.rdb, which may be packed by zstd or gzip. Unless it is a plain backup in a regular file, it
  * is converted into a temporary file. path: borrowed as the name; "-" = stdin. */
 int parcel_open(struct tool *t, const char *path, const struct unpacking *how, struct parcel *p);
@@ -24,7 +27,7 @@ int parcel_open(struct tool *t, const char *path, const struct unpacking *how, s
 /* The same for a stream, from its position. in: borrowed. The caller has set p->name. */
 int parcel_convert(struct tool *t, FILE *in, const struct unpacking *how, struct parcel *p);
 
-/* Also takes a parcel that is zeroed. */
+/* Call it also after a failure. Also takes a parcel that is zeroed. */
 void parcel_close(struct parcel *p);
 
 /* Writes one backup with the newest data of each slot, and flushes `out`. It names the slots that the parcels account

@@ -1,4 +1,4 @@
-/* What the files of --route share. They note each failure in `steps`. */
+/* The connections to all shards, for a backup or a restore. The functions note each failure in `steps`. */
 #ifndef KV_TOOLS_ROUTE_ROUTING_H
 #define KV_TOOLS_ROUTE_ROUTING_H
 
@@ -9,16 +9,15 @@ struct routing {
     struct allocator allocator;
     struct steps steps;
     char password[UPSTREAM_PASSWORD_BYTES], labels[SHARDS_MAX][sizeof "shard " + SHARD_NAME_BYTES];
-    const char *entrance; /* NULL = there are no shards, and `map` has only one */
+    const char *entrance; /* HOST:PORT of any node */
     struct shard_map map, scratch; /* `map.own` is the shard of the entrance */
     struct remote entrance_node, leaders[SHARDS_MAX];
+    /* Only for a backup: */
     struct sink sinks[SHARDS_MAX];
     bool is_concerned[SHARDS_MAX];
-    uint8_t wanted[SHARD_SLOTS], missing[SHARD_SLOTS];
-    char **options; /* of the restore, up to "--" */
-    bool is_partial, skips, only_tries;
+    uint8_t missing[SHARD_SLOTS];
     size_t source_count;
-    struct source sources[]; /* the oldest data first */
+    struct source sources[];
 };
 
 /* Connects to the entrance, and sets `map`. False after a failure. */
@@ -33,12 +32,7 @@ void routing_object_to_error(struct routing *r, const char *who, int error);
 /* Sets `is_concerned` for the shards that own these slots. */
 void routing_concern_owners(struct routing *r, const uint8_t slots[SHARD_SLOTS]);
 
-/* Decides which slots each source gives. Sets `wanted` and `is_concerned`. */
-void routing_choose_files(struct routing *r);
-
-/* The tasks return the exit status. words: the options and files. */
+/* --route backup. Returns the exit status. */
 int routing_back_up(struct routing *r);
-int routing_print_old_header(struct routing *r);
-int routing_restore(struct routing *r, char **words);
 
 #endif

@@ -102,21 +102,35 @@ bool upstream_receive(struct upstream *c)
     return is_open;
 }
 
-static int await(struct upstream *c, BIO *bio, short events)
+static bool is_ready_within(struct upstream *c, BIO *bio, short events, double limit_s)
 {
-    double limit_s = c->is_known ? UPSTREAM_SILENCE_S : c->timeout_s;
     struct pollfd ready[] = {
         {.fd = (int)BIO_get_fd(bio, NULL), .events = events},
         {.fd = c->beside == NULL ? -1 : (int)BIO_get_fd(c->beside->in, NULL), .events = POLLIN}};
     uint64_t now_ms = upstream_clock_ms(), end_ms = now_ms + (uint64_t)(limit_s * 1000);
     for (; now_ms < end_ms; now_ms = upstream_clock_ms()) {
         if (poll(ready, 2, (int)(end_ms - now_ms)) < 0 || ready[0].revents != 0)
-            return 0;
+            return true;
         if (c->beside != NULL && !upstream_receive(c->beside))
             ready[1].fd = -1;
     }
-    return upstream_fail(c, "no answer within %g s%s", limit_s,
-                         c->is_known ? "" : "; KV_TIMEOUT changes that");
+    return false;
+}
+
+static int await(struct upstream *c, BIO *bio, short events)
+{
+    bool is_fixed = c->is_known && c->is_working == NULL;
+    double limit_s = is_fixed ? UPSTREAM_SILENCE_S : c->timeout_s;
+    uint64_t begin_ms = upstream_clock_ms();
+    while (!is_ready_within(c, bio, events, limit_s)) {
+        if (c->is_working != NULL && c->is_working(c, upstream_clock_ms() - begin_ms))
+            continue;
+        if (c->is_working != NULL)
+            limit_s = (double)(upstream_clock_ms() - begin_ms) / 1000;
+        return upstream_fail(c, "no answer within %g s%s", limit_s,
+                             is_fixed ? "" : "; KV_TIMEOUT changes that");
+    }
+    return 0;
 }
 
 /* After a call has returned no success: waits until it can be repeated. */

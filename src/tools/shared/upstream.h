@@ -42,6 +42,8 @@ struct upstream {
     bool is_connected; /* upstream_connect() has succeeded */
     bool is_known; /* set by the caller: it is a Redis, and may be silent for UPSTREAM_SILENCE_S */
     bool is_distrusted; /* the server's certificate is not valid */
+    /* NULL = none. Else it is called after each `timeout_s` of silence, and the wait goes on while it returns true. */
+    bool (*is_working)(struct upstream *c, uint64_t silent_ms);
     struct {
         bool runs, has_sent;
         bool is_cut; /* a request was sent in part, and no byte may follow */

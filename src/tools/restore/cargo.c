@@ -1,0 +1,180 @@
+#include "cargo.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+
+const char *cargo_error_text(int error)
+{
+    return error == -EBADMSG ? "the backup is cut off or damaged" : strerror(-error);
+}
+
+struct cargo *cargo_new(struct tool *t, const struct parcel *parcels, size_t count)
+{
+    struct cargo *c = calloc(1, sizeof *c + count * sizeof *c->sources);
+    bool is_intact = true;
+    if (c == NULL) {
+        steps_object(&t->steps, STATUS_FAILED, NULL, "out of memory");
+        return NULL;
+    }
+    c->tool = t;
+    c->plan.sources = c->sources;
+    c->plan.source_count = count;
+    for (size_t i = 0; i < count; i++) {
+        c->sources[i].name = parcels[i].name;
+        c->sources[i].file = parcels[i].file;
+        int error = pour_survey(&c->sources[i], &t->allocator);
+        if (error != 0)
+            steps_object(&t->steps, STATUS_FAILED, parcels[i].name, "%s", cargo_error_text(error));
+        is_intact &= error == 0;
+    }
+    if (!is_intact)
+        cargo_free(c);
+    return is_intact ? c : NULL;
+}
+
+void cargo_free(struct cargo *c)
+{
+    for (size_t i = 0; c != NULL && i < c->plan.source_count; i++) {
+        c->sources[i].file = NULL; /* it is the parcel's */
+        pour_close(&c->sources[i]);
+    }
+    free(c);
+}
+
+/* --- the plan in words ------------------------------------------------------------------------ */
+
+static void note_missing_slots(struct steps *steps, const struct plan *p)
+{
+    steps_object(steps, STATUS_FAILED, NULL,
+                 "no file has the slots %s. Add the backups that have them%s. To write only what "
+                 "the files have, add --partial",
+                 backup_slots_text(p->missing, (char[BACKUP_SLOTS_TEXT_BYTES]){0}),
+                 p->has_shards && !p->is_for_some_shards ? ", or name one shard with --shard" : "");
+}
+
+static void note_obstacle(struct steps *steps, const struct plan *p, const struct plan_obstacle *o)
+{
+    switch (o->fault) {
+    case PLAN_NO_SUCH_SHARD:
+        steps_object(steps, STATUS_USAGE, "--shard", "there is no shard %s", o->who);
+        break;
+    case PLAN_DELETES:
+        steps_object(steps, STATUS_FAILED, o->who, "it deletes keys; restore it alone");
+        break;
+    case PLAN_MISSING_SLOTS:
+        note_missing_slots(steps, p);
+        break;
+    case PLAN_AFTER_LOSS:
+        steps_object(
+            steps, STATUS_FAILED, o->who,
+            "it has %" PRIu64 " keys in slots for which newer files have only %" PRIu64
+            ". If those are from after a loss, leave them out; otherwise leave out this file",
+            o->keys, o->replacements);
+        break;
+    case PLAN_RIVALS:
+        steps_object(steps, STATUS_FAILED, o->who,
+                     "it has keys of several shards, and does not say which are its own; %s has "
+                     "some of these slots, too. Restore this file alone first, and then the file "
+                     "of each shard with --shard NAME",
+                     o->other);
+        break;
+    case PLAN_APART:
+        steps_object(steps, STATUS_FAILED, o->who,
+                     "it lacks writes that %s has, but has later ones: their nodes were apart. "
+                     "Leave out the files of one side",
+                     o->other);
+        break;
+    case PLAN_STALER:
+        steps_object(steps, STATUS_FAILED, o->who,
+                     "it was made after %s, but has older data. If its node was cut off, leave it "
+                     "out; otherwise leave out the other file",
+                     o->other);
+        break;
+    case PLAN_SAME_SLOTS:
+        steps_object(steps, STATUS_FAILED, o->who,
+                     "it names no slots, and has keys in the same slots as %s. If both are of the "
+                     "same data, leave out one; otherwise restore one after the other",
+                     o->other);
+        break;
+    case PLAN_DATABASE:
+        steps_object(steps, STATUS_FAILED, o->who,
+                     "it has keys in database %u, but shards have only database 0 "
+                     "(--skip-unsupported writes the rest)",
+                     (unsigned)o->database);
+        break;
+    }
+}
+
+void cargo_plan(struct cargo *c, const struct shard_map *map, bool has_shards,
+                const struct delivery_wishes *wishes)
+{
+    struct plan *p = &c->plan;
+    p->map = map;
+    p->has_shards = has_shards;
+    p->wishes = *wishes;
+    plan_make(p);
+    for (struct source *s = c->sources; s < c->sources + p->source_count; s++) {
+        uint32_t home = plan_home(p, s);
+        s->home = home < map->shard_count ? &c->sinks[home] : NULL;
+        if (plan_uses(s) && p->source_count > 1)
+            tool_say("using %s", s->name);
+        if (plan_uses(s) && s->database != 0 && s->home == NULL && wishes->skips_unsupported)
+            tool_say("%s: skipping all databases but 0", s->name);
+    }
+    for (size_t i = 0; i < p->obstacle_count; i++)
+        note_obstacle(&c->tool->steps, p, &p->obstacles[i]);
+}
+
+/* --- the keys --------------------------------------------------------------------------------- */
+
+int cargo_pour(struct cargo *c, FILE *const *streams, bool is_repeated)
+{
+    const struct plan *p = &c->plan;
+    struct allocator *allocator = &c->tool->allocator;
+    uint64_t created_ms = c->sources[p->source_count - 1].created_ms;
+    int error = 0;
+    for (uint32_t i = 0; i < p->map->shard_count; i++) {
+        c->sinks[i].is_quiet = is_repeated;
+        c->sinks[i].has_deletes = c->sources->has_deletes;
+        int begun = pour_begin(&c->sinks[i], streams[i], p->wanted, created_ms, allocator);
+        error = error != 0 ? error : begun;
+    }
+    for (size_t i = 0; i < p->source_count && error == 0; i++)
+        error = pour(&c->sources[i], p->map->owners, c->sinks, allocator);
+    for (uint32_t i = 0; i < p->map->shard_count; i++)
+        error = pour_end(&c->sinks[i], error);
+    return error;
+}
+
+static int write_joined(struct cargo *c, FILE *out)
+{
+    int error = cargo_pour(c, &out, false);
+    if (error == 0 && fflush(out) != 0)
+        error = -errno;
+    if (error != 0 && ferror(out) && out != stdout)
+        return tool_cannot_copy(c->tool, "the keys", -error, "; nothing was written");
+    return error == 0 ? 0
+                      : tool_fail(c->tool, STATUS_FAILED, "cannot copy the keys: %s",
+                                  cargo_error_text(error));
+}
+
+int parcel_join(struct tool *t, const struct parcel *parcels, size_t count, bool is_partial,
+                FILE *out)
+{
+    struct shard_map *whole = calloc(1, sizeof *whole);
+    if (whole == NULL)
+        return tool_fail(t, STATUS_FAILED, "out of memory");
+    shard_map_init_whole(whole, "-");
+    struct cargo *c = cargo_new(t, parcels, count);
+    if (c != NULL)
+        cargo_plan(c, whole, false, &(struct delivery_wishes){.is_partial = is_partial});
+    if (t->steps.status != 0)
+        steps_object(&t->steps, STATUS_FAILED, NULL, "nothing was written");
+    int status = tool_go_ahead(t);
+    if (status == 0 && c != NULL)
+        status = write_joined(c, out);
+    cargo_free(c);
+    free(whole);
+    return status;
+}

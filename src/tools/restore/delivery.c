@@ -1,0 +1,414 @@
+/* Each recipient gets its keys twice: first as a trial, and then to be written. Without shards, the only recipient is the
+ * node, and it gets one parcel as it is. */
+#include "delivery.h"
+
+#include "../route/routing.h"
+#include "../shared/current.h"
+#include "../shared/info_text.h"
+#include "cargo.h"
+#include "old_nodes.h"
+#include "recipient.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#define PIECE_BYTES 65536u
+
+/* The fixed replies of RESTORE. */
+#define NO_BACKUP    "this is not a backup"
+#define OTHER_FORMAT "the backup is of another format version"
+
+struct delivery {
+    struct tool *tool;
+    const struct tool_node *node;
+    struct delivery_facts facts;
+    struct steps early; /* the obstacles of the cluster, until a check names them again */
+    struct routing *routing; /* owned: the map, and the connection to each recipient */
+    struct cargo *cargo; /* owned; only with shards */
+    FILE *file; /* without shards: the only parcel's, or that of `joined` */
+    struct parcel joined;
+};
+
+static bool is_recipient(const struct delivery *d, uint32_t shard)
+{
+    return !d->facts.has_shards || d->cargo->plan.is_concerned[shard];
+}
+
+static struct remote *connect_recipient(struct delivery *d, uint32_t shard)
+{
+    struct remote *r = &d->routing->leaders[shard];
+    if (d->facts.has_shards)
+        return routing_open_shard(d->routing, shard);
+    remote_close(r);
+    tool_connect(d->tool, d->node, r);
+    return r;
+}
+
+/* Notes or prints the failure of a recipient, and returns its status. */
+static int take_failure(struct delivery *d, const struct remote *r, const char *advice)
+{
+    struct tool *t = d->tool;
+    if (d->facts.has_shards)
+        steps_take_failure(&t->steps, r, advice);
+    else if (r->status != 0 && advice != NULL)
+        steps_object(&t->steps, tool_complain(t, d->node, r), NULL, "%s", advice);
+    else if (r->status != 0)
+        tool_complain(t, d->node, r);
+    return r->status;
+}
+
+/* but: how those begin that do not count; NULL = all count. */
+static void note_refusals(struct steps *steps, const char *who, struct bytes trial, const char *but)
+{
+    while (trial.size > 0) {
+        struct bytes line = bytes_take_until(&trial, '\n');
+        if (bytes_equal(bytes_take_until(&line, ':'), bytes_text("obstacle")) &&
+            (but == NULL || line.size < strlen(but) || memcmp(line.data, but, strlen(but)) != 0))
+            steps_object(steps, STATUS_SERVER, who, "%.*s", (int)line.size, line.data);
+    }
+}
+
+/* --- look ------------------------------------------------------------------------------------- */
+
+/* A node that refuses RESTORE would run the bytes of a backup as commands. These are harmless as commands, and no backup
+ * begins with them. A node before 0.5.0 knows no trial, and replies with an error. */
+static int probe_node(struct delivery *d)
+{
+    struct recipient node = {.remote = connect_recipient(d, 0)};
+    FILE *stream = recipient_begin(&node, true);
+    for (size_t sent = 0; stream != NULL && sent < SEGMENT_HEADER_BYTES; sent += strlen("QUIT\n"))
+        fputs("QUIT\n", stream);
+    if (stream != NULL)
+        fclose(stream);
+    note_refusals(&d->early, d->node->name, remote_read(node.remote, '$').text, NO_BACKUP);
+    d->facts.is_old = remote_refused_with(node.remote, "ERR " NO_BACKUP);
+    return d->facts.is_old ? 0 : take_failure(d, node.remote, NULL);
+}
+
+static uint32_t ask_databases(struct delivery *d)
+{
+    struct remote r;
+    uint64_t count = 0;
+    tool_connect(d->tool, d->node, &r);
+    remote_ask(&r, "CONFIG GET databases", 0, NULL);
+    if (remote_read(&r, '*').number == 2 && remote_read(&r, '$').text.size > 0)
+        bytes_parse_u64(remote_read(&r, '$').text, &count);
+    remote_close(&r);
+    return count != 0 ? (uint32_t)count : DELIVERY_DEFAULT_DATABASES; /* CONFIG may be turned off */
+}
+
+int delivery_open(struct tool *t, enum delivery_reach reach, struct delivery **opened)
+{
+    struct current_shard shard = {0};
+    struct delivery *d = *opened = calloc(1, sizeof *d);
+    if (d == NULL || (d->routing = calloc(1, sizeof *d->routing)) == NULL)
+        return tool_fail(t, STATUS_FAILED, "out of memory");
+    d->tool = t;
+    d->node = t->node;
+    d->routing->allocator = t->allocator;
+    d->routing->entrance = t->node->address;
+    int status =
+        reach == DELIVERY_TO_ALL ? current_require_shard(t, t->command->name, false, &shard) : 0;
+    d->facts.has_shards = shard.shows_map;
+    if (status == 0 && !d->facts.has_shards) {
+        shard_map_init_whole(&d->routing->map, "-");
+        status = probe_node(d);
+    }
+    if (status == 0)
+        d->facts.databases = ask_databases(d);
+    return status;
+}
+
+static bool read_map(struct delivery *d)
+{
+    const struct remote *entrance = &d->routing->entrance_node;
+    return routing_read_map(d->routing) ||
+           steps_take_failure(&d->tool->steps, entrance, upstream_node_advice(entrance->io.reason));
+}
+
+size_t delivery_connect(struct delivery *d, struct remote *nodes[SHARDS_MAX])
+{
+    size_t count = 0;
+    if (d->facts.has_shards && !read_map(d))
+        return 0;
+    for (uint32_t i = 0; i < d->routing->map.shard_count; i++) {
+        struct remote *r = connect_recipient(d, i);
+        if (r->status == 0 || !d->facts.has_shards)
+            nodes[count++] = r;
+    }
+    return count;
+}
+
+const struct delivery_facts *delivery_facts(const struct delivery *d)
+{
+    return &d->facts;
+}
+
+static void drop_parcels(struct delivery *d)
+{
+    cargo_free(d->cargo);
+    parcel_close(&d->joined);
+    d->cargo = NULL;
+    d->file = NULL;
+}
+
+void delivery_close(struct delivery *d)
+{
+    if (d != NULL && d->routing != NULL) {
+        steps_go_ahead_as(&d->early, stderr, d->tool->speaker);
+        drop_parcels(d);
+        remote_close(&d->routing->entrance_node);
+        for (uint32_t i = 0; i < SHARDS_MAX; i++)
+            remote_close(&d->routing->leaders[i]);
+        free(d->routing);
+    }
+    free(d);
+}
+
+/* --- the keys --------------------------------------------------------------------------------- */
+
+static int copy_file(struct delivery *d, FILE *stream, struct meter *meter)
+{
+    uint8_t piece[PIECE_BYTES];
+    if (fseeko(d->file, 0, SEEK_END) != 0)
+        return -errno;
+    meter->total_bytes = (uint64_t)ftello(d->file);
+    if (fseeko(d->file, 0, SEEK_SET) != 0)
+        return -errno;
+    if (d->facts.is_old) {
+        int error = old_nodes_header(d->file, piece, &d->tool->allocator);
+        if (error != 0 || fseeko(d->file, SEGMENT_HEADER_BYTES, SEEK_SET) != 0)
+            return error != 0 ? error : -errno;
+        fwrite(piece, 1, SEGMENT_HEADER_BYTES, stream);
+    }
+    for (size_t size = sizeof piece; size == sizeof piece;) {
+        size = fread(piece, 1, sizeof piece, d->file);
+        if (ferror(d->file))
+            return -errno;
+        fwrite(piece, 1, size, stream);
+    }
+    return 0;
+}
+
+static void send_keys(struct delivery *d, bool is_trial)
+{
+    struct recipient recipients[SHARDS_MAX];
+    FILE *streams[SHARDS_MAX] = {0};
+    struct meter meter = {0};
+    uint32_t count = d->routing->map.shard_count;
+    for (uint32_t i = 0; i < count; i++) {
+        recipients[i] = (struct recipient){.remote = &d->routing->leaders[i], .meter = &meter};
+        streams[i] = is_recipient(d, i) ? recipient_begin(&recipients[i], is_trial) : NULL;
+    }
+    int error = d->facts.has_shards  ? cargo_pour(d->cargo, streams, !is_trial)
+                : streams[0] != NULL ? copy_file(d, streams[0], &meter)
+                                     : 0;
+    for (uint32_t i = 0; i < count; i++) {
+        if (streams[i] != NULL)
+            fclose(streams[i]);
+        if (streams[i] != NULL && error != 0)
+            remote_fail(recipients[i].remote, STATUS_FAILED, "it has not got all its keys");
+    }
+    meter_end(&meter);
+    if (error != 0)
+        steps_object(&d->tool->steps, STATUS_FAILED, "cannot copy the keys", "%s",
+                     cargo_error_text(error));
+}
+
+/* --- check ------------------------------------------------------------------------------------ */
+
+/* Returns true if the shard is empty. */
+static bool check_shard(struct delivery *d, struct remote *leader)
+{
+    struct routing *r = d->routing;
+    remote_query(leader, "INFO keyspace");
+    bool is_empty = leader->status == 0 && remote_field(leader, "db0").size == 0;
+    remote_query(leader, "RESHARD");
+    if (!remote_field_is(leader, "live", "yes"))
+        remote_fail(leader, STATUS_FAILED,
+                    "a node runs 0.3.0, or has not shown its version; upgrade it or forget it");
+    if (remote_read_map(leader, &r->scratch) && r->scratch.version.slots != r->map.version.slots)
+        remote_fail(leader, STATUS_FAILED,
+                    "it has other slots than %s knows; give all nodes the same map, or finish the "
+                    "reshard",
+                    r->entrance);
+    return is_empty;
+}
+
+static void tell_shard_trial(const struct delivery *d, const char *name, struct bytes trial,
+                             bool is_empty)
+{
+    const struct source *oldest = d->cargo->sources;
+    uint64_t overwritten = info_text_number(trial, "overwritten_keys");
+    if (oldest->has_deletes)
+        return;
+    if (overwritten > 0)
+        tool_say("%s: keys that are overwritten: %" PRIu64
+                 "; written after the backup was made: %" PRIu64,
+                 name, overwritten, info_text_number(trial, "newer_keys"));
+    if (is_empty && oldest->slots.are_named && info_text_number(trial, "keys") == 0)
+        tool_say("%s: warning: it is empty, and the backup has no keys for it. If it has lost its "
+                 "data, restore an older backup",
+                 name);
+}
+
+static void add_trial(struct delivery_facts *f, struct bytes trial)
+{
+    struct bytes example = info_text_field(trial, "example");
+    if (example.size > 0 && f->newer_keys == 0)
+        snprintf(f->example, sizeof f->example, "%.*s", (int)example.size, example.data);
+    f->keys += info_text_number(trial, "keys");
+    f->overwritten_keys += info_text_number(trial, "overwritten_keys");
+    f->newer_keys += info_text_number(trial, "newer_keys");
+    f->overwritten_libraries += info_text_number(trial, "overwritten_libraries");
+}
+
+/* The recipients go through their keys without writing them, and name what they would refuse or overwrite. */
+static void try_recipients(struct delivery *d)
+{
+    bool is_empty[SHARDS_MAX] = {0};
+    uint32_t count = d->routing->map.shard_count;
+    for (uint32_t i = 0; i < count; i++) {
+        struct remote *r = is_recipient(d, i) ? connect_recipient(d, i) : NULL;
+        is_empty[i] = r != NULL && d->facts.has_shards && check_shard(d, r);
+    }
+    send_keys(d, true);
+    for (uint32_t i = 0; i < count; i++) {
+        struct remote *r = &d->routing->leaders[i];
+        if (!is_recipient(d, i))
+            continue;
+        struct bytes trial = remote_read(r, '$').text;
+        add_trial(&d->facts, trial);
+        if (d->facts.has_shards && r->status == 0)
+            tell_shard_trial(d, r->name, trial, is_empty[i]);
+        note_refusals(&d->tool->steps, r->name, trial, NULL);
+        take_failure(d, r,
+                     !d->facts.has_shards ? "nothing was written"
+                     : remote_refused_with(r, "ERR " NO_BACKUP)
+                         ? "its leader is older than 0.5.0; upgrade it"
+                         : NULL);
+    }
+}
+
+static void check_shards(struct delivery *d, const struct parcel *parcels, size_t count,
+                         const struct delivery_wishes *wishes)
+{
+    struct routing *r = d->routing;
+    d->cargo = cargo_new(d->tool, parcels, count);
+    if (d->cargo == NULL || !read_map(d))
+        return;
+    cargo_plan(d->cargo, &r->map, true, wishes);
+    try_recipients(d);
+}
+
+/* Sets d->file, and returns the exit status. */
+static int choose_file(struct delivery *d, const struct parcel *parcels, size_t count,
+                       bool is_partial)
+{
+    if (count == 1) {
+        d->file = parcels->file;
+        return 0;
+    }
+    d->file = d->joined.file = tool_temporary_file();
+    if (d->file == NULL)
+        return tool_cannot_copy(d->tool, "the keys", errno, "; nothing was written");
+    return parcel_join(d->tool, parcels, count, is_partial, d->file);
+}
+
+int delivery_check(struct delivery *d, const struct parcel *parcels, size_t count,
+                   const struct delivery_wishes *wishes)
+{
+    static const struct delivery_wishes NO_WISHES;
+    struct tool *t = d->tool;
+    const struct delivery_facts f = d->facts;
+    d->facts = (struct delivery_facts){
+        .has_shards = f.has_shards, .is_old = f.is_old, .databases = f.databases};
+    wishes = wishes != NULL ? wishes : &NO_WISHES;
+    drop_parcels(d);
+    int status = f.has_shards ? 0 : choose_file(d, parcels, count, wishes->is_partial);
+    if (status != 0)
+        return status;
+    memset(&d->early, 0, sizeof d->early);
+    if (f.has_shards)
+        check_shards(d, parcels, count, wishes);
+    else if (f.is_old)
+        old_nodes_check_majority(t, d->node);
+    else
+        try_recipients(d);
+    if (t->steps.status != 0)
+        steps_object(&t->steps, STATUS_FAILED, NULL, "nothing was written");
+    return tool_go_ahead(t);
+}
+
+/* --- write ------------------------------------------------------------------------------------ */
+
+/* Returns the node's time, if its history reaches it; else 0. */
+static uint64_t ask_undo_ms(struct remote *r)
+{
+    uint64_t oldest_ms =
+        info_text_number(remote_try(r, "INFO simple-kv").text, "history_oldest_ms");
+    uint64_t now_ms =
+        info_text_number(remote_try(r, "INFO server").text, "server_time_usec") / 1000;
+    return oldest_ms != 0 && oldest_ms <= now_ms ? now_ms : 0;
+}
+
+/* RUN ends any reshard, and a later one ends these connections. */
+static void prepare_recipients(struct delivery *d)
+{
+    d->facts.undo_ms = UINT64_MAX;
+    d->facts.is_local = true;
+    for (uint32_t i = 0; i < d->routing->map.shard_count; i++) {
+        if (!is_recipient(d, i))
+            continue;
+        struct remote *r = connect_recipient(d, i);
+        uint64_t undo_ms = ask_undo_ms(r);
+        d->facts.undo_ms = undo_ms < d->facts.undo_ms ? undo_ms : d->facts.undo_ms;
+        if (d->facts.has_shards) {
+            d->facts.is_local &= i == d->routing->map.own;
+            remote_query(r, "RESHARD");
+            remote_run(r, "RESHARD RUN %d", (int)getpid());
+        }
+        take_failure(d, r, "nothing was written");
+    }
+    d->facts.undo_ms = d->facts.undo_ms != UINT64_MAX ? d->facts.undo_ms : 0;
+    uv_sleep(1); /* no key may get the millisecond of undo_ms */
+}
+
+static const char *advice_after_write(const struct delivery *d, const struct remote *r)
+{
+    if (d->facts.has_shards)
+        return "run the command again";
+    if (remote_refused_with(r, "ERR " OTHER_FORMAT))
+        return "the data needs a newer release: upgrade the nodes first";
+    /* A refusal says itself how many keys were written. */
+    return remote_refused_with(r, "") ? NULL : "some keys may have been written";
+}
+
+int delivery_write(struct delivery *d)
+{
+    struct tool *t = d->tool;
+    int status = 0;
+    prepare_recipients(d);
+    if (t->steps.status != 0)
+        return tool_go_ahead(t);
+    d->facts.has_begun = true;
+    send_keys(d, false);
+    for (uint32_t i = 0; i < d->routing->map.shard_count; i++) {
+        struct remote *r = &d->routing->leaders[i];
+        uint64_t keys = 0;
+        if (!is_recipient(d, i))
+            continue;
+        struct bytes reply = remote_read(r, '+').text; /* such as: OK 12 keys */
+        bytes_take_until(&reply, ' ');
+        if (bytes_parse_u64(bytes_take_until(&reply, ' '), &keys) && d->facts.has_shards)
+            tool_say("%s: %" PRIu64 " keys", r->name, keys);
+        d->facts.written_keys += keys;
+        status = take_failure(d, r, advice_after_write(d, r));
+    }
+    status = t->steps.status != 0 ? tool_go_ahead(t) : status;
+    if (status != 0 || d->facts.has_shards)
+        return status;
+    return old_nodes_await_majority(t, d->node, d->facts.is_old);
+}

@@ -1,0 +1,122 @@
+#define _GNU_SOURCE /* fopencookie */
+#include "parcel.h"
+
+#include "kv/disk/segment.h"
+#include "kv/tools/unpack.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+/* Where the plain backup goes. A stream of its own keeps the reason of a failed write apart from the input's faults. */
+struct spool {
+    FILE *file; /* NULL = the input is only verified */
+    int error; /* errno */
+};
+
+static ssize_t write_spool(void *spool, const char *data, size_t size)
+{
+    struct spool *s = spool;
+    if (s->file != NULL && s->error == 0 &&
+        (fwrite(data, 1, size, s->file) != size || fflush(s->file) != 0))
+        s->error = errno;
+    return s->error == 0 ? (ssize_t)size : 0;
+}
+
+/* The last line has the reason of a failure, or else a count. Those before it name what simple-kv lacks. */
+static int pass_on_messages(const struct tool *t, const char *name, struct bytes lines, int status)
+{
+    static const char SPEAKER[] = "simple-kv: ";
+    struct bytes line = bytes_take_until(&lines, '\n');
+    for (; lines.size > 0; line = bytes_take_until(&lines, '\n'))
+        fprintf(stderr, "%.*s\n", (int)line.size, line.data);
+    if (status == 0)
+        return 0;
+    if (line.size >= strlen(SPEAKER) && memcmp(line.data, SPEAKER, strlen(SPEAKER)) == 0)
+        line = bytes_after(line, strlen(SPEAKER));
+    return tool_fail(t, STATUS_FAILED, "%s: %.*s; nothing was written", name, (int)line.size,
+                     line.data);
+}
+
+static int unpack_to_spool(struct tool *t, const char *name, FILE *in, const struct unpacking *how,
+                           struct spool *spool)
+{
+    char *text = NULL;
+    size_t size = 0;
+    int status = -1;
+    struct options *o = calloc(1, sizeof *o);
+    FILE *messages = open_memstream(&text, &size); /* the disk may be full */
+    FILE *out = fopencookie(spool, "w", (cookie_io_functions_t){.write = write_spool});
+    if (o != NULL && messages != NULL && out != NULL) {
+        o->import_json = how->takes_json;
+        o->skip_unsupported = how->skips_unsupported;
+        o->databases = how->databases;
+        status = unpack_run(in, out, messages, o);
+    }
+    if (out != NULL)
+        fclose(out);
+    if (messages != NULL)
+        fclose(messages);
+    if (status < 0 || text == NULL)
+        status = tool_fail(t, STATUS_FAILED, "out of memory");
+    else if (spool->error != 0)
+        status = tool_cannot_copy(t, name, spool->error, "; nothing was written");
+    else
+        status = pass_on_messages(t, name, bytes_of(text, size), status);
+    free(text);
+    free(o);
+    return status;
+}
+
+int parcel_convert(struct tool *t, FILE *in, const struct unpacking *how, struct parcel *p)
+{
+    p->file = tool_temporary_file();
+    if (p->file == NULL)
+        return tool_cannot_copy(t, p->name, errno, "; nothing was written");
+    return unpack_to_spool(t, p->name, in, how, &(struct spool){.file = p->file});
+}
+
+/* A pipe refuses pread(). */
+static bool begins_as_backup(FILE *file)
+{
+    char magic[SEGMENT_MAGIC_BYTES];
+    return pread(fileno(file), magic, sizeof magic, 0) == (ssize_t)sizeof magic &&
+           memcmp(magic, SEGMENT_MAGIC, sizeof magic) == 0;
+}
+
+int parcel_check_path(const char *path)
+{
+    struct stat file;
+    if (strcmp(path, "-") == 0)
+        return 0;
+    if (access(path, R_OK) != 0 || stat(path, &file) != 0)
+        return errno;
+    return S_ISDIR(file.st_mode) ? EISDIR : 0;
+}
+
+int parcel_open(struct tool *t, const char *path, const struct unpacking *how, struct parcel *p)
+{
+    *p = (struct parcel){.name = path};
+    if (strcmp(path, "-") == 0)
+        return parcel_convert(t, stdin, how, p);
+    int error = parcel_check_path(path);
+    FILE *in = error == 0 ? fopen(path, "rbe") : NULL;
+    if (in == NULL)
+        return tool_fail(t, STATUS_FAILED, "cannot read %s: %s", path,
+                         strerror(error != 0 ? error : errno));
+    if (!how->takes_json && begins_as_backup(in)) { /* it needs no room for a copy */
+        p->file = in;
+        return unpack_to_spool(t, path, in, how, &(struct spool){0});
+    }
+    int status = parcel_convert(t, in, how, p);
+    fclose(in);
+    return status;
+}
+
+void parcel_close(struct parcel *p)
+{
+    if (p->file != NULL)
+        fclose(p->file);
+    p->file = NULL;
+}
