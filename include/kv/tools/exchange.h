@@ -2,7 +2,7 @@
  *
  * Each line is an object with a key, what it holds, and perhaps its expiry: see "JSON lines" in docs/internals/files.md.
  *
- * Both functions return the exit status: 0, or 1 with the reason written to `messages`. */
+ * The functions return the exit status: 0, or 1 with the reason written to `messages`. */
 #ifndef KV_TOOLS_EXCHANGE_H
 #define KV_TOOLS_EXCHANGE_H
 
@@ -11,6 +11,9 @@
 
 /* Converts a backup or snapshot, compressed or not. Skips tombstones and expired records. */
 int exchange_export(FILE *in, FILE *out, FILE *messages);
+
+/* The same without libraries and the expiry of fields, for which 0.3.0 refuses a file. Names them in `messages`. */
+int exchange_export_for_0_3_0(FILE *in, FILE *out, FILE *messages);
 
 /* Converts JSON lines to a backup. With exit status 1, the backup is incomplete.
  * databases: the number that the node has, 1 to 256. A line for another database is an error. */

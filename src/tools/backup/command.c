@@ -1,10 +1,195 @@
-#include "../shared/tool.h"
+/* `backup` and `export`: all data into a file. */
+#include "conduit.h"
+#include "old_file.h"
+#include "request.h"
 
-static int not_yet(struct tool *t)
+#include "kv/tools/exchange.h"
+#include "kv/tools/export_rdb.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+
+struct copy {
+    struct tool *tool;
+    struct copy_request request;
+    struct pull pull;
+    struct old_file old;
+    struct output output;
+};
+
+/* --- writing ---------------------------------------------------------------------------------- */
+
+static int pull_for_copy(void *copy, FILE *out)
 {
-    return tool_fail(t, STATUS_USAGE, "use %s %s", t->cli, t->command->name);
+    struct copy *c = copy;
+    return pull_backup(c->tool, &c->pull, out);
 }
 
-const struct subcommand backup_subcommand = {.name = "backup", .summary = "", .run = not_yet};
+static int convert_backup(enum copy_form form, FILE *in, FILE *out, FILE *messages)
+{
+    if (form == COPY_RDB)
+        return exchange_export_rdb(in, out, messages, NULL, (char[EXPORT_RDB_CLASH_BYTES]){0});
+    return form == COPY_JSON ? exchange_export(in, out, messages)
+                             : exchange_export_for_0_3_0(in, out, messages);
+}
 
-const struct subcommand export_subcommand = {.name = "export", .summary = "", .run = not_yet};
+/* When one side fails, the other one does, too. So the converter's messages wait until the cause is known. */
+static int write_export(struct copy *c)
+{
+    struct conduit conduit = {.produce = pull_for_copy, .context = c};
+    char *text = NULL;
+    size_t text_bytes = 0;
+    FILE *messages = open_memstream(&text, &text_bytes);
+    int error = messages == NULL ? ENOMEM : conduit_open(&conduit), status = 0, pulled = 0;
+    if (error == 0) {
+        status = convert_backup(c->request.form, conduit.in, c->output.file, messages);
+        pulled = conduit_close(&conduit);
+    }
+    if (messages != NULL)
+        fclose(messages);
+    if (error != 0)
+        status = tool_fail(c->tool, STATUS_FAILED, "cannot start: %s", strerror(error));
+    else if (pulled != 0 && c->pull.write_error == 0)
+        status = pulled;
+    else if (c->output.error == 0)
+        fwrite(text, 1, text_bytes, stderr);
+    free(text);
+    return status != 0 ? status : pulled;
+}
+
+static int write_copy(struct copy *c)
+{
+    if (c->request.form != COPY_BACKUP)
+        return write_export(c);
+    int status = pull_for_copy(c, c->output.file);
+    if (c->output.error == 0)
+        c->output.error = c->pull.write_error;
+    return status;
+}
+
+static int write_and_replace(struct copy *c)
+{
+    struct tool *t = c->tool;
+    struct output *o = &c->output;
+    int status = output_open(o, t, c->request.path, OUTPUT_REPLACES);
+    if (status == 0 && !o->is_stdout && (c->pull.of_all_shards || c->pull.current.is_empty))
+        status = old_file_count(t, &c->old, o->path);
+    if (status != 0)
+        return status;
+    c->pull.keys_before = c->old.keys;
+    if ((status = write_copy(c)) != 0)
+        return o->error != 0 ? output_complain(o) : status;
+    status = output_sync(o);
+    if (status == 0 && !o->is_stdout)
+        status = old_file_keep(t, &c->old, &c->pull, o);
+    return status != 0 ? status : output_finish(o);
+}
+
+/* --- shards ----------------------------------------------------------------------------------- */
+
+static void choose_answering_node(struct tool *t)
+{
+    for (size_t i = 0; i < t->node_count; i++) {
+        struct remote r;
+        bool answers = tool_look(t, &t->nodes[i], &r) == 0;
+        remote_close(&r);
+        if (answers) {
+            t->node = &t->nodes[i];
+            return;
+        }
+    }
+}
+
+static int find_all_shards(struct tool *t, struct pull *p)
+{
+    struct current_shard shard;
+    if (t->named == NULL)
+        choose_answering_node(t);
+    int status = current_require_shard(t, "--all-shards", true, &shard);
+    p->of_all_shards = shard.name[0] != '\0';
+    return status;
+}
+
+static void tell_other_shards(struct tool *t)
+{
+    char count[16] = "several";
+    struct current_shard shard = current_find_shard(t);
+    if (shard.count != 0)
+        snprintf(count, sizeof count, "%" PRIu32, shard.count);
+    if (shard.name[0] != '\0' && shard.count != 1)
+        tool_say("This is only shard %s, one of %s. For all keys, use %s --all-shards.", shard.name,
+                 count, t->command->name);
+}
+
+/* --- the subcommands -------------------------------------------------------------------------- */
+
+static int make_copy(struct copy *c)
+{
+    struct tool *t = c->tool;
+    tool_await_joined(t);
+    int status = c->request.wants_all_shards ? find_all_shards(t, &c->pull) : 0;
+    status = status != 0 ? status : pull_prepare(t, &c->pull);
+    status = status != 0 ? status : write_and_replace(c);
+    if (status == 0 && !c->pull.of_all_shards)
+        tell_other_shards(t);
+    if (status != 0 || c->pull.strays == 0)
+        return status;
+    return tool_fail(t, STATUS_FAILED,
+                     "the file has all other keys. To get the rest, run %s reshard finish with the "
+                     "map that is in force, and then this command again",
+                     t->cli);
+}
+
+static int run_copy(struct tool *t, bool exports)
+{
+    struct copy *c = calloc(1, sizeof *c);
+    if (c == NULL)
+        return tool_fail(t, STATUS_FAILED, "out of memory");
+    c->tool = t;
+    int status = copy_request_read(t, exports, &c->request);
+    status = status != 0 ? status : make_copy(c);
+    output_close(&c->output);
+    free(c);
+    return status;
+}
+
+static int run_backup(struct tool *t)
+{
+    return run_copy(t, false);
+}
+
+static int run_export(struct tool *t)
+{
+    return run_copy(t, true);
+}
+
+#define COPY_USAGE                                                                                 \
+    "  --all-shards   the keys of all shards, not only of the node's own\n"                        \
+    "  -n NODE        read from this node (default: the first one that has the current data)\n"    \
+    "\n"                                                                                           \
+    "The file appears only when it is whole. It is packed if its name ends in .zst; - is "         \
+    "stdout.\n"                                                                                    \
+    "If the new file is clearly a worse copy, the old one is kept as FILE.1.kept.\n"               \
+    "A node that sends nothing for 12 times KV_TIMEOUT counts as unreachable.\n"
+
+const struct subcommand backup_subcommand = {
+    .name = "backup",
+    .summary = "write a verified backup of all data",
+    .usage = "Usage: simple-kv backup [OPTION]… FILE|-\n"
+             "\n"
+             "Writes a verified backup of all data, while clients keep working.\n"
+             "\n" COPY_USAGE,
+    .run = run_backup};
+
+const struct subcommand export_subcommand = {
+    .name = "export",
+    .summary = "write all keys as JSON lines, or as a dump.rdb for Redis",
+    .usage = "Usage: simple-kv export [OPTION]… [FILE|-]\n"
+             "\n"
+             "Writes all keys as JSON lines, or for Redis if the name ends in .rdb or .rdb.zst.\n"
+             "TMPDIR needs room for a backup of one node.\n"
+             "\n"
+             "  --for VERSION  leave out what this earlier version cannot import, and say what "
+             "that is\n" COPY_USAGE,
+    .run = run_export};

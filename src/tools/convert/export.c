@@ -4,6 +4,7 @@
 #include "kv/data/score.h"
 
 #include <float.h>
+#include <inttypes.h>
 #include <math.h>
 #include <stdlib.h>
 #include <string.h>
@@ -82,6 +83,10 @@ static bool add_deadline(struct exchange *x, const char *name, bool encoded)
     const char *field = exchange_deadlines_field(encoded);
     if (x->shown.deadline_ms == 0)
         return true;
+    if (x->for_0_3_0.is_wanted) {
+        x->for_0_3_0.line_has_deadlines = true;
+        return true;
+    }
     json_t *all = json_object_get(x->line, field);
     if (all == NULL && json_object_set_new(x->line, field, all = json_object()) != 0)
         return false;
@@ -115,6 +120,22 @@ static void drop_line(struct exchange *x)
     json_decref(x->line);
     x->line = NULL;
     x->parts = x->part_bytes = 0;
+    x->for_0_3_0.line_has_deadlines = false;
+}
+
+static void tell_lost_deadlines(struct exchange *x)
+{
+    if (!x->for_0_3_0.line_has_deadlines || x->for_0_3_0.key_is_named)
+        return;
+    if (x->for_0_3_0.hashes++ == 0)
+        fputs("In 0.3.0, fields cannot expire. The fields of these hashes will stay until you "
+              "delete them:\n",
+              x->messages);
+    const json_t *key = json_object_get(x->line, "key");
+    json_dumpf(key != NULL ? key : json_object_get(x->line, "key_base64"), x->messages,
+               JSON_ENCODE_ANY);
+    fputc('\n', x->messages);
+    x->for_0_3_0.key_is_named = true;
 }
 
 /* Writes the line of the key that was read last, if there is one. */
@@ -124,6 +145,7 @@ static int end_line(struct exchange *x)
     int result = 0;
     if (line == NULL)
         return 0;
+    tell_lost_deadlines(x);
     size_t form = JSON_COMPACT | JSON_REAL_PRECISION((size_t)digits_of(line, x->type));
     if ((x->type->kind == RECORD_KEY &&
          !add_text(x, x->type->json_fields, buffer_bytes(&x->string))) ||
@@ -196,6 +218,7 @@ static int end_lines_of_key(struct exchange *x)
 {
     int result = end_line(x);
     json_object_clear(x->groups);
+    x->for_0_3_0.key_is_named = false;
     return result;
 }
 
@@ -203,7 +226,8 @@ static int export_library(struct exchange *x, struct bytes code)
 {
     static const char *const names[] = {"library", "library_base64"};
     int result = end_line(x);
-    if (result != 0)
+    x->for_0_3_0.libraries += x->for_0_3_0.is_wanted;
+    if (result != 0 || x->for_0_3_0.is_wanted)
         return result;
     x->line = json_object();
     if (x->line == NULL || !add_text(x, names, code))
@@ -214,11 +238,26 @@ static int export_library(struct exchange *x, struct bytes code)
     return result;
 }
 
-int exchange_export(FILE *in, FILE *out, FILE *messages)
+static int export_lines(FILE *in, FILE *out, FILE *messages, bool is_for_0_3_0)
 {
     static const struct export_format LINES = {
         .add = export_live, .end_key = end_lines_of_key, .library = export_library};
     struct exchange x;
     exchange_begin(&x, in, out, messages);
-    return exchange_end(&x, export_keys(&x, &LINES));
+    x.for_0_3_0.is_wanted = is_for_0_3_0;
+    int result = export_keys(&x, &LINES);
+    if (result == 0 && x.for_0_3_0.libraries > 0)
+        fprintf(messages, "0.3.0 has no functions. Libraries that were left out: %" PRIu64 "\n",
+                x.for_0_3_0.libraries);
+    return exchange_end(&x, result);
+}
+
+int exchange_export(FILE *in, FILE *out, FILE *messages)
+{
+    return export_lines(in, out, messages, false);
+}
+
+int exchange_export_for_0_3_0(FILE *in, FILE *out, FILE *messages)
+{
+    return export_lines(in, out, messages, true);
 }

@@ -1,0 +1,15 @@
+#include "keep_rule.h"
+
+enum keep_reason keep_rule_decide(const struct keep_facts *f)
+{
+    if (f->old_bytes == 0)
+        return KEEP_NOTHING;
+    if (f->shrunk_shards > 0)
+        return KEEP_SHARD_SHRUNK;
+    if (f->node_is_empty && f->old_has_keys)
+        return KEEP_NODE_EMPTY;
+    if (f->new_bytes < f->old_bytes / 10)
+        return KEEP_FILE_SHRUNK;
+    /* Only once, because a node can be alone for long. */
+    return f->node_is_stale && !f->has_kept_before ? KEEP_NODE_STALE : KEEP_NOTHING;
+}

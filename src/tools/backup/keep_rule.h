@@ -1,0 +1,28 @@
+/* Decides whether a new backup or export may replace the old file.
+ *
+ * A job that runs after a FLUSHALL must not destroy the only backup. It must not fail either: the user may mean it. So the
+ * old file gets another name if the new one is clearly a worse copy. */
+#ifndef KV_TOOLS_BACKUP_KEEP_RULE_H
+#define KV_TOOLS_BACKUP_KEEP_RULE_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct keep_facts {
+    uint64_t old_bytes, new_bytes; /* old_bytes: 0 = there is no old file */
+    uint32_t shrunk_shards; /* have less than a tenth of their keys in the old file */
+    bool old_has_keys, node_is_empty, node_is_stale;
+    bool has_kept_before;
+};
+
+enum keep_reason {
+    KEEP_NOTHING,
+    KEEP_SHARD_SHRUNK,
+    KEEP_NODE_EMPTY,
+    KEEP_FILE_SHRUNK,
+    KEEP_NODE_STALE
+};
+
+enum keep_reason keep_rule_decide(const struct keep_facts *f);
+
+#endif

@@ -1,0 +1,18 @@
+/* The arguments of `backup` and `export`. */
+#ifndef KV_TOOLS_BACKUP_REQUEST_H
+#define KV_TOOLS_BACKUP_REQUEST_H
+
+#include "../shared/tool.h"
+
+enum copy_form { COPY_BACKUP, COPY_JSON, COPY_JSON_OF_0_3_0, COPY_RDB };
+
+struct copy_request {
+    const char *path; /* borrowed; "-" = stdout */
+    enum copy_form form;
+    bool wants_all_shards;
+};
+
+/* Reads t->words. Returns the exit status. */
+int copy_request_read(struct tool *t, bool exports, struct copy_request *r);
+
+#endif
