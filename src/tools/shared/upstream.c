@@ -8,6 +8,7 @@
 
 #define READ_BYTES     65536u
 #define LINE_BYTES_MAX 65536u
+#define LINE_ERROR     "ERROR " /* begins an error in the line protocol */
 
 /* A connection idles for at most two of these. The shortest timeout of Redis is a second. */
 #define KEEPER_TICK_NS 250000000u
@@ -278,6 +279,11 @@ int upstream_read(struct upstream *c, struct upstream_reply *reply)
     c->parsed = 0;
     if (read_first_line(c, &line) != 0)
         return -1;
+    if (line.size > strlen(LINE_ERROR) && memcmp(line.data, LINE_ERROR, strlen(LINE_ERROR)) == 0) {
+        line = bytes_after(bytes_of(line.data, line.size - 1), strlen(LINE_ERROR));
+        *reply = (struct upstream_reply){.kind = '-', .text = line};
+        return 0;
+    }
     line.size -= 2;
     if (bytes_equal(line, bytes_text("_")))
         line = bytes_text("$-1");
