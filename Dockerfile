@@ -112,4 +112,4 @@ ENV KV_OFFSITE_FILE=/offsite/on/copied
 
 # A node that reads its data from the disk is not healthy yet: a lot of it takes its time.
 HEALTHCHECK --interval=10s --timeout=5s --retries=3 --start-period=60s \
-    CMD ["simple-kv", "--healthcheck"]
+    CMD ["simple-kv", "healthcheck"]

@@ -24,6 +24,9 @@ is_only_server() {
 set -f
 # shellcheck disable=SC2086 # as in Valkey's image, the variable is a list of words
 case ${1:-} in
+    backup | restore | export | import | rewind | move | reshard | check | gateway | healthcheck)
+        exec simple-kv "$@"
+        ;;
     redis-server | valkey-server | */redis-server | */valkey-server)
         exec simple-kv "$@" ${VALKEY_EXTRA_FLAGS:-}
         ;;

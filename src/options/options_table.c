@@ -1,4 +1,4 @@
-/* The table of options, with look-up, suggestions and --help. */
+/* The table of options, with look-up and suggestions. */
 #include "options_table.h"
 
 #include <ctype.h>
@@ -6,8 +6,6 @@
 
 #define SUGGEST_BYTES_MAX 32 /* longest name to compare; no option may be longer */
 #define PREFIX_BYTES_MIN  3 /* shortest prefix that suggests an option */
-#define HELP_WIDTH        100
-#define HELP_COLUMN       30
 
 const struct option OPTION_TABLE[OPTION_COUNT] = {
 #define OPTION_ROW(id, name, kind, min, max, field, default_text, placeholder, help)               \
@@ -98,69 +96,4 @@ const struct option *option_misspelt(const char *name, size_t name_bytes)
         meant = wrong == 1 ? &OPTION_TABLE[i] : meant;
     }
     return meant;
-}
-
-/* Counts the characters of UTF-8 text. Each takes one column on a terminal. */
-static int columns(const char *text)
-{
-    int count = 0;
-    for (; *text != '\0'; text++)
-        count += ((unsigned char)*text & 0xc0) != 0x80;
-    return count;
-}
-
-/* Lists the words that an option takes, on as many lines as they need. */
-static void print_words(FILE *out, const char *words)
-{
-    while (*words != '\0') {
-        int bytes = (int)strnlen(words, HELP_WIDTH - HELP_COLUMN);
-        while (words[bytes] != '\0' && words[bytes - 1] != '|')
-            bytes--;
-        fprintf(out, "%*s%.*s\n", HELP_COLUMN, "", bytes, words);
-        words += bytes;
-    }
-}
-
-static void print_option(FILE *out, const struct option *option)
-{
-    const char *placeholder = option->kind == OPTION_WORD ? "NAME" : option->placeholder;
-    fprintf(out, "  --%s %s", option->name, placeholder);
-    int width = 5 + columns(option->name) + columns(placeholder);
-    if (width >= HELP_COLUMN) {
-        fputc('\n', out);
-        width = 0;
-    }
-    fprintf(out, "%*s%s", HELP_COLUMN - width, "", option->help);
-    if (option->default_text != NULL)
-        fprintf(out, " [%s]", option->default_text);
-    fputc('\n', out);
-    if (option->kind == OPTION_WORD)
-        print_words(out, option->placeholder);
-}
-
-void options_print_help(FILE *out)
-{
-    fputs("Usage: simple-kv [OPTION]…\n"
-          "\n"
-          "A replicated in-memory key-value store: every node accepts reads and writes.\n"
-          "\n"
-          "Options, with their defaults in brackets:\n",
-          out);
-    for (size_t i = 0; i < OPTION_COUNT; i++)
-        print_option(out, &OPTION_TABLE[i]);
-    fputs(
-        "\n"
-        "SIZE is a number of bytes, or a number with the unit KiB, MiB or GiB: 64MiB.\n"
-        "TIME is a number of milliseconds, or a number with the unit ms, s, m, h or d: 5s.\n"
-        "Write --option value or --option=value. If an option is repeated, the last value wins.\n"
-        "\n"
-        "Each option that takes a value may also be set by an environment variable, such as\n"
-        "KV_ACK_TIMEOUT for --ack-timeout, or in the file that --config or KV_CONFIG names, as\n"
-        "ack-timeout = 5s, without a section or in [simple-kv]. The command line overrides the\n"
-        "environment, which overrides the file. An empty variable counts as not set. The log\n"
-        "names KV_ variables that have no effect.\n"
-        "\n"
-        "The node also accepts the settings of Redis, from a redis.conf as the first argument or\n"
-        "on the command line: simple-kv redis-server --requirepass secret --maxmemory 256mb\n",
-        out);
 }

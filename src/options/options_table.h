@@ -205,6 +205,8 @@ enum option_kind {
       "INI file with options, such as: port = 8080")                                               \
     X(SALVAGE, "salvage", SWITCH, 0, 0, OPTION_AT(salvage), NULL, "",                              \
       "start with the intact part of a damaged --data-dir")                                        \
+    X(SKIP_UNSUPPORTED, "skip-unsupported", SWITCH, 0, 0, OPTION_AT(skip_unsupported), NULL, "",   \
+      "skip and list the unsupported parts of a dump.rdb")                                         \
     X(CHECK, "check", PATH, 1, 0, OPTION_AT(check), NULL, "PATH",                                  \
       "verify a data directory or backup; exit 0 intact, 1 damaged, 2 error")                      \
     X(REPAIR_TAIL, "repair-tail", SWITCH, 0, 0, OPTION_AT(repair_tail), NULL, "",                  \
@@ -227,8 +229,6 @@ enum option_kind {
       "convert JSON lines or a dump.rdb on standard input to a backup")                            \
     X(UNPACK, "unpack", SWITCH, 0, 0, OPTION_AT(unpack), NULL, "",                                 \
       "verify a backup or dump.rdb on standard input; write a plain backup")                       \
-    X(SKIP_UNSUPPORTED, "skip-unsupported", SWITCH, 0, 0, OPTION_AT(skip_unsupported), NULL, "",   \
-      "skip and list the unsupported parts of a dump.rdb")                                         \
     X(MOVE, "move", SWITCH, 0, 0, OPTION_AT(move), NULL, "",                                       \
       "with FROM and TO after it: move a running Redis in, or back")                               \
     X(FETCH, "fetch", PATH, 1, 0, OPTION_AT(fetch), NULL, "ADDRESS",                               \
@@ -282,11 +282,16 @@ const char *option_add_addresses(struct options *o, const struct option *option,
 /* Indexed by enum option_id. */
 extern const struct option OPTION_TABLE[OPTION_COUNT];
 
+/* True for the flags from which releases before 0.6.0 took their tasks. They still work, but --help leaves them out. */
+static inline bool option_is_for_task(const struct option *option)
+{
+    return option >= &OPTION_TABLE[OPTION_CHECK_ID] && option <= &OPTION_TABLE[OPTION_CHANGES_ID];
+}
+
 /* True if neither a variable nor the configuration file can set the option. */
 static inline bool option_is_only_flag(const struct option *option)
 {
-    return option->kind == OPTION_SWITCH || option == &OPTION_TABLE[OPTION_FETCH_ID] ||
-           option == &OPTION_TABLE[OPTION_REWIND_ID] || option == &OPTION_TABLE[OPTION_TO_ID];
+    return option->kind == OPTION_SWITCH || option_is_for_task(option);
 }
 
 /* Finds an option by its name without dashes. NULL if there is none. */

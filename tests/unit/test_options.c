@@ -78,7 +78,6 @@ FIXTURE_TEST(options_parse_takes_every_option_from_the_environment)
                                       "KV_SEGMENT_SIZE=64KiB",
                                       "KV_SNAPSHOT_SIZE=65KiB",
                                       "KV_SNAPSHOT_PERCENT=300",
-                                      "KV_CHECK=/c",
                                       "KV_MIN_ACKS=3",
                                       "KV_ACK_TIMEOUT=4",
                                       "KV_MAX_CLOCK_DRIFT=13",
@@ -110,7 +109,6 @@ FIXTURE_TEST(options_parse_takes_every_option_from_the_environment)
     assert_int_equal(o->segment_bytes, 64 * KIB);
     assert_int_equal(o->snapshot_bytes, 65 * KIB);
     assert_int_equal(o->snapshot_percent, 300);
-    assert_string_equal(o->check, "/c");
     assert_int_equal(o->min_acks, 3);
     assert_int_equal(o->ack_timeout_ms, 4);
     assert_int_equal(o->max_clock_drift_ms, 13);
@@ -520,8 +518,6 @@ FIXTURE_TEST(options_print_help_shows_each_option_with_its_default)
         "--snapshot-percent N",
         "[150]",
         "--salvage ",
-        "--check PATH",
-        "--repair-tail ",
         "--min-acks N",
         "[0]",
         "--ack-timeout TIME",
@@ -561,7 +557,6 @@ FIXTURE_TEST(options_print_help_shows_each_option_with_its_default)
         "--log-format text|json",
         "[text]",
         "--config FILE",
-        "--healthcheck ",
         "--version ",
         "--help ",
         "KV_ACK_TIMEOUT",

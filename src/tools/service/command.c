@@ -1,0 +1,98 @@
+/* `gateway` and `healthcheck`, which take their options from the same sources as a node. */
+#include "../shared/tool.h"
+
+#include "kv/options/help.h"
+#include "kv/server/gateway.h"
+#include "kv/server/healthcheck.h"
+
+#include <stdlib.h>
+
+extern char **environ;
+
+static const char GATEWAY_USAGE[] = "Usage: simple-kv gateway HOST:PORT,… [OPTION]…\n"
+                                    "\n"
+                                    "Serves clients on --port, 6379 by default, and carries their "
+                                    "connections from leader to leader.\n"
+                                    "List the leader ports of all nodes, here or in KV_GATEWAY.\n"
+                                    "\n";
+
+static const char GATEWAY_USAGE_END[] =
+    "\n"
+    "A gateway also takes --bind, --publish, --max-clients, --config, --login-timeout,\n"
+    "--output-timeout, --shutdown-timeout, and the options of TLS, HTTP and the log: see\n"
+    "simple-kv --help.\n";
+
+static const char HEALTHCHECK_USAGE[] =
+    "Usage: simple-kv healthcheck [OPTION]…\n"
+    "\n"
+    "Asks the node or gateway on this machine whether it is ready. It needs no password.\n"
+    "It reads the same variables and --config as the node, so in a container it needs no option.\n"
+    "\n"
+    "  --port N        the node's local port [8080]\n"
+    "  --bind ADDRESS  the node's address [127.0.0.1]\n"
+    "\n"
+    "Exit status: 0 ready, 1 not ready, 2 usage\n";
+
+/* Reads the tool's words as options, after `flag` unless that is NULL. Returns the exit status. */
+static int read_service_options(struct tool *t, char *flag, struct options *o)
+{
+    char error[OPTIONS_ERROR_BYTES];
+    size_t count = 0;
+    while (t->words[count] != NULL)
+        count++;
+    if (count > 0 && (strcmp(t->words[0], "-h") == 0 || strcmp(t->words[0], "--help") == 0)) {
+        o->show_help = true;
+        return 0;
+    }
+    char **argv = (char **)calloc(count + 3, sizeof *argv);
+    if (argv == NULL)
+        return tool_fail(t, STATUS_FAILED, "out of memory");
+    size_t first = flag != NULL ? 2 : 1;
+    argv[0] = (char[]){"simple-kv"};
+    argv[1] = flag;
+    memcpy((void *)(argv + first), (void *)t->words, count * sizeof *argv);
+    int result = options_parse(o, (int)(first + count), argv, environ, error, sizeof error);
+    free((void *)argv);
+    if (result != 0)
+        return tool_fail(t, STATUS_USAGE, "%s", error);
+    return o->show_version ? tool_unknown_word(t, "--version") : 0;
+}
+
+static int run_gateway(struct tool *t)
+{
+    struct options o = {0};
+    bool names_nodes = t->words[0] != NULL && t->words[0][0] != '-';
+    int status = read_service_options(t, names_nodes ? (char[]){"--gateway"} : NULL, &o);
+    if (status != 0)
+        return status;
+    if (o.show_help) {
+        fputs(GATEWAY_USAGE, stdout);
+        options_print_gateway_help(stdout);
+        fputs(GATEWAY_USAGE_END, stdout);
+        return 0;
+    }
+    if (!options_are_for_gateway(&o))
+        return tool_misused(t, "gateway takes the leader ports of the nodes, such as "
+                               "host1:6379,host2:6379, and no options of a node");
+    return o.healthcheck ? healthcheck_run(&o) : gateway_run(&o);
+}
+
+static int run_healthcheck(struct tool *t)
+{
+    struct options o = {0};
+    int status = read_service_options(t, (char[]){"--healthcheck"}, &o);
+    if (status != 0 || !o.show_help)
+        return status != 0 ? status : healthcheck_run(&o);
+    fputs(HEALTHCHECK_USAGE, stdout);
+    return 0;
+}
+
+const struct subcommand gateway_subcommand = {
+    .name = "gateway",
+    .summary = "keep the connections of local clients through failovers",
+    .run = run_gateway};
+
+const struct subcommand healthcheck_subcommand = {
+    .name = "healthcheck",
+    .summary = "exit with 0 if the node or gateway on this machine is ready",
+    .run = run_healthcheck};
