@@ -14,6 +14,7 @@ void rewind_reader_begin(struct rewind_reader *p, struct rewind_file *f)
     p->file = f;
     p->offset = SEGMENT_HEADER_BYTES;
     p->records = 0;
+    p->is_torn = false;
     buffer_truncate(&p->in, 0);
 }
 
@@ -86,6 +87,7 @@ int rewind_reader_next(struct rewind_reader *p, struct segment_entry *e)
     int outcome = reader_decode(p, e);
     if (outcome != 0)
         return outcome;
+    p->is_torn = !bytes_are_zero(buffer_bytes(&p->in));
     outcome = reader_find_mark(p);
     if (outcome <= 0)
         return outcome;

@@ -9,6 +9,7 @@ struct rewind_reader {
     struct rewind_file *file; /* borrowed; open, with an intact header */
     struct buffer in;
     uint64_t offset, records; /* before the next entry */
+    bool is_torn; /* after the last entry: a part of another one follows */
     uint64_t done, total; /* bytes of all files, for the progress */
 };
 

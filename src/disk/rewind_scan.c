@@ -2,6 +2,7 @@
 #include "rewind_reader.h"
 
 #include "kv/data/cluster_records.h"
+#include "kv/data/libraries.h"
 #include "kv/data/replica_log.h"
 #include "kv/data/restore_entry.h"
 #include "kv/data/shift.h"
@@ -15,6 +16,9 @@
 
 /* A flush that arrives later has not come by the stream. */
 #define LATE_MS 1000u
+
+/* Older segments may lack the flag is_unsharded. */
+#define UNSHARDED_FLAG_FORMAT 7u
 
 #define NO_FILE UINT32_MAX
 
@@ -32,6 +36,7 @@ struct stretch {
     uint64_t stamp, written; /* as in a cut */
     uint64_t origin; /* of the run that has written the last segment */
     bool was_down; /* at the target */
+    bool is_of_shard; /* as in a cut */
     uint64_t newest_ms; /* the node is known to have run until then */
     uint64_t restored; /* older records come from a backup, whose vector need not cover them */
     struct rewind_cut oldest, newest, at; /* at: the newest one up to the target */
@@ -51,6 +56,8 @@ struct scan {
     struct stretch s;
     struct vector dropped;
     struct vector writers; /* the newest record of each origin so far, with its corrected stamp */
+    struct vector runs; /* for each run that has written segments, the Unix ms of the first */
+    struct buffer sources; /* of s.newest */
     struct vector pending, first_pending; /* records of the journal and of the first base */
     struct vector base_records, base_vector, base_dropped; /* of the waiting base */
     uint64_t base_ms; /* can be later than the first entries of its segment */
@@ -136,15 +143,21 @@ static bool scan_walk_has_ended(struct scan *c, const struct rewind_file *base)
            scan_has_flushes_of_base(c) && (scan_covers(c, &c->base_records) || c->r->inexact);
 }
 
-static void scan_list_sources(const struct scan *c, struct buffer *out)
+/* Dropped tombstones were writes, too. */
+static void scan_list_sources(struct scan *c)
 {
     const struct vector *known = &c->r->vector;
+    buffer_truncate(&c->sources, 0);
     for (uint32_t i = 0; i < known->count; i++) {
         const struct vector_entry *e = &known->entries[i];
+        uint64_t dropped = scan_corrected(c, vector_get(&c->dropped, e->origin));
         struct rewind_source s = {.origin = e->origin,
-                                  .written = vector_get(&c->writers, e->origin)};
+                                  .written =
+                                      stamp_greater(vector_get(&c->writers, e->origin), dropped),
+                                  .run_ms = vector_get(&c->runs, e->origin),
+                                  .is_last_run = e->origin == c->s.origin};
         s.known = stamp_greater(s.written, scan_corrected(c, e->stamp));
-        buffer_append(out, bytes_of(&s, sizeof s));
+        buffer_append(&c->sources, bytes_of(&s, sizeof s));
     }
 }
 
@@ -167,6 +180,7 @@ static void scan_offer_cut(struct scan *c, uint32_t index)
         return;
     s->newest = (struct rewind_cut){.found = true,
                                     .exact = exact,
+                                    .is_of_shard = s->is_of_shard,
                                     .base = s->base,
                                     .last = index,
                                     .position = s->position,
@@ -176,13 +190,14 @@ static void scan_offer_cut(struct scan *c, uint32_t index)
     if (s->restored <= s->stamp)
         s->newest.written = stamp_greater(s->written, s->restored);
     s->newest_records = c->records;
+    scan_list_sources(c);
     if (!s->oldest.found)
         s->oldest = s->newest;
     if (s->stamp <= c->target) {
-        s->at = s->newest;
+        c->r->nearest = s->at = s->newest;
         s->at_early = c->early;
         buffer_truncate(&c->r->at_sources, 0);
-        scan_list_sources(c, &c->r->at_sources);
+        buffer_append(&c->r->at_sources, buffer_bytes(&c->sources));
     }
 }
 
@@ -210,6 +225,8 @@ static void scan_end_stretch(struct scan *c, bool is_present)
     struct rewind_span span = {stamp_wall_ms(s->oldest.stamp),
                                stamp_greater(s->newest_ms, stamp_wall_ms(s->stamp))};
     r->ended_ms = stamp_greater(r->ended_ms, span.newest_ms);
+    r->written = stamp_greater(r->written, s->written);
+    r->ends_broken = s->base == NO_FILE || (!s->oldest.found && buffer_size(&r->spans) > 0);
     if (!s->oldest.found)
         return;
     span.newest_ms = is_present ? REWIND_LATEST : span.newest_ms;
@@ -250,7 +267,7 @@ static void scan_take_flush(struct scan *c, const struct record *rec, uint64_t s
             .origin = rec->origin, .stamp = stamp, .records = c->records, .before = c->s.newest};
         f.before.left_out = c->records - c->s.newest_records;
         f.sources_at = buffer_size(&c->r->flush_sources);
-        scan_list_sources(c, &c->r->flush_sources);
+        buffer_append(&c->r->flush_sources, buffer_bytes(&c->sources));
         f.sources_bytes = buffer_size(&c->r->flush_sources) - f.sources_at;
     }
     f.databases[rec->database / 64] |= bit;
@@ -286,12 +303,11 @@ static int scan_take_record(void *scan, const struct record *rec)
         c->early += stamp <= c->target;
         c->in_database[rec->database] += !rec->tombstone && rec->kind != RECORD_CLUSTER;
         scan_note_shard(c, rec);
-        int error =
-            rec->kind == RECORD_CLUSTER ? 0 : vector_advance(&c->writers, rec->origin, stamp);
-        if (error != 0)
-            return error;
     }
-    return rec->drop ? 0 : vector_advance(&c->pending, rec->origin, rec->stamp);
+    /* The nodes write the other cluster records by themselves, also in a cluster that no client has used. */
+    bool is_data = rec->kind != RECORD_CLUSTER || record_is_library(rec) || record_is_acl(rec);
+    int error = is_data ? vector_advance(&c->writers, rec->origin, stamp) : 0;
+    return error != 0 || rec->drop ? error : vector_advance(&c->pending, rec->origin, rec->stamp);
 }
 
 static int scan_take_vectors(struct scan *c, const struct vector *vector,
@@ -308,6 +324,7 @@ static int scan_take_vectors(struct scan *c, const struct vector *vector,
     uint64_t own = scan_corrected(c, vector_get(vector, c->reader.file->header.origin));
     s->stamp = stamp_greater(own, stamp_greater(s->stamp, s->written));
     int error = vector_merge(&c->r->vector, vector);
+    error = error != 0 ? error : vector_merge(&c->r->heard, vector);
     return error != 0 ? error : vector_merge(&c->dropped, dropped);
 }
 
@@ -332,9 +349,10 @@ static void scan_mark_flushes(struct scan *c, uint64_t own_origin)
     struct buffer *all = &c->r->flushes;
     for (; c->marked_flushes < buffer_size(all); c->marked_flushes += sizeof(struct rewind_flush)) {
         struct rewind_flush *f = (void *)(all->data + all->start + c->marked_flushes);
-        f->before.was_away = f->origin != own_origin &&
-                             (stamp_wall_ms(f->stamp) + LATE_MS < stamp_wall_ms(c->s.stamp) ||
-                              !scan_covers(c, &c->pending));
+        uint64_t ms = stamp_wall_ms(f->stamp);
+        f->before.was_away = f->origin != own_origin && (ms + LATE_MS < stamp_wall_ms(c->s.stamp) ||
+                                                         ms < vector_get(&c->runs, own_origin) ||
+                                                         !scan_covers(c, &c->pending));
     }
 }
 
@@ -363,10 +381,9 @@ static int scan_take_mark(struct scan *c, const struct mark *m, uint32_t index)
 
 /* --- files --------------------------------------------------------------------------------- */
 
-static int scan_segment(struct scan *c, uint32_t index)
+static int scan_begin_segment(struct scan *c, uint32_t index)
 {
-    struct rewind_file *f = &c->files[index];
-    struct segment_entry e;
+    const struct rewind_file *f = &c->files[index];
     if (!c->s.begun || c->s.next != f->header.position) {
         if (c->s.begun)
             scan_note_fault(c, f, "does not follow the file before it");
@@ -382,9 +399,22 @@ static int scan_segment(struct scan *c, uint32_t index)
                      c->s.stamp <= c->target &&
                      c->target < scan_corrected(c, stamp_of_wall(f->header.created_ms));
     c->s.origin = f->header.origin;
-    c->s.newest_ms = stamp_greater(c->s.newest_ms, scan_take_time(c, f));
+    c->s.is_of_shard = !f->header.is_unsharded && f->header.version >= UNSHARDED_FLAG_FORMAT;
+    uint64_t ms = scan_take_time(c, f);
+    c->s.newest_ms = stamp_greater(c->s.newest_ms, ms);
+    bool is_new_run = c->s.origin != 0 && ms != 0 && vector_get(&c->runs, c->s.origin) == 0;
+    int error = is_new_run ? vector_advance(&c->runs, c->s.origin, ms) : 0;
     scan_offer_cut(c, index);
-    int outcome;
+    return error;
+}
+
+static int scan_segment(struct scan *c, uint32_t index)
+{
+    struct rewind_file *f = &c->files[index];
+    struct segment_entry e;
+    int outcome = scan_begin_segment(c, index);
+    if (outcome != 0)
+        return outcome;
     while ((outcome = rewind_reader_next(&c->reader, &e)) > 0) {
         outcome = e.kind == ENTRY_MARK ? scan_take_mark(c, &e.mark, index)
                                        : scan_take_record(c, &e.record);
@@ -461,6 +491,10 @@ static int scan_base(struct scan *c, uint32_t index)
     if (f->header.kind == SEGMENT_BACKUP) /* the stamps of a converted dump are no times */
         s->written = stamp_greater(s->written, stamp_of_wall(f->header.created_ms));
     error = scan_take_vectors(c, &c->base_vector, &c->mark_dropped);
+    for (uint32_t i = 0; i < c->base_records.count && error == 0; i++) {
+        const struct vector_entry *e = &c->base_records.entries[i];
+        error = vector_advance(&c->writers, e->origin, scan_corrected(c, e->stamp));
+    }
     if (error == 0 && f->header.kind != SEGMENT_BACKUP)
         error = vector_copy(&c->first_pending, &c->base_records);
     scan_offer_cut(c, index);
@@ -478,9 +512,24 @@ static int scan_file(struct scan *c, uint32_t index)
     if (error != -EBADMSG)
         return error == 0 ? 0 : rewind_fail(c->r, error, f->name);
     scan_note_fault(c, f, "is damaged");
-    if (!f->is_base)
+    if (!f->is_base) {
         scan_end_stretch(c, false);
+        c->r->ends_broken = true;
+    }
     return 0;
+}
+
+/* A file of the history is finished: the start after a crash cuts a torn tail off. If another file follows, its position
+ * shows what is missing. */
+static void scan_end_chain(struct scan *c, const struct rewind_file *last)
+{
+    bool is_cut = c->s.begun && !last->is_base && !last->is_live &&
+                  (c->reader.is_torn || c->reader.offset > last->bytes);
+    scan_end_stretch(c, last->is_live);
+    if (is_cut) {
+        scan_note_fault(c, last, "is cut off");
+        c->r->ends_broken = true;
+    }
 }
 
 static int scan_pass(struct scan *c, uint32_t count)
@@ -492,22 +541,25 @@ static int scan_pass(struct scan *c, uint32_t count)
     buffer_close(&r->faults);
     buffer_close(&r->at_sources);
     buffer_close(&r->flush_sources);
-    r->at = (struct rewind_cut){0};
+    r->at = r->nearest = (struct rewind_cut){0};
+    r->heard.count = r->heard.advanced = c->runs.count = c->runs.advanced = 0;
     r->begun_ms = r->ended_ms = c->records = c->early = c->reader.done = c->reader.total = 0;
-    c->marked_flushes = c->marked_early = 0;
-    c->again = r->has_inexact = false;
+    c->marked_flushes = c->marked_early = r->written = 0;
+    c->again = r->has_inexact = r->ends_broken = false;
     memset(c->in_database, 0, sizeof c->in_database);
     for (uint32_t i = 0; i < count; i++)
         c->reader.total += c->files[i].bytes;
     for (uint32_t i = 0; i < count && error == 0; i++)
         error = scan_file(c, i);
-    scan_end_stretch(c, count > 0 && c->files[count - 1].is_live);
+    if (count > 0)
+        scan_end_chain(c, &c->files[count - 1]);
     if (c->due.by != 0)
         scan_learn_shift(c, UINT64_MAX, &c->due);
     r->at.left_out = r->at.found ? c->early - c->at_early : 0;
-    if (error == 0 && (buffer_failed(&r->spans) || buffer_failed(&r->flushes) ||
-                       buffer_failed(&r->faults) || buffer_failed(&r->at_sources) ||
-                       buffer_failed(&r->flush_sources) || buffer_failed(&c->shifts)))
+    if (error == 0 &&
+        (buffer_failed(&r->spans) || buffer_failed(&r->flushes) || buffer_failed(&r->faults) ||
+         buffer_failed(&r->at_sources) || buffer_failed(&r->flush_sources) ||
+         buffer_failed(&c->shifts) || buffer_failed(&c->sources)))
         error = rewind_fail(r, -ENOMEM, "the history");
     return error;
 }
@@ -516,9 +568,9 @@ int rewind_scan(struct rewind *r, uint64_t target_ms)
 {
     uint32_t count;
     struct scan c = {.r = r, .reader.rewind = r, .again = true};
-    struct vector *vectors[] = {&c.dropped,      &c.pending,      &c.first_pending,
-                                &c.base_records, &c.base_vector,  &c.base_dropped,
-                                &c.mark_vector,  &c.mark_dropped, &c.writers};
+    struct vector *vectors[] = {&c.dropped,     &c.pending,      &c.first_pending, &c.base_records,
+                                &c.base_vector, &c.base_dropped, &c.mark_vector,   &c.mark_dropped,
+                                &c.writers,     &c.runs};
     int error = rewind_list(r);
     if (error != 0)
         return error;
@@ -531,12 +583,14 @@ int rewind_scan(struct rewind *r, uint64_t target_ms)
     buffer_init(&c.reader.in, r->allocator);
     buffer_init(&c.shifts, r->allocator);
     buffer_init(&c.entry, r->allocator);
+    buffer_init(&c.sources, r->allocator);
     for (size_t i = 0; i < sizeof vectors / sizeof(struct vector *); i++)
         vector_init(vectors[i], r->allocator);
     while (error == 0 && c.again)
         error = scan_pass(&c, count);
     for (size_t i = 0; i < sizeof vectors / sizeof(struct vector *); i++)
         vector_close(vectors[i]);
+    buffer_close(&c.sources);
     buffer_close(&c.entry);
     buffer_close(&c.shifts);
     buffer_close(&c.reader.in);

@@ -22,6 +22,7 @@ struct rewind_cut {
     bool found;
     bool exact; /* the vector covers all earlier records */
     bool was_away; /* the node was down at the target, or has got the flush late */
+    bool is_of_shard; /* the node has never run without --shards */
     uint32_t base, last; /* indexes of the first and the last file to read */
     uint64_t position; /* in the journal, after a mark or a header */
     uint64_t stamp; /* the greatest one so far, in records and in vectors */
@@ -29,11 +30,13 @@ struct rewind_cut {
     uint64_t left_out; /* records from before the target or the flush that follow the cut */
 };
 
-/* How far a node had the writes of one origin. Comparing these shows which nodes were cut off from each other. */
+/* How far a node had the writes of one origin at a cut. Comparing these shows partitions and forks. Lists are sorted by origin. */
 struct rewind_source {
     uint64_t origin;
     uint64_t known; /* the greater one of `written` and the entry of the vector */
-    uint64_t written; /* the stamp of its newest record in the files; 0 = none */
+    uint64_t written; /* the stamp of its newest write of data that the files show; 0 = none */
+    uint64_t run_ms; /* if this run has written files of the chain: the time of the first; else 0 */
+    bool is_last_run; /* it has written the file with the cut */
 };
 
 /* One FLUSHDB or FLUSHALL. */
@@ -43,8 +46,7 @@ struct rewind_flush {
     uint64_t ended; /* records that these databases have got since their last flush */
     uint64_t records; /* of the whole chain before it, without flushes */
     struct rewind_cut before;
-    size_t sources_at,
-        sources_bytes; /* in `flush_sources`: what the node had when the flush came */
+    size_t sources_at, sources_bytes; /* of `before`, in `flush_sources` */
 };
 
 /* Unix ms between which the files have no gap. */
@@ -73,14 +75,19 @@ struct rewind {
 
     /* Results of rewind_scan(), oldest first. */
     struct rewind_cut at; /* for the target; not found if the target is in no span */
+    struct rewind_cut nearest; /* the last cut up to the target, even if its span ends earlier */
     struct buffer spans, flushes, faults; /* of the structs above */
-    struct buffer at_sources, flush_sources; /* of struct rewind_source */
+    struct buffer at_sources,
+        flush_sources; /* of struct rewind_source; the first is for `nearest` */
     bool has_inexact; /* some marks are cuts only with `inexact` */
-    struct vector vector; /* at the end of the chain */
+    bool ends_broken; /* a missing, damaged or cut file hides the end of the chain */
+    struct vector heard; /* the maximum of all vectors in the files */
+    uint64_t written; /* the stamp of the newest write in the files, also after a gap */
     uint64_t begun_ms, ended_ms; /* the first and the last time in the files */
     char shard[REWIND_SHARD_BYTES]; /* its name; "" = unknown */
 
     struct buffer files; /* private */
+    struct vector vector; /* private: the node's, at the position of the scan */
     char reason[REWIND_REASON_BYTES]; /* after an error */
 };
 

@@ -3,7 +3,6 @@
 #include "chains.h"
 
 #include "kv/base/check.h"
-#include "kv/data/restore_entry.h"
 #include "kv/disk/history_names.h"
 
 #include <dirent.h>
@@ -32,7 +31,7 @@ static int chains_add(struct chains *all, const char *folder, const char *direct
 {
     struct chain **end = &all->first, *c = allocator_zalloc(&all->allocator, sizeof *c);
     if (c == NULL)
-        return chains_fail(all, -ENOMEM, all->path);
+        return chains_fail(all, -ENOMEM, all->place->directory);
     while (*end != NULL)
         end = &(*end)->next;
     *end = c;
@@ -169,10 +168,10 @@ static void chain_on_progress(struct rewind *r, uint64_t done, uint64_t total)
                          done < total ? (unsigned)(done * 100 / total) : 100);
 }
 
-int chain_scan(struct chain *c, uint64_t target_ms)
+int chain_scan(struct chain *c, uint64_t target_ms, bool inexact)
 {
     c->all->doing = "searching the history";
-    c->rewind.inexact = c->all->inexact;
+    c->rewind.inexact = inexact;
     c->rewind.on_progress = chain_on_progress;
     c->rewind.start = chain_start(c);
     int error = chain_open(c);
@@ -186,16 +185,16 @@ int chain_load(struct chain *c, const struct rewind_cut *cut, struct replica *r,
     return chain_close(c, error != 0 ? error : rewind_load(&c->rewind, cut, r, now));
 }
 
-int chains_scan(struct chains *all, uint64_t target_ms)
+int chains_scan(struct chains *all, uint64_t target_ms, bool inexact)
 {
     chains_close(all);
-    int error = chains_find(all, all->path, 0);
+    int error = chains_find(all, all->place->directory, 0);
     for (struct chain *c = all->first; c != NULL && error == 0; c = c->next) {
-        error = chain_scan(c, target_ms);
+        error = chain_scan(c, target_ms, inexact);
         if (error == -EXDEV) {
             error = chains_add(all, "", c->directory);
             c->directory[0] = 0;
-            error = error != 0 ? error : chain_scan(c, target_ms);
+            error = error != 0 ? error : chain_scan(c, target_ms, inexact);
         }
     }
     return error;
@@ -214,19 +213,16 @@ void chains_close(struct chains *all)
 const char *chain_name(const struct chain *c)
 {
     const char *path = c->folder[0] != 0 ? c->folder : c->directory;
-    const char *rest = path + strlen(c->all->path);
+    const char *rest = path + strlen(c->all->place->directory);
     return *rest == 0 ? path : rest + strspn(rest, "/");
 }
 
-bool chains_are_related(const struct chain *a, const struct chain *b)
+const char *chain_path(const struct chain *c, char path[FILE_DISK_PATH_BYTES])
 {
-    const struct rewind *x = &a->rewind, *y = &b->rewind;
-    if (x->shard[0] != 0 && y->shard[0] != 0 && strcmp(x->shard, y->shard) != 0)
-        return false;
-    for (uint32_t i = 0; i < x->vector.count; i++) {
-        const struct vector_entry *e = &x->vector.entries[i];
-        if (!restore_is_entry(e) && vector_get(&y->vector, e->origin) != 0)
-            return true;
-    }
-    return a == b;
+    const struct recall_place *place = c->all->place;
+    const char *top = place->is_node ? place->directory : place->name;
+    const char *rest = (c->directory[0] != 0 ? c->directory : c->folder) + strlen(place->directory);
+    snprintf(path, FILE_DISK_PATH_BYTES, "%s%s", top,
+             rest + (top[strlen(top) - 1] == '/' && *rest == '/'));
+    return path;
 }

@@ -2,6 +2,8 @@
 #include "rewound.h"
 
 #include "kv/client/backup_slots.h"
+#include "kv/client/stored_users.h"
+#include "kv/data/acl_record.h"
 #include "kv/data/cluster_records.h"
 #include "kv/data/replica.h"
 #include "kv/disk/dump.h"
@@ -11,7 +13,6 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
 #define REWOUND_BACKLOG_BYTES (1u << 20) /* the minimum; the backlog stays empty */
 #define REWOUND_SLICE_BYTES   (256u << 10)
@@ -64,7 +65,8 @@ static void rewound_apply_slots(struct dump *d, struct backup_slots *slots)
 
 /* --- the backup ---------------------------------------------------------------------------- */
 
-static int rewound_dump(struct chains *all, struct replica *r, const struct rewind_cut *cut)
+static int rewound_dump(struct chains *all, struct replica *r, const struct rewind_cut *cut,
+                        struct recall_shard *shard)
 {
     struct segment_header header = {.kind = SEGMENT_BACKUP,
                                     .created_ms = stamp_wall_ms(cut->stamp),
@@ -79,18 +81,19 @@ static int rewound_dump(struct chains *all, struct replica *r, const struct rewi
     dump_begin(&d, r, &header);
     d.header.may_have_changes = false; /* so readers need only one pass */
     rewound_apply_slots(&d, slots);
+    shard->names_slots = d.view.clients != NULL;
+    for (uint32_t slot = 0; slot < SHARD_SLOTS; slot++)
+        shard->slots[slot] = !shard->names_slots || slots->named[slot] != 0;
     all->doing = "writing the backup";
     for (bool more = true; more && error == 0; buffer_truncate(&out, 0)) {
         more = dump_read(&d, REWOUND_SLICE_BYTES, &out);
         error = buffer_failed(&out) ? -ENOMEM : d.walk.error;
         if (error == 0 && buffer_size(&out) > 0 &&
-            fwrite(buffer_bytes(&out).data, buffer_size(&out), 1, stdout) != 1)
+            fwrite(buffer_bytes(&out).data, buffer_size(&out), 1, shard->backup) != 1)
             error = -errno;
         chains_show_progress(all, dump_percent(&d));
     }
-    /* Some file systems report a full disk only at the sync. Pipes have none. */
-    if (error == 0 && (fflush(stdout) != 0 || (fsync(STDOUT_FILENO) != 0 && errno != EINVAL &&
-                                               errno != EROFS && errno != ENOTSUP)))
+    if (error == 0 && fflush(shard->backup) != 0)
         error = -errno;
     chains_clear_progress(all);
     dump_end(&d);
@@ -111,7 +114,7 @@ static bool rewound_next(struct store_cursor *cursor, struct record *rec)
     return false;
 }
 
-static void rewound_print_keys(struct store *store, uint64_t now_ms)
+static uint64_t rewound_count_expired(struct store *store, uint64_t now_ms)
 {
     struct store_cursor cursor;
     struct record rec;
@@ -121,7 +124,12 @@ static void rewound_print_keys(struct store *store, uint64_t now_ms)
         while (rewound_next(&cursor, &rec))
             expired += !rec.tombstone && record_expired(&rec, now_ms);
     }
-    fprintf(stderr, "keys       %" PRIu64, store_live_count(store) - expired);
+    return expired;
+}
+
+static void rewound_print_keys(uint64_t keys, uint64_t expired)
+{
+    fprintf(stderr, "keys       %" PRIu64, keys);
     if (expired > 0)
         fprintf(stderr, ", without %" PRIu64 " that %s expired since", expired,
                 expired == 1 ? "has" : "have");
@@ -151,9 +159,25 @@ static void rewound_print_inexact(struct replica *r)
         fprintf(stderr, "warning      and %" PRIu64 " more\n", count - REWOUND_KEYS_SHOWN);
 }
 
-int rewound_write(struct chain *c, const struct rewind_cut *cut, struct moment now)
+/* A backup has no users. */
+static int rewound_take_users(const struct store *store, struct recall_shard *shard)
 {
-    struct chains *all = c->all;
+    for (struct bytes table = acl_record_get(store).value; table.size > 0; shard->user_count++) {
+        struct stored_line line = stored_users_take_line(&table);
+        buffer_append(&shard->users, line.name);
+        buffer_append_text(&shard->users, " ");
+        buffer_append(&shard->users, line.rules);
+        buffer_append_text(&shard->users, "\n");
+    }
+    return buffer_failed(&shard->users) ? -ENOMEM : 0;
+}
+
+/* --- loading ------------------------------------------------------------------------------- */
+
+/* r: zeroed; the caller closes it, also after an error. */
+static int rewound_load(struct replica *r, struct chain *c, const struct rewind_cut *cut,
+                        struct moment now)
+{
     struct node_config config = {.name = "rewind",
                                  .cluster = "rewind",
                                  .version = "",
@@ -162,18 +186,40 @@ int rewound_write(struct chain *c, const struct rewind_cut *cut, struct moment n
                                  .max_clock_drift_ms = 1,
                                  .max_value_bytes = RECORD_VALUE_BYTES_MAX,
                                  .backlog_bytes = REWOUND_BACKLOG_BYTES};
+    snprintf(c->all->reason, sizeof c->all->reason, "out of memory");
+    int error = replica_init(r, &config, &c->all->allocator, now);
+    return error != 0 ? error : chain_load(c, cut, r, now);
+}
+
+int rewound_count(struct chain *c, const struct rewind_cut *cut, struct moment now, uint64_t *keys)
+{
     struct replica r = {0};
-    snprintf(all->reason, sizeof all->reason, "out of memory");
-    int error = replica_init(&r, &config, &all->allocator, now);
+    int error = rewound_load(&r, c, cut, now);
+    *keys =
+        error != 0 ? 0 : store_live_count(r.store) - rewound_count_expired(r.store, now.wall_ms);
+    replica_close(&r);
+    return error;
+}
+
+int rewound_write(struct chain *c, const struct rewind_cut *cut, struct moment now,
+                  struct recall_shard *shard)
+{
+    struct chains *all = c->all;
+    struct replica r = {0};
+    int error = rewound_load(&r, c, cut, now);
     if (error == 0)
-        error = chain_load(c, cut, &r, now);
-    if (error == 0 && (error = rewound_dump(all, &r, cut)) != 0) {
+        error = rewound_take_users(r.store, shard);
+    if (error == 0 && (error = rewound_dump(all, &r, cut, shard)) != 0) {
         snprintf(all->reason, sizeof all->reason, "cannot write the backup: %s; it is incomplete",
                  strerror(-error));
-        error = -EIO;
+        error = error == -ENOENT ? -EIO : error;
     }
-    if (error == 0)
-        rewound_print_keys(r.store, now.wall_ms);
+    if (error == 0) {
+        uint64_t expired = rewound_count_expired(r.store, now.wall_ms);
+        shard->keys = store_live_count(r.store) - expired;
+        shard->reached_ms = stamp_wall_ms(cut->written);
+        rewound_print_keys(shard->keys, expired);
+    }
     if (error == 0 && !cut->exact)
         rewound_print_inexact(&r);
     replica_close(&r);

@@ -1,11 +1,15 @@
-/* Writes the state at a cut as a backup. */
+/* Writes the state at a cut as a backup. The functions return like chain_load(). */
 #ifndef KV_TOOLS_HISTORY_REWOUND_H
 #define KV_TOOLS_HISTORY_REWOUND_H
 
 #include "chains.h"
 
-/* Loads the cut, writes the backup to standard output, and describes it on standard error. Returns like chain_load();
- * after -ENOENT, nothing was written. */
-int rewound_write(struct chain *c, const struct rewind_cut *cut, struct moment now);
+/* Loads the cut, writes it to shard->backup, sets the shard's keys, slots and users, and describes the keys on standard error.
+ * After -ENOENT, nothing was written. */
+int rewound_write(struct chain *c, const struct rewind_cut *cut, struct moment now,
+                  struct recall_shard *shard);
+
+/* Loads the cut only to count its keys. */
+int rewound_count(struct chain *c, const struct rewind_cut *cut, struct moment now, uint64_t *keys);
 
 #endif

@@ -1,0 +1,234 @@
+/* The sentences about a choice. No decision depends on them. */
+#include "account.h"
+
+#include "../shared/tool.h"
+#include "kv/data/stamp.h"
+#include "listing.h"
+#include "rewound.h"
+
+#include <errno.h>
+#include <inttypes.h>
+
+/* Returns the name of the chain's node, or else its directory. */
+static const char *account_name(const struct chain *c, char path[FILE_DISK_PATH_BYTES])
+{
+    const struct recall_place *place = c->all->place;
+    return place->is_node && c->directory[0] != 0 ? place->name : chain_path(c, path);
+}
+
+static void account_print_command(const struct search *s, const char *indent,
+                                  const struct recall_command *command)
+{
+    fputs(indent, stderr);
+    s->request->print_command(s->request->owner, command, stderr);
+    fputc('\n', stderr);
+}
+
+void account_command(const struct search *s, const char *indent, const struct chain *c,
+                     struct recall_command command)
+{
+    char path[FILE_DISK_PATH_BYTES];
+    const char *from[] = {chain_path(c, path), NULL};
+    if (c->all->place->is_node && c->directory[0] != 0)
+        command.node = c->all->place->name;
+    else
+        command.from = from;
+    account_print_command(s, indent, &command);
+}
+
+/* --- a choice ------------------------------------------------------------------------------ */
+
+void account_of_early_end(const struct search *s, const struct shard_search *shard)
+{
+    char path[FILE_DISK_PATH_BYTES], text[WHEN_TEXT_BYTES];
+    const struct chain *c = shard->broken != NULL ? shard->broken : shard->best->chain;
+    const struct rewind_fault *last = NULL;
+    double early_s = (double)shard->early_ms / 1000;
+    results_for_each (struct rewind_fault, f, &c->rewind.faults)
+        last = f;
+    if (shard->broken == NULL)
+        tool_say("warning    this ends %.3f s early: the files of %s end at %s, and those that go "
+                 "further lack its writes",
+                 early_s, account_name(c, path),
+                 when_text(search_wanted_ms(s, shard) - shard->early_ms, text));
+    else if (shard->early_ms > 0)
+        tool_say("warning    this ends %.3f s early: the files of %s go on until %s, but one is "
+                 "missing or damaged",
+                 early_s, account_name(c, path), when_text(c->rewind.ended_ms, text));
+    else
+        tool_say("warning    this ends early, at %s: the last file of %s is incomplete, and may "
+                 "have had a minute of writes",
+                 when_text(stamp_wall_ms(shard->best->cut.stamp), text), account_name(c, path));
+    if (shard->broken != NULL && last != NULL)
+        tool_say("warning      %s %s", last->name, last->what);
+}
+
+static void account_of_cut(const struct search *s, const struct shard_search *shard)
+{
+    const struct rewind_cut *cut = &shard->best->cut;
+    const struct chain *c = shard->best->chain;
+    uint64_t wanted_ms = search_wanted_ms(s, shard), reached_ms = stamp_wall_ms(cut->written);
+    bool is_flush = shard->flush.origin != 0;
+    char text[WHEN_TEXT_BYTES];
+    if (search_ends_early(shard))
+        account_of_early_end(s, shard);
+    else if (cut->left_out > 0)
+        tool_say(
+            "warning    this is %.3f s early, and lacks %" PRIu64 " earlier record%s: the node has "
+            "no exact state between; another node%s may come closer%s",
+            wanted_ms > reached_ms ? (double)(wanted_ms - reached_ms) / 1000 : 0, cut->left_out,
+            cut->left_out == 1 ? "" : "s", shard->inexact ? "" : " or --inexact",
+            is_flush ? ". Nothing is lost if only the flush's own MULTI or script is missing" : "");
+    if (cut->was_away)
+        tool_say("warning    the node %s; another node may have later writes",
+                 is_flush ? "has got the flush late" : "was not running at that time");
+    if (!c->is_running && wanted_ms > c->rewind.ended_ms && !search_ends_early(shard))
+        tool_say("warning    the node is not running; its files end at %s",
+                 when_text(c->rewind.ended_ms, text));
+    results_for_each (struct rewind_fault, f, &c->rewind.faults) {
+        if (s->target_ms == REWIND_LATEST && f->position >= cut->position && shard->broken != c)
+            tool_say("warning    %s %s, so later writes or flushes may be unknown", f->name,
+                     f->what);
+    }
+    if (c->all->place->lacks_majority)
+        tool_say(
+            "warning    %s does not reach a majority of the nodes, so it may lack their writes",
+            c->all->place->name);
+}
+
+/* Returns a chain of an earlier or later cluster, or of a branch that this one has replaced; NULL = none. */
+static const struct chain *find_other_cluster(const struct shard_search *shard)
+{
+    const struct chain *best = shard->best->chain;
+    for (size_t i = 0; i < shard->candidate_count; i++) {
+        if (shard->candidates[i].standing == STANDING_REPLACED)
+            return shard->offers[i].chain;
+    }
+    shard_for_each_chain (c, shard) {
+        if (c != best && buffer_size(&c->rewind.spans) > 0 &&
+            !choice_are_related(&best->rewind.heard, &c->rewind.heard))
+            return c;
+    }
+    return NULL;
+}
+
+uint32_t account_of_choice(const struct search *s, const struct shard_search *shard,
+                           const char *when)
+{
+    const struct chain *best = shard->best->chain, *other = find_other_cluster(shard);
+    char text[WHEN_TEXT_BYTES], own[FILE_DISK_PATH_BYTES], path[FILE_DISK_PATH_BYTES];
+    uint32_t sides = 0;
+    tool_say("reached    %s", when_text(stamp_wall_ms(shard->best->cut.written), text));
+    if (s->target_ms != REWIND_LATEST)
+        tool_say("target     %s", when_text(s->target_ms, text));
+    if (shard->flush.origin != 0)
+        listing_print_flush(stderr, &shard->flush, "");
+    if (best->all->first->next != NULL)
+        tool_say("chain      %s", chain_name(best));
+    account_of_cut(s, shard);
+    if (other != NULL)
+        tool_say("warning    %s is of an earlier or later cluster; for its data, give its folder",
+                 chain_name(other));
+    for (size_t i = 0; i < shard->candidate_count; i++) {
+        const struct chain *c = shard->offers[i].chain;
+        if (shard->candidates[i].standing != STANDING_RIVAL)
+            continue;
+        tool_say("warning    %s was cut off from %s, and had writes that this rewind lacks. To get "
+                 "such keys afterwards:",
+                 account_name(c, path), account_name(best, own));
+        account_command(s, "warning      ", c,
+                        (struct recall_command){.when = shard->offers[i].is_short ? "latest" : when,
+                                                .options = "--keep-new --match PATTERN"});
+        sides++;
+    }
+    return sides;
+}
+
+/* --- refusals ------------------------------------------------------------------------------ */
+
+void account_of_lack(const struct search *s, const struct shard_search *shard,
+                     char reason[RECALL_REASON_BYTES])
+{
+    char text[WHEN_TEXT_BYTES];
+    if (shard != NULL)
+        listing_print(stderr, shard, NULL);
+    if (shard != NULL && shard->flush.origin != 0)
+        snprintf(
+            reason, RECALL_REASON_BYTES,
+            "the history has no exact state before the flush of %s; try another node, or a backup",
+            when_text(stamp_wall_ms(shard->flush.stamp), text));
+    else if (s->wants_flush)
+        snprintf(reason, RECALL_REASON_BYTES,
+                 "the history has no flush that deleted anything; give a time, or use a backup if "
+                 "the flush was before this range");
+    else if (s->target_ms == REWIND_LATEST)
+        snprintf(reason, RECALL_REASON_BYTES,
+                 "the history has no exact state; try another node, or --inexact");
+    else
+        snprintf(reason, RECALL_REASON_BYTES,
+                 "%s is outside the history; give a time in its range, or latest",
+                 when_text(s->target_ms, text));
+}
+
+/* With folders of several shards, the command keeps what was chosen for the others. */
+static int account_pick(struct search *s, const struct shard_search *shard, const struct offer *o,
+                        const char *when)
+{
+    struct recall_command command = {.when = o->is_short ? "latest" : when};
+    if (s->shard_count == 1 || o->is_short || o->chain->all->place->is_node) {
+        account_command(s, "             ", o->chain, command);
+        return 0;
+    }
+    char(*paths)[FILE_DISK_PATH_BYTES] =
+        allocator_zalloc(&s->allocator, s->shard_count * sizeof *paths);
+    const char *from[SHARDS_MAX + 1] = {0};
+    size_t count = 0;
+    if (paths == NULL)
+        return -ENOMEM;
+    for (const struct shard_search *each = s->shards; each != NULL && count < SHARDS_MAX;
+         each = each->next) {
+        if (each == shard || each->verdict == VERDICT_TAKEN) {
+            from[count] = chain_path(each == shard ? o->chain : each->best->chain, paths[count]);
+            count++;
+        }
+    }
+    command.from = from;
+    account_print_command(s, "             ", &command);
+    allocator_free(&s->allocator, paths);
+    return 0;
+}
+
+static const char *fork_reason(enum verdict verdict)
+{
+    if (verdict == VERDICT_STRANGERS)
+        return "the histories are of different shards or clusters, as after a loss of all disks";
+    if (verdict == VERDICT_FORKED)
+        return "the history has forked, as after a restart from a backup, a clone or a rolled-back "
+               "disk";
+    return "the nodes were apart, and neither side is clearly the greater one";
+}
+
+int account_of_fork(struct search *s, const struct shard_search *shard, const char *when,
+                    char reason[RECALL_REASON_BYTES])
+{
+    char path[FILE_DISK_PATH_BYTES], text[WHEN_TEXT_BYTES];
+    for (size_t i = 0; i < shard->candidate_count; i++) {
+        const struct offer *o = &shard->offers[i];
+        enum standing standing = shard->candidates[i].standing;
+        uint64_t keys, end_ms = shard->candidates[i].moment_ms;
+        if (standing != STANDING_BEST && standing != STANDING_RIVAL)
+            continue;
+        s->reason = o->chain->all->reason;
+        int error = rewound_count(o->chain, &o->cut, s->now, &keys);
+        if (error != 0)
+            return error;
+        tool_say("history    %s ends at '%s', with %" PRIu64 " key%s. To take it:",
+                 account_name(o->chain, path), when_text(end_ms, text), keys, keys == 1 ? "" : "s");
+        s->reason = "out of memory";
+        if ((error = account_pick(s, shard, o, when)) != 0)
+            return error;
+    }
+    snprintf(reason, RECALL_REASON_BYTES, "%s; choose one of the commands above",
+             fork_reason(shard->verdict));
+    return 0;
+}

@@ -1,0 +1,28 @@
+/* Tells the user on standard error what a search has chosen, or why it has not. */
+#ifndef KV_TOOLS_HISTORY_ACCOUNT_H
+#define KV_TOOLS_HISTORY_ACCOUNT_H
+
+#include "search.h"
+
+/* Prints the moment of the best state, and all warnings about it. Returns the number of sides that it leaves out.
+ * when: for the commands. */
+uint32_t account_of_choice(const struct search *s, const struct shard_search *shard,
+                           const char *when);
+
+/* Says how early the best state ends, and why. */
+void account_of_early_end(const struct search *s, const struct shard_search *shard);
+
+/* For VERDICT_NONE: prints the histories, and writes which moment they lack. */
+void account_of_lack(const struct search *s, const struct shard_search *shard,
+                     char reason[RECALL_REASON_BYTES]);
+
+/* For the other refusals: prints each end with its keys and the command that picks it, and writes the reason. Loads each end
+ * for that, and returns like chain_load(). */
+int account_of_fork(struct search *s, const struct shard_search *shard, const char *when,
+                    char reason[RECALL_REASON_BYTES]);
+
+/* Prints a command in one line, after `indent`. It takes the history of only this chain, or of its node. */
+void account_command(const struct search *s, const char *indent, const struct chain *c,
+                     struct recall_command command);
+
+#endif

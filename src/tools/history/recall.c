@@ -1,0 +1,297 @@
+/* Decides for all shards first, and only then loads their data. */
+#include "recall.h"
+
+#include "../shared/tool.h"
+#include "account.h"
+#include "flushes.h"
+#include "kv/data/stamp.h"
+#include "rewound.h"
+
+#include <errno.h>
+#include <stdarg.h>
+#include <string.h>
+
+/* An exact state that is so much earlier than an inexact one loses too many writes. */
+#define RECALL_EXACT_WITHIN_MS 5000u
+
+/* Between the flushes of shards. */
+#define RECALL_ONE_ACCIDENT_MS 10000u
+
+/* The steps return RECALL_DONE to go on, RECALL_REFUSED with r->reason, or an error with s->reason. */
+
+/* Goes through the searches and the results of the shards together. */
+#define recall_for_each(search, result, r, s)                                                      \
+    for (struct shard_search *search = (s)->shards; search != NULL; search = NULL)                 \
+        for (struct recall_shard *result = (r)->shards; search != NULL;                            \
+             search = search->next, result++)
+
+__attribute__((format(printf, 3, 4))) static int recall_refuse(struct recall *r, const char *shard,
+                                                               const char *format, ...)
+{
+    va_list arguments;
+    int used = snprintf(r->reason, sizeof r->reason,
+                        "cannot rewind %s%s%sto %s: ", shard[0] != 0 ? "shard " : "", shard,
+                        shard[0] != 0 ? " " : "", r->when);
+    va_start(arguments, format);
+    vsnprintf(r->reason + used, sizeof r->reason - (size_t)used, format, arguments);
+    va_end(arguments);
+    return RECALL_REFUSED;
+}
+
+static int recall_refuse_lack(struct recall *r, const struct search *s,
+                              const struct shard_search *shard)
+{
+    char reason[RECALL_REASON_BYTES];
+    account_of_lack(s, shard, reason);
+    return recall_refuse(r, shard != NULL && s->shard_count > 1 ? shard->name : "", "%s", reason);
+}
+
+/* --- before-flush -------------------------------------------------------------------------- */
+
+/* A shard's last flush may have been meant, or been undone long ago. To rewind it would lose its good writes. */
+static int recall_spare_shards(struct recall *r, const struct search *s)
+{
+    char text[WHEN_TEXT_BYTES];
+    uint64_t last_ms = 0;
+    for (const struct shard_search *shard = s->shards; shard != NULL; shard = shard->next)
+        last_ms = stamp_greater(last_ms, stamp_wall_ms(shard->flush.stamp));
+    if (last_ms == 0)
+        return recall_refuse_lack(r, s, s->shard_count == 1 ? s->shards : NULL);
+    recall_for_each (shard, result, r, s) {
+        uint64_t ms = stamp_wall_ms(shard->flush.stamp);
+        if (ms + RECALL_ONE_ACCIDENT_MS >= last_ms)
+            continue;
+        result->fate = RECALL_SPARED;
+        if (ms == 0) {
+            tool_say("The history of shard %s has no flush that deleted anything. So shard %s "
+                     "stays as it is.",
+                     shard->name, shard->name);
+            continue;
+        }
+        tool_say("The flush of shard %s, at %s, is not the last one. So shard %s stays as it is. "
+                 "To undo that flush, too, run:",
+                 shard->name, when_text(ms, text), shard->name);
+        const struct chain *holder = shard->chains;
+        shard_for_each_chain (c, shard)
+            holder = flushes_find_same(holder, &shard->flush) != NULL ? holder : c;
+        account_command(s, "  ", holder, (struct recall_command){.when = r->when});
+    }
+    return RECALL_DONE;
+}
+
+/* --- the choice ---------------------------------------------------------------------------- */
+
+static bool is_far_from_exact(const struct search *s, const struct shard_search *shard)
+{
+    bool has_inexact = false;
+    shard_for_each_chain (c, shard)
+        has_inexact |= c->rewind.has_inexact;
+    if (!has_inexact || shard->best == NULL)
+        return has_inexact;
+    return shard->best->cut.left_out > 0 &&
+           stamp_wall_ms(shard->best->cut.written) + RECALL_EXACT_WITHIN_MS <=
+               search_wanted_ms(s, shard);
+}
+
+/* If a node dies while the others catch up with it, they never learn whether they have its requests in whole. The
+ * applications have gone on with that data, and must not lose all their later writes for it. A person must agree, though. */
+static int recall_choose(struct search *s, struct shard_search *shard)
+{
+    int error = search_choose(s, shard, shard->inexact);
+    if (error != 0 || shard->inexact || !is_far_from_exact(s, shard))
+        return error;
+    uint64_t exact_ms = shard->best != NULL ? stamp_wall_ms(shard->best->cut.written) : 0;
+    error = search_choose(s, shard, true);
+    if (error != 0 || (shard->best != NULL && stamp_wall_ms(shard->best->cut.written) >=
+                                                  exact_ms + RECALL_EXACT_WITHIN_MS))
+        return error;
+    return search_choose(s, shard, false);
+}
+
+static int recall_get_consent(struct recall *r, const struct search *s,
+                              const struct shard_search *shard)
+{
+    const struct recall_request *request = s->request;
+    const char *name = s->shard_count > 1 ? shard->name : "";
+    if (request->inexact || (!shard->inexact && !search_ends_early(shard)))
+        return RECALL_DONE;
+    r->needs_consent = true;
+    if (shard->inexact) {
+        tool_say("No state near that moment is known to have only whole requests, as after the "
+                 "loss of a node.");
+        if (!request->can_consent)
+            return recall_refuse(r, name,
+                                 "to take the data as the applications saw it, add --inexact");
+        tool_say("So this takes the data as the applications saw it.");
+    } else if (!request->can_consent) {
+        account_of_early_end(s, shard);
+        return recall_refuse(r, name, "files are missing; to accept the early end, add --inexact");
+    }
+    return RECALL_DONE;
+}
+
+/* A shard without a state at a time may not have existed yet. The slots of the others will show that. */
+static int recall_judge(struct recall *r, struct search *s, const struct shard_search *shard,
+                        struct recall_shard *result)
+{
+    char reason[RECALL_REASON_BYTES];
+    if (shard->verdict == VERDICT_TAKEN)
+        return recall_get_consent(r, s, shard);
+    if (shard->verdict != VERDICT_NONE) {
+        int error = account_of_fork(s, shard, r->when, reason);
+        return error != 0 ? error
+                          : recall_refuse(r, s->shard_count > 1 ? shard->name : "", "%s", reason);
+    }
+    result->fate = RECALL_HAD_NO_SLOTS;
+    return s->wants_flush || s->shard_count == 1 ? recall_refuse_lack(r, s, shard) : RECALL_DONE;
+}
+
+/* --- the backups --------------------------------------------------------------------------- */
+
+static int recall_cannot_copy(struct recall *r, struct search *s, int error)
+{
+    snprintf(r->reason, sizeof r->reason,
+             "cannot copy the data to %.800s: %s; TMPDIR names another place",
+             tool_temporary_directory(), strerror(-error));
+    s->reason = r->reason;
+    return -EIO;
+}
+
+static int recall_load(struct recall *r, struct search *s, const struct shard_search *shard,
+                       struct recall_shard *result)
+{
+    const struct offer *best = shard->best;
+    result->place = best->chain->all->place;
+    tool_say("==> Reading the history of %s%s%s%s", result->place->name,
+             shard->name[0] != 0 ? " (shard " : "", shard->name, shard->name[0] != 0 ? ")" : "");
+    result->backup = tool_temporary_file();
+    if (result->backup == NULL)
+        return recall_cannot_copy(r, s, -errno);
+    s->reason = best->chain->all->reason;
+    int error = rewound_write(best->chain, &best->cut, s->now, result);
+    if (ferror(result->backup))
+        return recall_cannot_copy(r, s, error);
+    if (error != 0)
+        return error;
+    rewind(result->backup);
+    bool has_no_slots = result->names_slots
+                            ? memchr(result->slots, 1, SHARD_SLOTS) == NULL
+                            : result->keys == 0 && (best->cut.is_of_shard || s->shard_count > 1);
+    if (has_no_slots) {
+        result->fate = RECALL_HAD_NO_SLOTS;
+        fclose(result->backup);
+        result->backup = NULL;
+        return RECALL_DONE;
+    }
+    r->backup_count++;
+    result->sides_left_out = account_of_choice(s, shard, r->when);
+    return RECALL_DONE;
+}
+
+/* A backup that names no slots stands for all of them. That is right only for a cluster without shards. */
+static int recall_account_for_slots(struct recall *r, const struct search *s)
+{
+    uint8_t slots[SHARD_SLOTS] = {0};
+    recall_for_each (shard, result, r, s) {
+        if (result->fate != RECALL_REWOUND)
+            continue;
+        if (!result->names_slots &&
+            (r->backup_count > 1 || (shard->best->cut.is_of_shard && !s->request->is_for_file)))
+            return recall_refuse(r, shard->name,
+                                 "%s had stored no map at that time, so its slots are unknown. "
+                                 "Write the data of each shard "
+                                 "with --output FILE, and restore these files",
+                                 result->place->name);
+        for (uint32_t slot = 0; slot < SHARD_SLOTS; slot++)
+            slots[slot] |= result->slots[slot];
+    }
+    recall_for_each (shard, result, r, s) {
+        if (result->fate != RECALL_HAD_NO_SLOTS)
+            continue;
+        if (shard->verdict == VERDICT_NONE && memchr(slots, 0, SHARD_SLOTS) != NULL)
+            return recall_refuse_lack(r, s, shard);
+        tool_say("%s%s had no slots at that time.", shard->name[0] != 0 ? "Shard " : "",
+                 shard->name[0] != 0 ? shard->name : result->place->name);
+    }
+    if (r->backup_count == 0)
+        return recall_refuse(r, "",
+                             "the keys of that time are in the histories of other shards. Give the "
+                             "histories and the nodes of all shards");
+    return RECALL_DONE;
+}
+
+/* --- the whole ----------------------------------------------------------------------------- */
+
+static int recall_begin(struct recall *r, struct search *s)
+{
+    if (s->request->place_count > 1)
+        tool_say("==> Comparing the histories");
+    int error = search_scan(s, s->request->inexact);
+    if (error != 0 || s->shard_count == 0)
+        return error != 0 ? error : recall_refuse_lack(r, s, NULL);
+    r->shards = allocator_zalloc(&r->allocator, s->shard_count * sizeof *r->shards);
+    s->reason = "out of memory";
+    if (r->shards == NULL)
+        return -ENOMEM;
+    r->shard_count = s->shard_count;
+    recall_for_each (shard, result, r, s) {
+        memcpy(result->name, shard->name, sizeof result->name);
+        result->place = shard->chains->all->place;
+        buffer_init(&result->users, &r->allocator);
+    }
+    return s->wants_flush ? recall_spare_shards(r, s) : RECALL_DONE;
+}
+
+static int recall_try(struct recall *r, struct search *s)
+{
+    int outcome = recall_begin(r, s);
+    if (outcome != RECALL_DONE)
+        return outcome;
+    recall_for_each (shard, result, r, s) {
+        if (outcome == RECALL_DONE && result->fate == RECALL_REWOUND)
+            outcome = recall_choose(s, shard);
+    }
+    recall_for_each (shard, result, r, s) {
+        if (outcome == RECALL_DONE && result->fate == RECALL_REWOUND)
+            outcome = recall_judge(r, s, shard, result);
+    }
+    recall_for_each (shard, result, r, s) {
+        if (outcome == RECALL_DONE && result->fate == RECALL_REWOUND)
+            outcome = recall_load(r, s, shard, result);
+    }
+    return outcome != RECALL_DONE ? outcome : recall_account_for_slots(r, s);
+}
+
+enum recall_outcome recall_moment(struct recall *r, const struct recall_request *request)
+{
+    struct search s;
+    *r = (struct recall){.allocator = allocator_of_c_library()};
+    const char *expected = search_init(&s, request);
+    if (expected != NULL) {
+        snprintf(r->reason, sizeof r->reason, "\"%.200s\": %s", request->when, expected);
+        return RECALL_MISUSED;
+    }
+    search_when(&s, r->when);
+    int outcome = -ENOENT;
+    for (int i = 0; i < SEARCH_TRIES && outcome == -ENOENT; i++) {
+        recall_close(r);
+        outcome = recall_try(r, &s);
+    }
+    if (outcome < 0 && s.reason != r->reason)
+        snprintf(r->reason, sizeof r->reason, "%s", s.reason);
+    search_close(&s);
+    return outcome < 0 ? RECALL_FAILED : (enum recall_outcome)outcome;
+}
+
+void recall_close(struct recall *r)
+{
+    for (size_t i = 0; i < r->shard_count; i++) {
+        if (r->shards[i].backup != NULL)
+            fclose(r->shards[i].backup);
+        buffer_close(&r->shards[i].users);
+    }
+    allocator_free(&r->allocator, r->shards);
+    r->shards = NULL;
+    r->shard_count = r->backup_count = 0;
+    r->needs_consent = false;
+}

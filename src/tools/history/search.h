@@ -1,0 +1,77 @@
+/* Searches places for a moment: scans their chains, sorts them by shard, and offers the states of each shard to choice.h. */
+#ifndef KV_TOOLS_HISTORY_SEARCH_H
+#define KV_TOOLS_HISTORY_SEARCH_H
+
+#include "chains.h"
+#include "choice.h"
+
+/* A running node can remove a file between two looks. The functions then return -ENOENT, and the caller begins again. */
+#define SEARCH_TRIES 20
+
+#define shard_for_each_chain(each, shard)                                                          \
+    for (struct chain *each = (shard)->chains; each != NULL; each = each->next_of_shard)
+
+/* What a candidate stands for. */
+struct offer {
+    struct chain *chain;
+    struct rewind_cut cut;
+    bool is_short; /* its files end before the wanted moment */
+};
+
+/* The chains of a shard, or of a cluster without shards. */
+struct shard_search {
+    struct shard_search *next; /* in the order of the names */
+    char name[SHARD_NAME_BYTES + 1]; /* "" = none */
+    struct chain *chains; /* borrowed; the first one */
+    size_t chain_count;
+    struct rewind_flush flush; /* before which the rewind stops; its origin is 0 if there is none */
+    bool inexact; /* as the chains were scanned */
+
+    /* Set by search_choose(): */
+    struct offer *offers; /* owned, like the candidates; both have the same indexes */
+    struct candidate *candidates;
+    size_t candidate_count;
+    enum verdict verdict;
+    const struct offer *best; /* NULL with VERDICT_NONE */
+    const struct chain
+        *broken; /* a missing or cut file of it hides writes that `best` should have; NULL = none */
+    uint64_t
+        early_ms; /* by which `best` ends too early for lack of files; may be 0 with `broken`, if nothing shows it */
+};
+
+struct search {
+    const struct recall_request *request; /* borrowed */
+    struct allocator allocator;
+    struct moment now;
+    bool wants_flush; /* before-flush */
+    uint64_t target_ms; /* or REWIND_LATEST */
+    struct chains *trees; /* owned; one for each place */
+    struct shard_search *shards; /* owned */
+    size_t shard_count;
+    const char *reason; /* after an error; borrowed until the next call */
+};
+
+/* Allocates nothing. Returns NULL, or what was expected in place of request->when, which may be NULL for a listing. */
+const char *search_init(struct search *s, const struct recall_request *request);
+void search_close(struct search *s);
+
+/* Forgets all results, scans all places, and finds the flush of each shard. It skips a node whose files it cannot read, with
+ * a warning, if its shard has another one. Returns 0 or an error. */
+int search_scan(struct search *s, bool inexact);
+
+/* Chooses the state of a shard. inexact: if the chains were scanned otherwise, they are scanned again. Returns 0 or an error. */
+int search_choose(struct search *s, struct shard_search *shard, bool inexact);
+
+/* Writes the wanted moment so that it means the same in a later command. Returns `text`. */
+const char *search_when(const struct search *s, char text[WHEN_TEXT_BYTES]);
+
+/* Returns the Unix ms of the flush or the target; for latest, the end of the best chain. */
+uint64_t search_wanted_ms(const struct search *s, const struct shard_search *shard);
+
+/* True if the best state needs the user's consent, because files are missing. */
+static inline bool search_ends_early(const struct shard_search *shard)
+{
+    return shard->broken != NULL || shard->early_ms > 0;
+}
+
+#endif
