@@ -1315,11 +1315,11 @@ part() { # FILE: reads it from PARTS
 
 cmd_backup() { part transfer.sh && part backup.sh && part shards.sh && save_shards backup "$@"; }
 
-cmd_restore() { part transfer.sh && part restore.sh && part shards.sh && restore_shards "$@"; }
+cmd_restore() { part program.sh && part transfer.sh && part restore.sh && restore "$@"; }
 
 cmd_export() { part transfer.sh && part backup.sh && part shards.sh && save_shards export_keys "$@"; }
 
-cmd_import() { part transfer.sh && part restore.sh && part shards.sh && import_shards "$@"; }
+cmd_import() { part program.sh && hand_over import "$@"; }
 
 cmd_rewind() { part transfer.sh && part rewind.sh && rewind "$@"; }
 
