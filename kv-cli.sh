@@ -121,9 +121,10 @@ All data (from node1 unless -n names another node; of the whole cluster, since a
   import [FILE|-]     write the keys of JSON lines
   import ADDRESS      write all keys of a running Redis: redis://[USER:PASSWORD@]HOST[:PORT], or
                       rediss://… for TLS. With /NUMBER at the end, only the keys of this database
+    --force             copy it although the cluster has moved from it
   restore and import also take a dump.rdb of Redis, and files packed by gzip or zstd. If a dump
   holds something that simple-kv lacks, they name it and write nothing; with --skip-unsupported,
-  they write the rest
+  they write the rest. With --try, they only check, and show what they would overwrite
   move FROM TO        move a running Redis in (ADDRESS NODE), or back (NODE ADDRESS): copy, follow
                       the changes, and switch over when you ask. It takes these options:
     --then COMMAND      run this right after the switch, to redirect the applications
