@@ -1,36 +1,29 @@
-/* Shared by the files of --changes. The program keeps the name and two digests of each key, but no values. */
+/* Shared by the files of the comparison. */
 #ifndef KV_TOOLS_REWIND_CHANGES_INTERNAL_H
 #define KV_TOOLS_REWIND_CHANGES_INTERNAL_H
 
 #include "../convert/export_keys.h"
+#include "comparison.h"
 
 #include "kv/base/glob.h"
 #include "kv/client/backup_slots.h"
 
-#define CHANGES_PATTERNS_MAX 16u
+#define CHANGES_EXAMPLES 3u
 
 /* Libraries of functions are compared like the keys of one more database. */
 #define CHANGES_LIBRARIES (UINT8_MAX + 1u)
 
 enum changes_side { SIDE_PRESENT, SIDE_THEN, SIDES };
 
-enum fate {
-    FATE_RETURNS,
-    FATE_REVERTS,
-    FATE_DELETED,
-    FATE_KEPT, /* by --keep-new */
-    FATE_EQUAL,
-    FATE_OUTSIDE, /* of the slots of the present */
-    FATES
-};
-
 struct compared_key {
     uint64_t digest[SIDES]; /* of the value and the expiry; 0 = the key is absent */
     /* Its place in "then". A joined backup can have a key twice: the last one counts. */
     uint64_t number;
     int64_t growth_bytes; /* roughly, if "then" replaces the present */
+    uint64_t file_bytes; /* of its records in "then" */
     uint16_t database, name_bytes;
     uint8_t fate;
+    bool has_expired; /* in "then", since that moment */
     uint8_t name[];
 };
 
@@ -38,20 +31,33 @@ struct compared_key {
 struct key_digest {
     uint64_t sum, last; /* of the hashes of its elements; that of the last one */
     uint64_t last_name; /* the hash of the last element's kind and name */
-    uint64_t items, bytes;
-    bool has_string, is_visible;
+    uint64_t items, bytes, file_bytes;
+    uint64_t expires_ms;
+    bool has_string, has_value, is_visible;
+};
+
+struct fate_count {
+    uint64_t count;
+    const struct compared_key *examples[CHANGES_EXAMPLES]; /* the first by database and name */
 };
 
 struct changes {
     struct exchange x; /* reads one backup after the other */
     struct glob patterns[CHANGES_PATTERNS_MAX];
     size_t pattern_count;
-    bool keeps_new;
+    bool keeps_new, has_present;
+    changes_progress *on_progress;
+    off_t then_start;
 
     struct compared_key **table; /* owned, with its keys; open addressing; NULL = a free place */
     size_t capacity, count;
     uint64_t seed; /* so that no client can choose values with equal digests */
     struct backup_slots slots[SIDES];
+
+    /* The results: */
+    struct changes_summary summary;
+    struct fate_count keys[FATES], libraries[FATES];
+    bool has_copies[2]; /* by `copies_growing` */
 
     /* The current reading: */
     enum changes_side side;
@@ -68,6 +74,16 @@ static inline struct bytes compared_name(const struct compared_key *k)
     return bytes_of(k->name, k->name_bytes);
 }
 
+static inline bool fate_copies(enum fate fate)
+{
+    return fate == FATE_RETURNS || fate == FATE_REVERTS;
+}
+
+static inline bool fate_deletes(enum fate fate)
+{
+    return fate == FATE_DELETED || fate == FATE_EXPIRES;
+}
+
 /* changes_keys.c */
 /* Returns NULL if neither backup has the key. */
 struct compared_key *changes_find(const struct changes *c, unsigned database, struct bytes name);
@@ -78,6 +94,7 @@ void changes_free_keys(struct changes *c);
 void changes_count_record(struct changes *c);
 
 /* changes_report.c */
-void changes_print_report(const struct changes *c);
+/* Adds a key whose fate is decided to the results. */
+void changes_count_fate(struct changes *c, const struct compared_key *k);
 
 #endif

@@ -4,7 +4,6 @@
 #include "kv/data/libraries.h"
 #include "kv/data/xstream.h"
 
-#include <inttypes.h>
 #include <time.h>
 
 #define FIRST_CAPACITY 1024u
@@ -50,8 +49,8 @@ static bool grow_table(struct changes *c)
     return true;
 }
 
-static int note_digest(struct changes *c, unsigned database, struct bytes name, uint64_t digest,
-                       uint64_t bytes)
+static int note_digest(struct changes *c, unsigned database, struct bytes name,
+                       const struct key_digest *d)
 {
     if (2 * c->count >= c->capacity && !grow_table(c))
         return exchange_out_of_memory(&c->x);
@@ -66,8 +65,9 @@ static int note_digest(struct changes *c, unsigned database, struct bytes name, 
             memcpy(k->name, name.data, name.size);
         c->count++;
     }
-    k->digest[c->side] = digest == 0 ? 1 : digest;
-    k->growth_bytes += c->side == SIDE_THEN ? (int64_t)bytes : -(int64_t)bytes;
+    k->digest[c->side] = d->sum == 0 ? 1 : d->sum;
+    k->growth_bytes += c->side == SIDE_THEN ? (int64_t)d->bytes : -(int64_t)d->bytes;
+    k->file_bytes = d->file_bytes;
     k->number = c->number;
     return 0;
 }
@@ -87,8 +87,8 @@ void changes_count_record(struct changes *c)
         return;
     off_t offset = ftello(c->x.in);
     c->reported_s = (uint64_t)time(NULL);
-    fprintf(c->x.messages, "progress %" PRIu64 " %" PRIu64 "\n",
-            c->done_bytes + (offset > 0 ? (uint64_t)offset : 0), c->total_bytes);
+    c->on_progress(c->x.messages, c->done_bytes + (offset > 0 ? (uint64_t)offset : 0),
+                   c->total_bytes);
 }
 
 static bool matches_a_pattern(const struct changes *c, struct bytes key)
@@ -108,9 +108,14 @@ static int digest_record(struct exchange *x, const struct record *rec, bool is_n
     if (library_is_live(rec) && c->pattern_count == 0 &&
         library_name(rec).size <= LIBRARY_NAME_BYTES_MAX)
         return note_digest(c, CHANGES_LIBRARIES, library_name(rec),
-                           hash_seeded(rec->value, c->seed), 0);
+                           &(struct key_digest){.sum = hash_seeded(rec->value, c->seed),
+                                                .file_bytes = record_bytes(rec)});
+    c->digest.file_bytes += record_bytes(rec);
+    c->digest.expires_ms = x->shown.expires_ms;
+    c->digest.has_value |= shown_is_visible(&x->shown, rec, 0);
     if (!is_new_key)
         return 0;
+    x->database = rec->database;
     c->number++;
     c->is_wanted = matches_a_pattern(c, rec->key) && !backup_slots_hide(&c->slots[c->side], rec);
     buffer_truncate(&x->key, 0);
@@ -142,17 +147,33 @@ static int digest_value(struct exchange *x, const struct record *rec, struct byt
     return 0;
 }
 
+/* The present was read first, so only its keys are found. */
+static void note_expiry(struct changes *c, uint64_t expires_ms)
+{
+    bool is_since =
+        expires_ms > c->x.backup.file.reader.header.created_ms && expires_ms <= c->x.now_ms;
+    struct compared_key *k = c->side == SIDE_THEN && is_since
+                                 ? changes_find(c, c->x.database, buffer_bytes(&c->x.key))
+                                 : NULL;
+    if (k != NULL)
+        k->has_expired = true;
+}
+
 static int digest_end_of_key(struct exchange *x)
 {
     struct changes *c = container_of(x, struct changes, x);
     struct key_digest d = c->digest;
     c->digest = (struct key_digest){.sum = 0};
-    if (!d.is_visible)
+    if (!d.is_visible) {
+        if (d.has_value)
+            note_expiry(c, d.expires_ms);
         return 0;
+    }
     if (d.has_string)
         d.sum += hash_seeded(buffer_bytes(&x->string), c->seed);
-    return note_digest(c, x->database, buffer_bytes(&x->key), hash_mix(d.sum, x->expires_ms),
-                       d.bytes + buffer_size(&x->string) + buffer_size(&x->key));
+    d.sum = hash_mix(d.sum, x->expires_ms);
+    d.bytes += buffer_size(&x->string) + buffer_size(&x->key);
+    return note_digest(c, x->database, buffer_bytes(&x->key), &d);
 }
 
 int changes_read_digests(struct changes *c)

@@ -1,0 +1,92 @@
+/* Compares the backup of an earlier moment ("then") with one of the present, and writes what makes the present equal to it.
+ *
+ * Call changes_new() and changes_compare(), which writes nothing. Then call changes_print() and changes_write() as needed.
+ * The functions with a result return 0, or an error that they have written to `messages`. */
+#ifndef KV_TOOLS_REWIND_COMPARISON_H
+#define KV_TOOLS_REWIND_COMPARISON_H
+
+#include "kv/client/shard_map.h"
+
+#include <stdio.h>
+
+#define CHANGES_PATTERNS_MAX 16u
+
+/* What a rewind does to a key. */
+enum fate {
+    FATE_RETURNS,
+    FATE_REVERTS,
+    FATE_DELETED, /* it was created since */
+    FATE_EXPIRES, /* it is deleted, too: it existed then, but only a renewal has kept it */
+    FATE_KEPT, /* by --keep-new */
+    FATE_RENEWED, /* the same, instead of FATE_EXPIRES */
+    FATE_EQUAL,
+    FATE_OUTSIDE, /* of the slots of the present */
+    FATES
+};
+
+struct changes_filter {
+    const char *patterns[CHANGES_PATTERNS_MAX]; /* borrowed. With patterns, no library changes */
+    size_t pattern_count;
+    bool keeps_new; /* nothing is deleted */
+};
+
+struct changes_summary {
+    uint64_t keys[FATES];
+    uint64_t matched; /* the sum of these */
+    uint64_t libraries; /* that change */
+    uint64_t bytes; /* about what changes_write() writes */
+    uint8_t missing[SHARD_SLOTS]; /* 1 = the present has the slot, but "then" is not about it */
+};
+
+static inline uint64_t changes_deleted(const struct changes_summary *s)
+{
+    return s->keys[FATE_DELETED] + s->keys[FATE_EXPIRES];
+}
+
+/* Returns the keys whose present value gets lost. */
+static inline uint64_t changes_lost(const struct changes_summary *s)
+{
+    return changes_deleted(s) + s->keys[FATE_REVERTS];
+}
+
+/* Returns the keys and libraries that change. */
+static inline uint64_t changes_count(const struct changes_summary *s)
+{
+    return changes_lost(s) + s->keys[FATE_RETURNS] + s->libraries;
+}
+
+static inline bool changes_lack_slots(const struct changes_summary *s)
+{
+    return memchr(s->missing, 1, SHARD_SLOTS) != NULL;
+}
+
+/* True if almost none of the compared keys would be left. */
+bool changes_shrink(const struct changes_summary *s);
+
+/* Gets the bytes that were read so far, and those of the whole work; about once a second. */
+typedef void changes_progress(FILE *messages, uint64_t done, uint64_t total);
+
+struct changes;
+
+/* Returns NULL after a message. */
+struct changes *changes_new(const struct changes_filter *filter, FILE *messages,
+                            changes_progress *on_progress);
+void changes_free(struct changes *c);
+
+/* Reads both files from their current offsets.
+ *
+ * present  borrowed; NULL = an empty cluster. The changes are then an ordinary backup of the matching keys.
+ * then     borrowed until changes_free(); can seek
+ * Cost     memory for the name and two digests of each key, but for no values. */
+int changes_compare(struct changes *c, FILE *present, FILE *then);
+
+/* Borrowed until changes_free(). */
+const struct changes_summary *changes_summary(const struct changes *c);
+
+/* Prints a line for each fate, with examples. */
+void changes_print(const struct changes *c, FILE *to);
+
+/* Writes a backup with deletes (segment.h) for RESTORE. */
+int changes_write(struct changes *c, FILE *out);
+
+#endif
