@@ -9,6 +9,7 @@
 
 #include "kv/base/check.h"
 #include "kv/data/replica.h"
+#include "kv/disk/history_reserve.h"
 
 /* A snapshot becomes a base if the journal since the last base is so many times larger. */
 #define BASE_JOURNAL_TIMES 4u
@@ -20,10 +21,6 @@
  * left of the data. It takes two spans if they have come during a snapshot. */
 #define LIMIT_DISK_PART 10u
 #define LIMIT_SPANS     2u
-
-/* The history leaves this part of the disk free, up to a maximum. */
-#define RESERVE_DISK_PART 5u
-#define RESERVE_BYTES_MAX (UINT64_C(10) << 30)
 
 /* More segments than this make a snapshot due: the node looks at each of them every second. */
 #define LIVE_FILES_MAX 256u
@@ -104,9 +101,8 @@ void history_note_oldest(struct storage *s)
 static uint64_t history_reserve(const struct storage *s)
 {
     const struct dump_file *dump = &s->snapshot.dump;
-    uint64_t part = s->history.state->disk_bytes / RESERVE_DISK_PART;
     uint64_t live = store_live_bytes(s->replica->store);
-    uint64_t reserve = part < RESERVE_BYTES_MAX ? part : RESERVE_BYTES_MAX;
+    uint64_t reserve = history_reserve_of_disk(s->history.state->disk_bytes);
     uint64_t written = dump->stage == DUMP_FILE_NONE ? 0 : dump->bytes;
     return live > written + reserve ? live - written : reserve;
 }
