@@ -1322,7 +1322,7 @@ cmd_export() { part transfer.sh && part backup.sh && part shards.sh && save_shar
 
 cmd_import() { part program.sh && hand_over import "$@"; }
 
-cmd_rewind() { part transfer.sh && part rewind.sh && rewind "$@"; }
+cmd_rewind() { part program.sh && part rewind.sh && rewind "$@"; }
 
 cmd_move() { part transfer.sh && part move.sh && move "$@"; }
 

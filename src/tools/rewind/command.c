@@ -1,8 +1,85 @@
-#include "../shared/tool.h"
+/* `simple-kv rewind`: makes the data as it was at an earlier moment, or as it is in a backup.
+ *
+ * A job of the chart sets SIMPLE_KV_JOB to its way to undo. The rewind says that before it writes, because a pod can be
+ * killed, and leaves out its commands for a shell. */
+#include "../shared/output.h"
+#include "rewinding.h"
 
-static int not_yet(struct tool *t)
+#include <inttypes.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+
+static const char REWIND_USAGE[] =
+    "Usage: simple-kv rewind [-n NODE] [WHEN|FILE] [OPTION]…\n"
+    "\n"
+    "Makes the data as it was at WHEN, or as it is in the backup FILE. Shows what would change,\n"
+    "asks, and saves the present data first, so that you can undo it. Without WHEN, lists how far\n"
+    "back the history goes, and its flushes. Run it on a machine that has a node.\n"
+    "\n"
+    "WHEN is before-flush, latest, 10m, 14:15 or '2026-12-28 14:15:07 UTC'.\n"
+    "\n"
+    "  --match PATTERN   only the keys that match, such as 'user:*'; may be repeated\n"
+    "  --keep-new        do not delete keys that were created since\n"
+    "  --try             only show what would change\n"
+    "  --output FILE     only write a backup of that moment; needs no running node\n"
+    "  --from DIRECTORY  read this data directory, or copies of histories; may be repeated\n"
+    "  --save FILE       save the present data there (default: before-rewind-TIME.backup)\n"
+    "  -y, --yes         do not ask\n"
+    "  --force           go on even if almost no key would be left\n"
+    "  --inexact         go on even if some keys are incomplete, or the history ends early\n"
+    "  -n NODE           use only the history of this node, and rewind only its shard\n";
+
+/* The matching keys are what an empty cluster lacks. */
+static int write_matching(struct rewinding *w, struct output *o)
 {
-    return tool_fail(t, STATUS_USAGE, "use %s %s", t->cli, t->command->name);
+    int status = earlier_compare(w, NULL);
+    if (status != 0)
+        return status;
+    tool_say("matching   %" PRIu64, changes_summary(w->comparison)->matched);
+    return changes_write(w->comparison, o->file) == 0 || o->error != 0 ? 0 : STATUS_FAILED;
 }
 
-const struct subcommand rewind_subcommand = {.name = "rewind", .summary = "", .run = not_yet};
+static int write_earlier(struct rewinding *w)
+{
+    struct output o;
+    int status = output_open(&o, w->tool, w->request.output, OUTPUT_REPLACES);
+    if (status == 0)
+        status = earlier_make(w, DELIVERY_DEFAULT_DATABASES);
+    if (status == 0)
+        status = w->request.filter.pattern_count > 0 ? write_matching(w, &o)
+                                                     : scratch_copy(w->then, o.file, w->tool);
+    if (status == 0)
+        status = output_finish(&o);
+    output_close(&o);
+    return status;
+}
+
+static int run_rewind(struct tool *t)
+{
+    struct rewinding *w = calloc(1, sizeof *w);
+    if (w == NULL)
+        return tool_fail(t, STATUS_FAILED, "out of memory");
+    umask(077); /* all files have the data of the user */
+    w->tool = t;
+    w->job = getenv("SIMPLE_KV_JOB");
+    int status = request_read(&w->request, t);
+    if (status == 0)
+        status = earlier_find(w);
+    if (status == 0)
+        status = w->request.when[0] == '\0'  ? earlier_list(w)
+                 : w->request.output != NULL ? write_earlier(w)
+                                             : cluster_rewind(w);
+    delivery_close(w->delivery);
+    scratch_close(&w->changes);
+    scratch_close(&w->present);
+    earlier_close(w);
+    places_close(&w->nodes);
+    free(w);
+    return status;
+}
+
+const struct subcommand rewind_subcommand = {
+    .name = "rewind",
+    .summary = "make the data as it was at an earlier moment, or as it is in a backup",
+    .usage = REWIND_USAGE,
+    .run = run_rewind};

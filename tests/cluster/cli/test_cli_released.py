@@ -21,6 +21,8 @@ OUTDATED = {
     "test_cli_majority.py::test_a_peer_with_a_full_disk_does_not_count",
     "test_cli_majority.py::test_all_obstacles_are_named_together",
     "test_cli_majority.py::test_older_nodes_need_a_majority_too",
+    # the script syncs the saved file with the program `sync`; test_cli_rewind_safety.py has this test now
+    "test_cli_rewind_places.py::test_a_failed_rewind_says_how_to_complete_it",
 }
 
 

@@ -1,12 +1,11 @@
 """kv-cli.sh rewind finds the right history, and writes to the right nodes."""
 
-import os
 import re
 import shutil
 
 import pytest
 
-from clitest import CONNECT, USAGE
+from clitest import USAGE
 from kvtest import eventually
 from released import released_program
 from rewindcli import Rewinder, cluster_with_disks, moment
@@ -78,27 +77,6 @@ def test_mistakes_change_nothing(kv, tmp_path):
     assert "cannot rewind" in cli.rewind("2001-01-01", "10:00", "--yes", status=1)
     assert "overwrites no file" in cli.rewind("before-flush", "--yes", "--save", "taken", status=1)
     assert node.number("keys") == 0 and [path.read_text() for path in cli.saved()] == ["mine"]
-
-
-def test_a_failed_rewind_says_how_to_complete_it(kv, tmp_path):
-    """The node stops after the present is saved: the script syncs that file with a program of this test."""
-    node = kv.node(data_dir=kv.directory / "data")
-    node.cmd("SET", "k", "v")
-    then = moment()
-    node.cmd("SET", "k", "wrong")
-    cli = Rewinder([node], tmp_path, PATH=f"{tmp_path}:{os.environ['PATH']}")
-    (tmp_path / "sync").write_text('#!/bin/sh\necho waiting for the test; read -r line\n')
-    (tmp_path / "sync").chmod(0o755)
-    with cli.terminal(then, "--yes") as terminal:
-        terminal.wait("waiting for the test")
-        node.stop()
-        terminal.type("\n")  # for the file, and for its directory
-        assert terminal.end() == CONNECT and "To undo the rewind" in terminal.shown
-    (tmp_path / "sync").unlink()
-    node.options["port"] = node.port
-    node.start().wait_ready()
-    cli.paste(re.search(r"To complete it, run:\n(.*)", terminal.shown)[1] + " --yes")
-    assert node.cmd("GET", "k") == "v" and len(cli.saved()) == 2
 
 
 def test_a_user_rewinds_over_tls(tmp_path):

@@ -1,0 +1,219 @@
+/* Rewinds a running cluster: looks, plans, asks, saves the present, and writes the changes. */
+#include "../backup/pull.h"
+#include "rewinding.h"
+
+#include <inttypes.h>
+#include <unistd.h>
+
+#define LINKING_WAIT_MS 5000u /* the peers may be about to link */
+#define LINKING_POLL_MS 100u
+
+/* --- where the changes go --------------------------------------------------------------------- */
+
+/* Even where RESTORE needs no majority, the changes must fit what most nodes have. */
+static int require_majority(struct tool *t)
+{
+    uint64_t begun_ms = upstream_clock_ms();
+    struct remote r;
+    int status = 0;
+    while (tool_look(t, t->node, &r) == 0 && !current_reaches_majority(&r) &&
+           upstream_clock_ms() - begun_ms < LINKING_WAIT_MS) {
+        remote_close(&r);
+        uv_sleep(LINKING_POLL_MS);
+    }
+    if (r.status != 0)
+        status = tool_complain(t, t->node, &r);
+    else if (!current_reaches_majority(&r))
+        status = tool_fail(t, STATUS_SERVER,
+                           "%s: no majority: only %" PRIu64 " of the %" PRIu64
+                           " nodes are linked, so nothing was written. Start the others. If they "
+                           "are gone for good, run %s forget NAME…",
+                           t->node->name, remote_number(&r, "peers_linked") + 1,
+                           remote_number(&r, "peers_expected") + 1, t->cli);
+    remote_close(&r);
+    return status;
+}
+
+static int open_cluster(struct rewinding *w, enum delivery_reach reach)
+{
+    struct tool *t = w->tool;
+    delivery_close(w->delivery);
+    w->delivery = NULL;
+    current_choose_node(t);
+    tool_await_joined(t);
+    int status = require_majority(t);
+    if (status == 0)
+        status = delivery_open(t, reach, &w->delivery);
+    if (status == 0 && delivery_facts(w->delivery)->is_old)
+        return tool_fail(
+            t, STATUS_FAILED,
+            "%s is older than 0.5.0, and cannot rewind. Upgrade the nodes, or use restore",
+            t->node->name);
+    return status;
+}
+
+static bool spans_shards(const struct places *nodes, const char *shard)
+{
+    for (const struct place *p = nodes->all; p < nodes->all + nodes->count; p++) {
+        if (p->answers && strcmp(p->shard, shard) != 0)
+            return true;
+    }
+    return false;
+}
+
+/* Returns a node of the only shard that goes back while the others stay as they are, or NULL. */
+static const struct place *find_lone_shard(const struct rewinding *w)
+{
+    const struct recall_shard *s = w->recall.shards;
+    if (w->recall.backup_count != 1 || earlier_count(w, RECALL_SPARED) == 0 ||
+        earlier_count(w, RECALL_HAD_NO_SLOTS) > 0)
+        return NULL;
+    while (s->fate != RECALL_REWOUND)
+        s++;
+    return places_first_answering(&w->nodes, s->name);
+}
+
+/* One shard needs no other, unless it has got slots since. The plan refuses that. */
+static int choose_shards(struct rewinding *w)
+{
+    struct tool *t = w->tool;
+    const struct place *lone = find_lone_shard(w);
+    t->node = lone != NULL ? lone->node : t->node;
+    int status = current_require_shard(t, "rewind", true, &w->shard);
+    if (status != 0 || w->shard.name[0] == '\0')
+        return status;
+    w->is_for_all_shards = t->named == NULL && lone == NULL &&
+                           (w->request.is_file || w->recall.backup_count > 1 ||
+                            spans_shards(&w->nodes, w->shard.name));
+    status = open_cluster(w, w->is_for_all_shards ? DELIVERY_TO_ALL : DELIVERY_TO_NODE);
+    if (status != 0 || w->is_for_all_shards)
+        return status;
+    t->named = t->node; /* also for the commands that undo and complete */
+    if (w->shard.count != 1)
+        tool_say("This rewinds only shard %s, one of %" PRIu32 ".", w->shard.name, w->shard.count);
+    return 0;
+}
+
+/* --- the steps -------------------------------------------------------------------------------- */
+
+static int compare_with_present(struct rewinding *w)
+{
+    struct pull pull = {.of_all_shards = w->is_for_all_shards};
+    tool_say("==> Reading the present data");
+    int status = pull_prepare(w->tool, &pull);
+    scratch_close(&w->changes); /* of the look before the question */
+    if (status == 0)
+        status = scratch_begin(&w->present, w->tool, &w->nodes, "the present data");
+    if (status == 0)
+        status = scratch_end(&w->present, w->tool, pull_backup(w->tool, &pull, w->present.writer));
+    if (status != 0)
+        return status;
+    tool_say("==> Comparing");
+    return earlier_compare(w, w->present.file);
+}
+
+static struct rewind_facts gather_facts(const struct rewinding *w)
+{
+    const struct rewind_request *q = &w->request;
+    const char *ending = strrchr(w->saved, '.');
+    return (struct rewind_facts){
+        .changes = changes_summary(w->comparison),
+        .has_patterns = q->filter.pattern_count > 0,
+        .brings_users = w->users_count > 0,
+        .temporary = scratch_room_in(tool_temporary_directory(), &w->nodes),
+        .saved = saving_room(w),
+        .saved_bytes = ending != NULL && strcmp(ending, ".zst") == 0 ? 0 : w->present.bytes,
+        .only_tries = q->only_tries,
+        .agrees = q->agrees,
+        .forces = q->forces,
+        .can_ask = tool_is_terminal(STDIN_FILENO)};
+}
+
+static int check_changes(struct rewinding *w)
+{
+    tool_say("==> Checking that the cluster accepts the changes");
+    int status = scratch_begin(&w->changes, w->tool, &w->nodes, "the changes");
+    if (status == 0)
+        status =
+            scratch_end(&w->changes, w->tool,
+                        changes_write(w->comparison, w->changes.writer) == 0 ? 0 : STATUS_FAILED);
+    return status != 0
+               ? status
+               : delivery_check(w->delivery,
+                                &(struct parcel){.name = "the changes", .file = w->changes.file}, 1,
+                                NULL);
+}
+
+/* agreed_lost: how many values the user has agreed to lose; NULL = the user has seen no plan yet. */
+static int prepare_changes(struct rewinding *w, const uint64_t *agreed_lost, enum rewind_step *step)
+{
+    int status = compare_with_present(w);
+    if (status != 0)
+        return status;
+    if (agreed_lost == NULL)
+        users_plan(w);
+    struct rewind_facts facts = gather_facts(w);
+    struct rewind_plan plan = plan_rewind(&facts);
+    bool has_drifted = agreed_lost != NULL && plan_has_drifted(*agreed_lost, facts.changes);
+    *step = plan.step;
+    if (has_drifted)
+        tool_say("The data has changed since the question. Now:");
+    if (agreed_lost == NULL || has_drifted || plan.step == REWIND_REFUSES)
+        status = show_plan(w, &facts, plan);
+    if (status == 0 && plan.step == REWIND_FINDS_NO_MATCH)
+        return STATUS_FAILED;
+    return status != 0 || plan.step == REWIND_HAS_NO_WORK ? status : check_changes(w);
+}
+
+/* Clients may write while the question waits. So a yes is followed by another comparison. */
+static int ask_and_prepare_again(struct rewinding *w, enum rewind_step *step)
+{
+    uint64_t lost = changes_lost(changes_summary(w->comparison));
+    if (!show_question(w, *step))
+        return STATUS_FAILED;
+    w->request.agrees = true;
+    w->request.forces |= *step == REWIND_ASKS_TO_DELETE;
+    return prepare_changes(w, &lost, step);
+}
+
+/* The users come last, because they may shut out this program. */
+static int apply_changes(struct rewinding *w)
+{
+    int status = saving_write(w);
+    if (status != 0)
+        return status;
+    show_writing(w);
+    status = delivery_write(w->delivery);
+    if (status == 0)
+        status = users_bring_back(w);
+    if (status != 0)
+        return status;
+    show_complete(w);
+    printf("OK %" PRIu64 " keys\n", delivery_facts(w->delivery)->written_keys);
+    fflush(stdout); /* before the last words */
+    return 0;
+}
+
+int cluster_rewind(struct rewinding *w)
+{
+    const struct place *answering = places_first_answering(&w->nodes, NULL);
+    enum rewind_step step = REWIND_REFUSES;
+    tool_last_words(w->tool, "The cluster is unchanged.");
+    w->tool->node = answering != NULL ? answering->node : w->tool->node;
+    int status = open_cluster(w, DELIVERY_TO_NODE);
+    if (status == 0 && !w->request.only_tries)
+        status = saving_choose_name(w);
+    if (status == 0)
+        status = earlier_make(w, delivery_facts(w->delivery)->databases);
+    if (status == 0)
+        status = choose_shards(w);
+    if (status == 0)
+        status = prepare_changes(w, NULL, &step);
+    if (status == 0 && (step == REWIND_ASKS || step == REWIND_ASKS_TO_DELETE))
+        status = ask_and_prepare_again(w, &step);
+    if (status == 0 && step == REWIND_HAS_NO_WORK) {
+        tool_last_words(w->tool, "%s", "");
+        puts("OK 0 keys");
+    }
+    return status == 0 && step == REWIND_WRITES ? apply_changes(w) : status;
+}

@@ -1,0 +1,196 @@
+/* Gets the data of the wanted moment, from the histories or from a file, as one plain backup. */
+#include "rewinding.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+/* --- where the histories are ------------------------------------------------------------------ */
+
+static int add_directories(struct rewinding *w)
+{
+    const struct rewind_request *q = &w->request;
+    for (size_t i = 0; i < q->from_count; i++) {
+        if (places_are_forbidden(q->from[i]))
+            return tool_fail(w->tool, STATUS_FAILED, "this user may not read %s; use sudo",
+                             q->from[i]);
+        w->sources[w->source_count++] =
+            (struct recall_place){.name = q->from[i], .directory = q->from[i]};
+    }
+    return 0;
+}
+
+static void add_nodes(struct rewinding *w, bool running)
+{
+    for (const struct place *p = w->nodes.all; p < w->nodes.all + w->nodes.count; p++) {
+        if (p->answers == running && p->directory[0] != '\0')
+            w->sources[w->source_count++] =
+                (struct recall_place){.name = p->node->name,
+                                      .directory = p->directory,
+                                      .shard = p->shard,
+                                      .is_node = true,
+                                      .lacks_majority = running && !p->is_current};
+    }
+}
+
+static int require_history(const struct rewinding *w, const char *shard)
+{
+    for (size_t i = 0; i < w->source_count; i++) {
+        if (strcmp(w->sources[i].shard, shard) == 0)
+            return 0;
+    }
+    for (const struct place *p = w->nodes.all; p < w->nodes.all + w->nodes.count; p++) {
+        if (strcmp(p->shard, shard) == 0)
+            tool_say("%s: %s", p->node->name, p->lack);
+    }
+    return tool_fail(w->tool, STATUS_FAILED,
+                     "found no history%s%s. --from DIRECTORY names a data directory or a copy of a "
+                     "history, and rewind FILE takes a backup",
+                     shard[0] != '\0' ? " of shard " : "", shard);
+}
+
+int earlier_find(struct rewinding *w)
+{
+    const struct rewind_request *q = &w->request;
+    bool needs_places = !q->is_file && q->from_count == 0;
+    bool changes_cluster = q->when[0] != '\0' && q->output == NULL;
+    int status = needs_places || changes_cluster ? places_survey(&w->nodes, w->tool) : 0;
+    if (status != 0 || q->is_file)
+        return status;
+    w->sources = calloc(w->nodes.count + q->from_count, sizeof *w->sources);
+    if (w->sources == NULL)
+        return tool_fail(w->tool, STATUS_FAILED, "out of memory");
+    if (!needs_places)
+        return add_directories(w);
+    add_nodes(w, true);
+    add_nodes(w, false);
+    for (size_t i = 0; i < w->nodes.count && status == 0; i++)
+        status = w->nodes.all[i].answers ? require_history(w, w->nodes.all[i].shard) : 0;
+    return status == 0 && w->source_count == 0 ? require_history(w, "") : status;
+}
+
+/* --- reading them ----------------------------------------------------------------------------- */
+
+static void print_suggestion(void *rewinding, const struct recall_command *command, FILE *out)
+{
+    const struct rewinding *w = rewinding;
+    fputs(request_command(&w->request, w->tool, command, (char[TOOL_COMMAND_BYTES]){0}), out);
+}
+
+static uint64_t tell_room(void *rewinding)
+{
+    const struct rewinding *w = rewinding;
+    return scratch_most_bytes(&w->nodes);
+}
+
+static struct recall_request request_of_recall(struct rewinding *w)
+{
+    const struct rewind_request *q = &w->request;
+    return (struct recall_request){.places = w->sources,
+                                   .place_count = w->source_count,
+                                   .when = q->when,
+                                   .inexact = q->is_inexact,
+                                   .can_consent =
+                                       q->only_tries || (!q->agrees && q->output == NULL),
+                                   .is_for_file = q->output != NULL && w->tool->named != NULL,
+                                   .print_command = print_suggestion,
+                                   .room_bytes = tell_room,
+                                   .owner = w};
+}
+
+int earlier_list(struct rewinding *w)
+{
+    struct recall_request request = request_of_recall(w);
+    char reason[RECALL_REASON_BYTES];
+    bool has_flush = false;
+    if (recall_list(&request, &has_flush, reason) != RECALL_DONE)
+        return tool_fail(w->tool, STATUS_FAILED, "%s", reason);
+    struct recall_command next = {.when = has_flush                   ? "before-flush"
+                                          : w->request.from_count > 0 ? "latest"
+                                                                      : "10m"};
+    if (w->job == NULL)
+        printf("\n%s The command shows what would change, and asks:\n  %s\n",
+               has_flush ? "Go back to before the flush, or name a time such as 10m or 14:15."
+                         : "Name a time before the accident, such as 90s, 10m or 14:15.",
+               request_command(&w->request, w->tool, &next, (char[TOOL_COMMAND_BYTES]){0}));
+    return 0;
+}
+
+static int join_shards(struct rewinding *w)
+{
+    struct parcel parcels[SHARDS_MAX] = {0};
+    size_t count = 0;
+    for (const struct recall_shard *s = w->recall.shards;
+         s < w->recall.shards + w->recall.shard_count; s++) {
+        if (s->fate == RECALL_REWOUND && count == SHARDS_MAX)
+            return tool_fail(w->tool, STATUS_FAILED, "the histories are of more than %u shards",
+                             (unsigned)SHARDS_MAX);
+        if (s->fate == RECALL_REWOUND)
+            parcels[count++] = (struct parcel){.name = s->place->name, .file = s->backup};
+    }
+    w->then = parcels[0].file;
+    if (count == 1)
+        return 0;
+    int status = scratch_begin(&w->joined, w->tool, &w->nodes, "the earlier data");
+    w->then = w->joined.file;
+    return status != 0 ? status
+                       : scratch_end(&w->joined, w->tool,
+                                     parcel_join(w->tool, parcels, count, true, w->joined.writer));
+}
+
+int earlier_make(struct rewinding *w, uint32_t databases)
+{
+    struct rewind_request *q = &w->request;
+    if (q->is_file) {
+        tool_say("==> Reading %s", q->when);
+        int status =
+            parcel_open(w->tool, q->when, &(struct unpacking){.databases = databases}, &w->given);
+        w->then = w->given.file;
+        return status;
+    }
+    struct recall_request request = request_of_recall(w);
+    w->has_recall = true;
+    enum recall_outcome outcome = recall_moment(&w->recall, &request);
+    if (outcome == RECALL_MISUSED)
+        return tool_misused(w->tool, "rewind %s", w->recall.reason);
+    if (outcome != RECALL_DONE)
+        return tool_fail(w->tool, STATUS_FAILED, "%s%s", w->recall.reason,
+                         w->recall.lacks_room && tell_room(w) != 0 ? SCRATCH_NODE_NEEDS_ROOM : "");
+    /* A later command must mean the same data. */
+    snprintf(q->when, sizeof q->when, "%s", w->recall.when);
+    q->is_inexact |= w->recall.needs_consent;
+    return join_shards(w);
+}
+
+size_t earlier_count(const struct rewinding *w, enum recall_fate fate)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < w->recall.shard_count; i++)
+        count += w->recall.shards[i].fate == fate;
+    return count;
+}
+
+static void tell_comparing(FILE *messages, uint64_t done, uint64_t total)
+{
+    if (done < total)
+        fprintf(messages, "    comparing the keys: %" PRIu64 "%%\n", 100 * done / total);
+}
+
+int earlier_compare(struct rewinding *w, FILE *present)
+{
+    changes_free(w->comparison);
+    w->comparison = changes_new(&w->request.filter, stderr, tell_comparing);
+    (void)fseeko(w->then, 0, SEEK_SET); /* a regular file, and flushed */
+    return w->comparison != NULL && changes_compare(w->comparison, present, w->then) == 0
+               ? 0
+               : STATUS_FAILED;
+}
+
+void earlier_close(struct rewinding *w)
+{
+    changes_free(w->comparison);
+    scratch_close(&w->joined);
+    parcel_close(&w->given);
+    if (w->has_recall)
+        recall_close(&w->recall);
+    free(w->sources);
+}

@@ -1,0 +1,255 @@
+#define _GNU_SOURCE /* realpath */
+#include "places.h"
+
+#include "../shared/current.h"
+#include "../shared/info_text.h"
+#include "kv/disk/segment.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#define ORIGIN_DIGITS 16u /* with which run_id begins */
+
+enum proof { PROOF_NONE, PROOF_FORBIDDEN, PROOF_GIVEN };
+
+/* A line of SIMPLE_KV_PLACES. */
+struct offer {
+    bool is_usual;
+    struct bytes node;
+    char directory[PATH_MAX];
+};
+
+static struct bytes all_offers(void)
+{
+    const char *text = getenv("SIMPLE_KV_PLACES");
+    return bytes_text(text != NULL ? text : "");
+}
+
+static bool take_offer(struct bytes *offers, struct offer *o)
+{
+    if (offers->size == 0)
+        return false;
+    struct bytes line = bytes_take_until(offers, '\n');
+    o->is_usual = bytes_equal(bytes_take_until(&line, ' '), bytes_text("usual"));
+    o->node = bytes_take_until(&line, ' ');
+    snprintf(o->directory, sizeof o->directory, "%.*s", (int)line.size, line.data);
+    return true;
+}
+
+/* --- running nodes ---------------------------------------------------------------------------- */
+
+static enum proof prove_by_segment(int directory, const char *name, uint64_t origin)
+{
+    uint8_t bytes[SEGMENT_HEADER_BYTES];
+    struct segment_header h;
+    int file = openat(directory, name, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+    if (file < 0)
+        return errno == EACCES ? PROOF_FORBIDDEN : PROOF_NONE;
+    bool is_proof = read(file, bytes, sizeof bytes) == sizeof bytes &&
+                    segment_header_decode(&h, bytes_of(bytes, sizeof bytes)) > 0 &&
+                    h.origin == origin;
+    close(file);
+    return is_proof ? PROOF_GIVEN : PROOF_NONE;
+}
+
+static enum proof prove_directory(const char *path, uint64_t origin)
+{
+    DIR *directory = opendir(path);
+    enum proof proof = PROOF_NONE;
+    if (directory == NULL)
+        return errno == EACCES ? PROOF_FORBIDDEN : PROOF_NONE;
+    for (struct dirent *e; proof == PROOF_NONE && (e = readdir(directory)) != NULL;) {
+        if (strncmp(e->d_name, "journal-", strlen("journal-")) == 0)
+            proof = prove_by_segment(dirfd(directory), e->d_name, origin);
+    }
+    closedir(directory);
+    return proof;
+}
+
+bool places_are_forbidden(const char *directory)
+{
+    return prove_directory(directory, 0) == PROOF_FORBIDDEN;
+}
+
+static void forbid_place(struct place *p, const char *directory)
+{
+    snprintf(p->lack, sizeof p->lack, "this user may not read %s; use sudo", directory);
+}
+
+/* is_likely: so it is worth telling that the user may not read it. */
+static void try_directory(struct place *p, const char *directory, uint64_t origin, bool is_likely)
+{
+    enum proof proof = p->directory[0] != '\0' ? PROOF_NONE : prove_directory(directory, origin);
+    if (proof == PROOF_GIVEN && realpath(directory, p->directory) == NULL)
+        p->directory[0] = '\0';
+    if (proof == PROOF_FORBIDDEN && is_likely)
+        forbid_place(p, directory);
+}
+
+/* r->info has the node's fields. */
+static bool keeps_history(struct place *p, const struct remote *r)
+{
+    struct bytes version = remote_field(r, "version");
+    if (remote_field(r, "history_oldest_ms").size == 0 &&
+        bytes_compare(version, bytes_text("0.5")) < 0)
+        snprintf(p->lack, sizeof p->lack,
+                 "it runs simple-kv %.*s, and only 0.5.0 or later keeps a history",
+                 (int)version.size, version.data);
+    else if (!remote_field_is(r, "data_dir", "yes"))
+        strcpy(p->lack, "it has its data in memory only; a history needs --data-dir");
+    else if (remote_number(r, "history_oldest_ms") == 0)
+        strcpy(p->lack, "it keeps no history: it runs with --history 0, or its log says why not");
+    return p->lack[0] == '\0';
+}
+
+static uint64_t ask_origin(struct remote *r)
+{
+    char digits[ORIGIN_DIGITS + 1];
+    struct bytes id = info_text_field(remote_try(r, "INFO server").text, "run_id");
+    snprintf(digits, sizeof digits, "%.*s", (int)id.size, id.size > 0 ? (const char *)id.data : "");
+    return strtoull(digits, NULL, 16);
+}
+
+/* CONFIG may be turned off. */
+static void ask_directory(struct remote *r, char told[PATH_MAX])
+{
+    struct bytes value = {0};
+    remote_ask(r, "CONFIG GET dir", 0, NULL);
+    struct upstream_reply a = remote_read_any(r);
+    for (int64_t i = 0; a.kind == '*' && i < a.number && r->status == 0; i++)
+        value = remote_read_any(r).text;
+    told[0] = '\0';
+    if (value.size > 0 && value.data[0] == '/')
+        snprintf(told, PATH_MAX, "%.*s", (int)value.size, value.data);
+}
+
+static void find_running(struct place *p, struct remote *r)
+{
+    const char *host = r->address.host;
+    char told[PATH_MAX];
+    struct offer o;
+    if (!keeps_history(p, r))
+        return;
+    uint64_t origin = ask_origin(r);
+    ask_directory(r, told);
+    if (strcmp(host, "localhost") == 0 || strncmp(host, "127.", 4) == 0 || strcmp(host, "::1") == 0)
+        snprintf(p->lack, sizeof p->lack,
+                 "its data directory%s%s is neither here nor in a container that this user can "
+                 "see; use sudo for Docker",
+                 told[0] != '\0' ? " " : "", told);
+    else
+        snprintf(p->lack, sizeof p->lack,
+                 "its data directory is not on this machine. Run this command on %s", host);
+    if (origin == 0)
+        return;
+    try_directory(p, told, origin, true);
+    for (struct bytes offers = all_offers(); take_offer(&offers, &o);)
+        try_directory(p, o.directory, origin, told[0] == '\0');
+}
+
+/* --- stopped nodes ---------------------------------------------------------------------------- */
+
+static bool is_beside(const char *a, const char *b)
+{
+    size_t size = (size_t)(strrchr(a, '/') - a) + 1;
+    return strncmp(a, b, size) == 0 && strchr(b + size, '/') == NULL;
+}
+
+/* proved: the directory of a running node; NULL = no node runs. */
+static void find_stopped(struct place *p, const char *proved)
+{
+    char path[PATH_MAX];
+    struct offer o;
+    for (struct bytes offers = all_offers(); take_offer(&offers, &o);) {
+        if (!bytes_equal(o.node, bytes_text(p->node->name)) ||
+            realpath(o.directory, path) == NULL ||
+            !(proved != NULL ? is_beside(proved, path) : o.is_usual))
+            continue;
+        if (p->directory[0] != '\0') {
+            snprintf(p->lack, sizeof p->lack,
+                     "it does not run, and its data may be in %.2000s or in %.2000s. Start it",
+                     p->directory, path);
+            p->directory[0] = '\0';
+            return;
+        }
+        memcpy(p->directory, path, sizeof path);
+    }
+    if (places_are_forbidden(p->directory)) {
+        forbid_place(p, p->directory);
+        p->directory[0] = '\0';
+    }
+}
+
+/* A stopped node does not tell its shard, so with shards only running nodes count. */
+static void find_all_stopped(struct places *ps)
+{
+    const struct place *end = ps->all + ps->count;
+    const char *proved = NULL;
+    bool one_answers = false;
+    for (const struct place *p = ps->all; p < end; p++) {
+        if (p->shard[0] != '\0')
+            return;
+        one_answers |= p->answers;
+        proved = p->directory[0] != '\0' ? p->directory : proved;
+    }
+    for (struct place *p = ps->all; p < end; p++) {
+        if (p->is_stopped && (proved != NULL || !one_answers))
+            find_stopped(p, proved);
+    }
+}
+
+/* --- all nodes -------------------------------------------------------------------------------- */
+
+static int survey_node(struct place *p, struct tool *t)
+{
+    struct remote r;
+    int status = 0;
+    if (tool_look(t, p->node, &r) == 0) {
+        struct bytes shard = remote_field(&r, "shard");
+        p->answers = true;
+        p->is_current = current_has_all_writes(&r);
+        snprintf(p->shard, sizeof p->shard, "%.*s", (int)shard.size,
+                 shard.size > 0 ? (const char *)shard.data : "");
+        find_running(p, &r);
+    } else if (r.status == STATUS_CONNECT) {
+        p->is_stopped = !r.io.is_connected;
+        snprintf(p->lack, sizeof p->lack, "it does not answer: %s", r.io.reason);
+    } else {
+        status = tool_complain(t, p->node, &r);
+    }
+    remote_close(&r);
+    return status;
+}
+
+int places_survey(struct places *p, struct tool *t)
+{
+    size_t count = t->named != NULL ? 1 : t->node_count;
+    int status = 0;
+    p->all = calloc(count, sizeof *p->all);
+    if (p->all == NULL)
+        return tool_fail(t, STATUS_FAILED, "out of memory");
+    for (; p->count < count && status == 0; p->count++) {
+        p->all[p->count].node = t->named != NULL ? t->named : &t->nodes[p->count];
+        status = survey_node(&p->all[p->count], t);
+    }
+    if (status == 0)
+        find_all_stopped(p);
+    return status;
+}
+
+const struct place *places_first_answering(const struct places *nodes, const char *shard)
+{
+    for (const struct place *p = nodes->all; p < nodes->all + nodes->count; p++) {
+        if (p->answers && (shard == NULL || strcmp(p->shard, shard) == 0))
+            return p;
+    }
+    return NULL;
+}
+
+void places_close(struct places *p)
+{
+    free(p->all);
+}

@@ -1,0 +1,57 @@
+#include "plan.h"
+
+#include "kv/disk/history_reserve.h"
+
+/* Without its reserve, a node has only the files that undo a flush. It keeps them until the disk is full. */
+uint64_t plan_usable_bytes(const struct room *r)
+{
+    uint64_t reserve = history_reserve_of_disk(r->total_bytes);
+    if (!r->has_node)
+        return r->free_bytes;
+    return r->free_bytes > reserve ? r->free_bytes - reserve : r->free_bytes / 2;
+}
+
+uint64_t plan_saved_bytes(const struct rewind_facts *f)
+{
+    return f->saved_bytes + (f->saved.device == f->temporary.device ? f->changes->bytes : 0);
+}
+
+static unsigned lacks_of_room(const struct rewind_facts *f)
+{
+    if (f->changes->bytes > plan_usable_bytes(&f->temporary))
+        return REWIND_LACKS_TEMPORARY_ROOM;
+    return !f->only_tries && plan_saved_bytes(f) > plan_usable_bytes(&f->saved)
+               ? REWIND_LACKS_SAVED_ROOM
+               : 0;
+}
+
+/* A person who is asked sees the deletions. --yes was typed before they were known. */
+static unsigned lacks_of_consent(const struct rewind_facts *f, bool has_work)
+{
+    if (f->only_tries)
+        return 0;
+    if (!f->agrees)
+        return has_work && !f->can_ask ? REWIND_NEEDS_YES : 0;
+    return changes_shrink(f->changes) && !f->forces ? REWIND_NEEDS_FORCE : 0;
+}
+
+struct rewind_plan plan_rewind(const struct rewind_facts *f)
+{
+    bool has_work = changes_count(f->changes) > 0 || f->brings_users;
+    unsigned obstacles = changes_lack_slots(f->changes)
+                             ? REWIND_LACKS_SLOTS
+                             : lacks_of_consent(f, has_work) | (has_work ? lacks_of_room(f) : 0);
+    enum rewind_step step = obstacles != 0                                ? REWIND_REFUSES
+                            : f->has_patterns && f->changes->matched == 0 ? REWIND_FINDS_NO_MATCH
+                            : !has_work                                   ? REWIND_HAS_NO_WORK
+                            : f->only_tries                               ? REWIND_ONLY_SHOWS
+                            : f->agrees                                   ? REWIND_WRITES
+                            : changes_shrink(f->changes) && !f->forces    ? REWIND_ASKS_TO_DELETE
+                                                                          : REWIND_ASKS;
+    return (struct rewind_plan){.step = step, .obstacles = obstacles};
+}
+
+bool plan_has_drifted(uint64_t agreed_lost, const struct changes_summary *now)
+{
+    return changes_count(now) == 0 || 10 * changes_lost(now) > 11 * agreed_lost;
+}

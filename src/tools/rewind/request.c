@@ -1,0 +1,152 @@
+/* Reads the arguments of a rewind, and writes them again for advice. */
+#include "request.h"
+
+#include <ctype.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define REQUEST_WORDS_MAX (2 * (CHANGES_PATTERNS_MAX + SHARDS_MAX) + 5)
+
+static int take_value(const struct tool *t, const char *option, const char *value, const char **to)
+{
+    *to = value;
+    return value[0] != '\0' ? 0 : tool_misused(t, "rewind: %s needs a value", option);
+}
+
+static bool take_flag(struct rewind_request *q, const char *word)
+{
+    bool *flag = strcmp(word, "--yes") == 0 || strcmp(word, "-y") == 0 ? &q->agrees
+                 : strcmp(word, "--try") == 0                          ? &q->only_tries
+                 : strcmp(word, "--force") == 0                        ? &q->forces
+                 : strcmp(word, "--keep-new") == 0                     ? &q->filter.keeps_new
+                 : strcmp(word, "--inexact") == 0                      ? &q->is_inexact
+                                                                       : NULL;
+    if (flag != NULL)
+        *flag = true;
+    return flag != NULL;
+}
+
+/* A time may have several words, and may begin with a minus. */
+static int take_word(struct rewind_request *q, const struct tool *t, char ***at)
+{
+    const char *word = **at, *value;
+    size_t used = strlen(q->when);
+    if ((value = tool_option_value(at, "--match")) != NULL)
+        return q->filter.pattern_count == CHANGES_PATTERNS_MAX
+                   ? tool_misused(t, "rewind takes at most %u patterns", CHANGES_PATTERNS_MAX)
+                   : take_value(t, "--match", value,
+                                &q->filter.patterns[q->filter.pattern_count++]);
+    if ((value = tool_option_value(at, "--from")) != NULL)
+        return q->from_count == SHARDS_MAX
+                   ? tool_misused(t, "rewind takes one --from for each shard")
+                   : take_value(t, "--from", value, &q->from[q->from_count++]);
+    if ((value = tool_option_value(at, "--output")) != NULL)
+        return take_value(t, "--output", value, &q->output);
+    if ((value = tool_option_value(at, "--save")) != NULL)
+        return take_value(t, "--save", value, &q->save);
+    if (take_flag(q, word))
+        return 0;
+    if (word[0] == '-' && !isdigit((uint8_t)word[1]))
+        return tool_unknown_word(t, word);
+    if (used + 1 + strlen(word) >= sizeof q->when)
+        return tool_misused(t, "rewind takes one time or one file; a pattern needs quotes");
+    snprintf(q->when + used, sizeof q->when - used, "%s%s", used > 0 ? " " : "", word);
+    return 0;
+}
+
+static bool names_a_file(const char *when)
+{
+    static const char *const ENDINGS[] = {".backup", ".zst", ".gz", ".rdb", ".kept", NULL};
+    const char *ending = strrchr(when, '.');
+    size_t dots = strspn(when, ".");
+    if (strcmp(when, "before-flush") == 0 || strcmp(when, "latest") == 0)
+        return false;
+    for (const char *const *e = ENDINGS; *e != NULL && ending != NULL; e++) {
+        if (strcmp(ending, *e) == 0)
+            return true;
+    }
+    return (dots <= 2 && when[dots] == '/') || access(when, F_OK) == 0;
+}
+
+static bool is_a_directory(const char *path)
+{
+    struct stat status;
+    return stat(path, &status) == 0 && S_ISDIR(status.st_mode);
+}
+
+static int check_request(const struct rewind_request *q, const struct tool *t)
+{
+    bool is_for_cluster = q->save != NULL || q->filter.keeps_new || q->only_tries;
+    if (q->is_file && is_a_directory(q->when))
+        return tool_misused(t, "%s is a directory; for a history, use rewind WHEN --from DIRECTORY",
+                            q->when);
+    if (q->is_file && (q->from_count > 0 || q->is_inexact))
+        return tool_misused(t, "rewind: --from and --inexact belong to a time, not to a file");
+    if (q->when[0] == '\0' && (is_for_cluster || q->output != NULL || q->agrees || q->forces ||
+                               q->filter.pattern_count > 0))
+        return tool_misused(
+            t, "rewind needs a time, such as before-flush, 10m or 14:15; a pattern needs quotes");
+    if (q->output != NULL && is_for_cluster)
+        return tool_misused(t, "rewind --output does not change the cluster, so it takes no "
+                               "--save, --keep-new or --try");
+    if (q->output != NULL && strcmp(q->output, "-") == 0 && tool_is_terminal(STDOUT_FILENO))
+        return tool_misused(t, "a backup is no text for a terminal; redirect it");
+    for (size_t i = 0; i < q->from_count; i++) {
+        if (!is_a_directory(q->from[i]))
+            return tool_misused(t, "--from: there is no directory %s", q->from[i]);
+    }
+    return 0;
+}
+
+int request_read(struct rewind_request *q, struct tool *t)
+{
+    int status = 0;
+    for (char **at = t->words; *at != NULL && status == 0; at++)
+        status = take_word(q, t, &at);
+    q->is_file = names_a_file(q->when);
+    return status != 0 ? status : check_request(q, t);
+}
+
+/* --- commands to repeat ----------------------------------------------------------------------- */
+
+static const char **add_option(const char **at, const char *option, const char *const *values,
+                               size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        *at++ = option;
+        *at++ = values[i];
+    }
+    return at;
+}
+
+const char *request_command(const struct rewind_request *q, const struct tool *t,
+                            const struct recall_command *c, char out[TOOL_COMMAND_BYTES])
+{
+    const char *words[REQUEST_WORDS_MAX] = {"rewind", c->when};
+    const char **at = words + 2;
+    size_t from_count = c->node != NULL || c->from != NULL ? 0 : q->from_count;
+    while (c->node == NULL && c->from != NULL && from_count < SHARDS_MAX &&
+           c->from[from_count] != NULL)
+        from_count++;
+    if (c->options == NULL) {
+        at = add_option(at, "--match", q->filter.patterns, q->filter.pattern_count);
+        if (q->filter.keeps_new)
+            *at++ = "--keep-new";
+        if (q->is_inexact)
+            *at++ = "--inexact";
+    }
+    add_option(at, "--from", c->from != NULL ? c->from : q->from, from_count);
+    size_t size = strlen(
+        tool_command(t, c->node != NULL ? tool_find_node(t, c->node) : t->named, words, out));
+    if (c->options != NULL)
+        snprintf(out + size, TOOL_COMMAND_BYTES - size, " %s", c->options);
+    return out;
+}
+
+const char *request_undo_command(const struct rewind_request *q, const struct tool *t,
+                                 const char *saved, char out[TOOL_COMMAND_BYTES])
+{
+    const char *words[REQUEST_WORDS_MAX] = {"rewind", saved};
+    add_option(words + 2, "--match", q->filter.patterns, q->filter.pattern_count);
+    return tool_command(t, t->named, words, out);
+}

@@ -1,0 +1,88 @@
+/* What the files of `rewind` share. A function that returns an exit status has printed the reason unless it is 0. */
+#ifndef KV_TOOLS_REWIND_REWINDING_H
+#define KV_TOOLS_REWIND_REWINDING_H
+
+#include "../restore/delivery.h"
+#include "../shared/current.h"
+#include "request.h"
+#include "scratch.h"
+
+/* Stored users that a cluster, or a shard, gets back. */
+struct returning_users {
+    struct tool_node door; /* the port that may change them */
+    struct bytes list; /* borrowed from the recall */
+};
+
+/* Begins zeroed, but for `tool`. */
+struct rewinding {
+    struct tool *tool;
+    struct rewind_request request;
+    const char *job; /* see rewind_subcommand; NULL = the user has a shell */
+    struct places nodes;
+
+    /* earlier.c */
+    struct recall_place *sources; /* owned */
+    size_t source_count;
+    struct recall recall;
+    bool has_recall;
+    struct parcel given;
+    struct scratch joined;
+    FILE *then; /* one of these; borrowed */
+
+    /* cluster.c */
+    struct delivery *delivery;
+    struct current_shard shard; /* of tool->node */
+    bool is_for_all_shards;
+    struct scratch present, changes;
+    struct changes *comparison;
+    char saved[PATH_MAX];
+
+    /* users.c */
+    struct returning_users users[SHARDS_MAX];
+    size_t users_count;
+};
+
+/* --- earlier.c: the data of the wanted moment ------------------------------------------------- */
+
+/* Surveys the nodes if the request needs them, and finds the histories. */
+int earlier_find(struct rewinding *w);
+int earlier_list(struct rewinding *w);
+
+/* Sets `then`. databases: that the nodes have. */
+int earlier_make(struct rewinding *w, uint32_t databases);
+
+/* Returns how many recalled shards have this fate. */
+size_t earlier_count(const struct rewinding *w, enum recall_fate fate);
+
+/* Sets `comparison`. present: as for changes_compare(). */
+int earlier_compare(struct rewinding *w, FILE *present);
+void earlier_close(struct rewinding *w);
+
+/* --- cluster.c and show.c --------------------------------------------------------------------- */
+
+int cluster_rewind(struct rewinding *w);
+
+/* Prints the changes, and the obstacles. Returns the exit status. */
+int show_plan(struct rewinding *w, const struct rewind_facts *f, struct rewind_plan plan);
+
+/* True if the user agrees. */
+bool show_question(const struct rewinding *w, enum rewind_step step);
+
+/* Set the last words, before the first write and after the last one. */
+void show_writing(struct rewinding *w);
+void show_complete(struct rewinding *w);
+
+/* --- saving.c: the present data, for the undo ------------------------------------------------- */
+
+/* Sets `saved` to a file that does not exist, in a directory that this user can write to. */
+int saving_choose_name(struct rewinding *w);
+struct room saving_room(const struct rewinding *w);
+int saving_write(struct rewinding *w);
+
+/* --- users.c ---------------------------------------------------------------------------------- */
+
+/* Sets `users`, and says which stored users come back, and which are missing. Changes nothing. */
+void users_plan(struct rewinding *w);
+int users_bring_back(struct rewinding *w);
+
+#endif

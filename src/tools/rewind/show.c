@@ -1,0 +1,119 @@
+/* What a rewind says about its plan, asks, and says last. */
+#include "rewinding.h"
+
+#include "kv/client/backup_slots.h"
+
+#include <inttypes.h>
+
+#define WRITERS_WARNING "A write during the rewind may stay, or be overwritten without being saved."
+
+static uint64_t whole_mebibytes(uint64_t bytes)
+{
+    return (bytes >> 20) + (bytes % (1u << 20) != 0);
+}
+
+static void object_to_some_shards(struct rewinding *w)
+{
+    char command[TOOL_COMMAND_BYTES];
+    tool_fail(w->tool, STATUS_FAILED, "only some shards have this flush. Rewind them one by one:");
+    for (const struct recall_shard *s = w->recall.shards;
+         s < w->recall.shards + w->recall.shard_count; s++) {
+        struct recall_command one = {.when = w->request.when, .node = s->place->name};
+        if (s->fate == RECALL_REWOUND)
+            tool_say("  %s", request_command(&w->request, w->tool, &one, command));
+    }
+}
+
+static int object_to_slots(struct rewinding *w, const uint8_t missing[SHARD_SLOTS])
+{
+    if (w->is_for_all_shards && w->request.from_count == 0 && earlier_count(w, RECALL_SPARED) > 0) {
+        object_to_some_shards(w);
+        return STATUS_FAILED;
+    }
+    return tool_fail(
+        w->tool, STATUS_FAILED,
+        "the earlier data lacks the slots %s: it is of another shard, or from before a reshard. %s",
+        backup_slots_text(missing, (char[BACKUP_SLOTS_TEXT_BYTES]){0}),
+        w->is_for_all_shards
+            ? "Use the data of all shards; -n NODE rewinds only the shard of that node"
+            : "Use the data of all shards, and name their nodes in KV_NODES, without -n");
+}
+
+/* way: what names another place. */
+static void object_to_room(struct tool *t, const char *place, uint64_t needed, const struct room *r,
+                           const char *way)
+{
+    steps_object(&t->steps, STATUS_FAILED, NULL,
+                 "no space left for %s: the rewind needs %" PRIu64
+                 " MiB more, and may take %" PRIu64 " MiB%s; %s",
+                 place, whole_mebibytes(needed), plan_usable_bytes(r) >> 20,
+                 r->has_node ? ", because a node needs the rest of this disk for its history" : "",
+                 way);
+}
+
+int show_plan(struct rewinding *w, const struct rewind_facts *f, struct rewind_plan plan)
+{
+    struct tool *t = w->tool;
+    if (plan.obstacles & REWIND_LACKS_SLOTS)
+        return object_to_slots(w, f->changes->missing);
+    changes_print(w->comparison, stderr);
+    if (plan.obstacles & REWIND_NEEDS_YES)
+        steps_object(&t->steps, STATUS_USAGE, NULL,
+                     "rewind writes over what the cluster holds now; --yes says that it may");
+    if (plan.obstacles & REWIND_NEEDS_FORCE)
+        steps_object(&t->steps, STATUS_FAILED, NULL,
+                     "this would delete keys (%" PRIu64
+                     "), and leave almost none. If you mean that, add --force",
+                     changes_deleted(f->changes));
+    if (plan.obstacles & REWIND_LACKS_TEMPORARY_ROOM)
+        object_to_room(t, tool_temporary_directory(), f->changes->bytes, &f->temporary,
+                       "TMPDIR names another directory");
+    if (plan.obstacles & REWIND_LACKS_SAVED_ROOM)
+        object_to_room(t, w->saved, plan_saved_bytes(f), &f->saved,
+                       "--save FILE names another place");
+    if (plan.step == REWIND_WRITES)
+        tool_say(WRITERS_WARNING);
+    return tool_go_ahead(t);
+}
+
+bool show_question(const struct rewinding *w, enum rewind_step step)
+{
+    char question[TOOL_NAME_BYTES], answer[TOOL_NAME_BYTES];
+    tool_say("The present data is saved first. If you can, stop your applications "
+             "now. " WRITERS_WARNING);
+    if (step == REWIND_ASKS)
+        return tool_agrees("Rewind?");
+    snprintf(question, sizeof question,
+             "This deletes keys (%" PRIu64 "), and leaves almost none. To go on, type delete: ",
+             changes_deleted(changes_summary(w->comparison)));
+    tool_ask(question, answer, sizeof answer);
+    return strcmp(answer, "delete") == 0;
+}
+
+void show_writing(struct rewinding *w)
+{
+    const struct rewind_request *q = &w->request;
+    char again[TOOL_COMMAND_BYTES], undo[TOOL_COMMAND_BYTES];
+    if (w->job != NULL) {
+        tool_say("%s", w->job);
+        tool_last_words(
+            w->tool, "The rewind may be incomplete. Run the job again, with the time %s.", q->when);
+    } else {
+        tool_last_words(
+            w->tool,
+            "The rewind may be incomplete. To complete it, run:\n  %s\nTo undo the rewind: %s",
+            request_command(q, w->tool, &(struct recall_command){.when = q->when}, again),
+            request_undo_command(q, w->tool, w->saved, undo));
+    }
+    tool_say("==> Writing the changes");
+}
+
+void show_complete(struct rewinding *w)
+{
+    char undo[TOOL_COMMAND_BYTES];
+    if (w->job != NULL)
+        tool_last_words(w->tool, "%s", "");
+    else
+        tool_last_words(w->tool, "To undo the rewind: %s",
+                        request_undo_command(&w->request, w->tool, w->saved, undo));
+}

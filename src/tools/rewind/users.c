@@ -1,0 +1,131 @@
+/* A backup has no stored users, but a history has. A recovery with --from brings them into a cluster that has never had
+ * any. Any other cluster may have deleted a user on purpose, so there the plan only names the missing ones. */
+#include "../shared/info_text.h"
+#include "../shared/node_users.h"
+#include "rewinding.h"
+
+#include <inttypes.h>
+
+#define USER_NAMES_BYTES 400u
+
+static bool has_user(struct bytes list, struct bytes name)
+{
+    while (list.size > 0) {
+        struct bytes line = bytes_take_until(&list, '\n');
+        if (bytes_equal(bytes_take_until(&line, ' '), name))
+            return true;
+    }
+    return false;
+}
+
+/* Writes the names that `now` lacks, each after a space. False if there are none. */
+static bool name_missing(struct bytes then, const struct node_users *now,
+                         char names[USER_NAMES_BYTES])
+{
+    names[0] = '\0';
+    while (then.size > 0) {
+        struct bytes line = bytes_take_until(&then, '\n'), name = bytes_take_until(&line, ' ');
+        size_t used = strlen(names);
+        if (!has_user(buffer_bytes(&now->stored), name))
+            snprintf(names + used, USER_NAMES_BYTES - used, " %.*s", (int)name.size, name.data);
+    }
+    return names[0] != '\0';
+}
+
+/* Only a leader port changes the users of a cluster. In a container, it may be published under another number. */
+static void find_door(const struct remote *looked, struct tool_node *door)
+{
+    uint64_t port = remote_number(looked, "leader_port"),
+             published = remote_number(looked, "leader_port_published");
+    char *colon = strrchr(door->address, ':');
+    if (published != 0 && !remote_field_is(looked, "tcp_port", colon + 1))
+        port = published;
+    if (port != 0)
+        snprintf(colon, sizeof door->address - (size_t)(colon - door->address), ":%" PRIu64, port);
+}
+
+/* Behind a forwarded port, the same number can lead to another cluster. */
+static void try_door(struct tool *t, struct remote *node, struct returning_users *u)
+{
+    struct remote door;
+    find_door(node, &u->door);
+    tool_connect(t, &u->door, &door);
+    struct bytes run = info_text_field(remote_try(&door, "INFO server").text, "run_id");
+    if (!bytes_equal(run, info_text_field(remote_try(node, "INFO server").text, "run_id")))
+        remote_fail(&door, STATUS_FAILED, "it is not the leader port of this node");
+    node_users_replace(&door, 0, bytes_text(""));
+    if (door.status != 0)
+        remote_fail(node, door.status, "%s: %s", u->door.address, door.io.reason);
+    remote_close(&door);
+}
+
+/* A shard that did not exist then gets the users of another one, as in a reshard. */
+static struct bytes users_of_shard(const struct recall *r, const char *shard)
+{
+    const struct recall_shard *best = NULL;
+    for (const struct recall_shard *s = r->shards; s < r->shards + r->shard_count; s++) {
+        if (s->fate == RECALL_REWOUND && (best == NULL || strcmp(s->name, shard) == 0))
+            best = s;
+    }
+    return best != NULL ? buffer_bytes(&best->users) : bytes_text("");
+}
+
+static void plan_users_of(struct rewinding *w, const struct tool_node *node, const char *shard)
+{
+    struct returning_users u = {.door = *node, .list = users_of_shard(&w->recall, shard)};
+    const char *of = shard[0] != '\0' ? " of shard " : "";
+    char names[USER_NAMES_BYTES];
+    struct node_users now;
+    struct remote r;
+    if (u.list.size == 0)
+        return;
+    tool_look(w->tool, node, &r);
+    node_users_read(&now, &r);
+    if (now.version != 0)
+        remote_fail(&r, STATUS_FAILED, "its stored users have been set since");
+    if (r.status == 0)
+        try_door(w->tool, &r, &u);
+    if (name_missing(u.list, &now, names) && r.status != 0) {
+        tool_say("Stored users%s%s that are missing, and cannot log in:%s\n  They do not come back "
+                 "(%s: %s). Add them with ACL SETUSER.",
+                 of, shard, names, node->name, r.io.reason);
+    } else if (r.status == 0 && w->users_count < SHARDS_MAX) {
+        tool_say("Stored users%s%s that come back, and stay after an undo:%s", of, shard, names);
+        w->users[w->users_count++] = u;
+    }
+    node_users_close(&now);
+    remote_close(&r);
+}
+
+void users_plan(struct rewinding *w)
+{
+    uint32_t shards = 0;
+    if (w->request.from_count == 0 || w->request.filter.pattern_count > 0)
+        return;
+    if (!w->is_for_all_shards) {
+        plan_users_of(w, w->tool->node, w->shard.name);
+        return;
+    }
+    for (const struct place *p = w->nodes.all; p < w->nodes.all + w->nodes.count; p++) {
+        if (p == places_first_answering(&w->nodes, p->shard)) {
+            plan_users_of(w, p->node, p->shard);
+            shards++;
+        }
+    }
+    if (shards < w->shard.count && users_of_shard(&w->recall, "").size > 0)
+        tool_say("Stored users do not come back in the shards that have no node in KV_NODES.");
+}
+
+int users_bring_back(struct rewinding *w)
+{
+    int status = 0;
+    for (const struct returning_users *u = w->users; u < w->users + w->users_count && status == 0;
+         u++) {
+        struct remote door;
+        tool_connect(w->tool, &u->door, &door);
+        node_users_replace(&door, 0, u->list);
+        status = door.status == 0 ? 0 : tool_complain(w->tool, &u->door, &door);
+        remote_close(&door);
+    }
+    return status;
+}

@@ -1,0 +1,149 @@
+"""A rewind that is interrupted or lacks room does no harm, and a recovery from copies leaves nothing out silently."""
+
+import os
+import re
+import subprocess
+
+import pytest
+
+from clitest import CONNECT
+from kvtest import BINARY, MIB, Clock, clean_environment, eventually
+from leadertest import ask, connect, start_cluster
+from relay import Relay
+from resp import Resp
+from rewindcli import Rewinder, moment
+from shardbackuptest import HALVES, KEYS, ONLY_A, Installation
+
+
+def free_bytes(directory):
+    disk = os.statvfs(directory)
+    return disk.f_bavail * disk.f_frsize
+
+
+def write_mib(node, mib):
+    node.write_many((f"k{i}", "x" * 4096) for i in range(mib * 256))
+
+
+def test_the_program_needs_no_script(kv, tmp_path):
+    node = kv.node(data_dir=kv.directory / "data")
+    node.cmd("SET", "k", "v")
+    node.cmd("FLUSHALL")
+
+    def run(*words):
+        return subprocess.run([os.path.abspath(BINARY), "rewind", *words], cwd=tmp_path, text=True, check=True,
+                              env=clean_environment({"KV_NODES": node.address, "KV_TIMEOUT": "60"}),
+                              stdin=subprocess.DEVNULL, stdout=subprocess.PIPE).stdout
+    assert "--keep-new" in run("--help")
+    assert run().endswith(" simple-kv rewind before-flush\n")
+    assert run("before-flush", "--yes") == "OK 1 keys\n" and node.cmd("GET", "k") == "v"
+
+
+def test_a_failed_rewind_says_how_to_complete_it(kv, tmp_path):
+    class CutBySaving(Relay):
+        def _pass_on(self, sock):
+            self.is_cut = fails and bool(cli.saved())
+            super()._pass_on(sock)
+
+    node = kv.node(data_dir=kv.directory / "data")
+    node.cmd("SET", "k", "v")
+    then = moment()
+    node.cmd("SET", "k", "wrong")
+    with CutBySaving(node.port) as relay:
+        cli, fails = Rewinder(relay.address, tmp_path), True
+        shown = cli.rewind(then, "--yes", status=CONNECT)
+        assert "To undo the rewind" in shown and node.cmd("GET", "k") == "wrong"
+        fails = False
+        cli.paste(re.search(r"To complete it, run:\n(.*)", shown)[1] + " --yes")
+    assert node.cmd("GET", "k") == "v" and len(cli.saved()) == 2
+
+
+def test_a_killed_rewind_leaves_no_files(kv, tmp_path):
+    node = kv.node(data_dir=kv.directory / "data")
+    node.cmd("SET", "k", "v")
+    node.cmd("FLUSHALL")
+    cli = Rewinder([node], tmp_path)
+    with cli.terminal("before-flush") as terminal:
+        terminal.wait("Rewind? [y/N]")
+        terminal.process.kill()
+        terminal.end()
+    assert not os.listdir(cli.scratch) and not cli.saved()
+
+
+def test_a_full_directory_is_named(small_disk, kv, tmp_path):
+    node = kv.node(data_dir=kv.directory / "data")
+    node.cmd("SET", "first", "v")
+    early = moment()
+    write_mib(node, 2)
+    cramped = Rewinder([node], tmp_path, TMPDIR=str(small_disk))
+    for when in early, "latest":  # the present does not fit; the earlier data does not
+        shown = cramped.rewind(when, "--try", status=1)
+        assert f"{small_disk}: No space left" in shown and "TMPDIR" in shown and "ended early" not in shown
+    shown = Rewinder([node], tmp_path).rewind(early, "--yes", "--force", "--save", small_disk / "saved", status=1)
+    assert "no space left" in shown and "--save FILE" in shown and "unchanged" in shown
+    assert node.number("keys") == 513 and not os.listdir(small_disk)
+
+
+@pytest.mark.parametrize("spare_mib", [2, 8], ids=["the earlier data", "the changes"])
+def test_a_preview_leaves_the_node_the_room_for_its_history(small_disk, kv, tmp_path, spare_mib):
+    """The node keeps a fifth of its disk free. The preview needs 6 MiB twice, which would fit only in that fifth."""
+    subprocess.run(["mount", "-o", "remount,size=60m", small_disk], check=True)
+    node = kv.node(data_dir=small_disk / "data")
+    write_mib(node, 6)
+    node.cmd("FLUSHALL")
+    assert node.cmd("SNAPSHOT") == "OK"
+    eventually(lambda: node.number("history_bytes") > 6 * MIB, 30, "only the history has the keys")
+    (small_disk / "other").write_bytes(bytes(free_bytes(small_disk) - (12 + spare_mib) * MIB))
+    shown = Rewinder([node], tmp_path, TMPDIR=str(small_disk)).rewind("before-flush", "--try", status=1)
+    assert "node needs the rest of this disk" in shown and "TMPDIR" in shown
+    assert "OK 1536 keys" in Rewinder([node], tmp_path).rewind("before-flush", "--yes")
+
+
+def test_a_renewed_key_was_not_created_since(kv, tmp_path):
+    node = kv.node(data_dir=kv.directory / "data", clock=Clock(tmp_path / "clock", -1200))
+    with Resp(node.host, node.port) as client:
+        client.value("MSET", "stays", "v", "session", "v")
+        client.value("RPUSH", "cart", "v")
+        for key in "session", "cart":
+            client.value("EXPIRE", key, 600)
+        then = int(client.value("TIME")[0]) + 1
+        eventually(lambda: int(client.value("TIME")[0]) > then, 30, "the moment has passed")
+        for key in "session", "cart":
+            client.value("EXPIRE", key, 86400)
+        client.value("SET", "new", "v")
+    cli = Rewinder([node], tmp_path)
+    shown = cli.rewind(f"@{then}", "--try")
+    assert 'created since: 1 ("new")' in shown and 'earlier expiry has passed: 2 ("cart", "session")' in shown
+    assert "OK 0 keys" in cli.rewind(f"@{then}", "--keep-new", "--yes")
+
+
+def test_stored_users_come_back_only_into_a_cluster_that_never_had_any(kv, tmp_path):
+    lost = kv.node("lost", data_dir=tmp_path / "lost")
+    with Resp(lost.host, lost.port) as client:
+        client.value("ACL", "SETUSER", "shop", "on", ">apples", "~*", "+@all")
+        client.value("SET", "k", "v")
+    lost.stop()
+    cluster = start_cluster(kv)
+    cli, words = Rewinder(cluster, tmp_path), ("latest", "--from", tmp_path / "lost")
+    assert "Stored users that come back, and stay after an undo: shop\n" in cli.rewind(*words, "--try")
+    assert ask(cluster[0], "ACL", "STORED") == []
+    assert "#" not in cli.rewind(*words, "--yes"), "no message has the hash of a password"
+    with connect(cluster[0]) as client:
+        assert client.value("AUTH", "shop", "apples") == b"OK" and client.value("GET", "k") == b"v"
+
+    assert ask(cluster[0], "ACL", "DELUSER", "shop") == 1
+    eventually(lambda: cluster[0].lines("ACL", "STORED") == [], 30, "the node has the delete")
+    assert "Stored users that are missing, and cannot log in: shop\n" in cli.rewind(*words, "--yes")
+    assert ask(cluster[0], "ACL", "STORED") == []
+
+
+def test_a_recovery_accounts_for_slots_that_have_moved_since(kv, tmp_path):
+    shards = Installation(kv, ONLY_A)
+    shards.fill("good")
+    then = moment()
+    shards.reshard(HALVES)
+    shards.flush()
+    copies = {shard: shards[shard][0].options["data_dir"] for shard in "ab"}
+    Rewinder(shards["b"], tmp_path).rewind(then, "--from", copies["b"], "--yes", status=1)
+    assert shards.stored() == 0
+    Rewinder(shards.nodes, tmp_path).rewind(then, "--from", copies["a"], "--from", copies["b"], "--yes")
+    assert shards.values() == {b"good"} and shards.stored() == len(KEYS)
