@@ -1,7 +1,7 @@
 #!/bin/bash
-# Runs `kv-cli rewind` for one shard, and prints the values of the job that undoes it.
+# Runs `simple-kv rewind` for one shard, and prints the values of the job that undoes it.
 #
-# Arguments: options of kv-cli rewind. WHEN, MATCH, CONFIRM: the values. FROM: the history. HOSTS: names of a node and of
+# Arguments: its options. WHEN, MATCH, CONFIRM: the values. FROM: the history. HOSTS: names of a node and of
 # its service. UNDO: the undo's values, except the time. SAVED: a volume that outlives the job. TLS_DIR: the mounted secret.
 # DOWNLOAD: see download.sh. ONLY_EMPTY: refuse a cluster with keys.
 set -eo pipefail
@@ -14,7 +14,7 @@ refuse() {
 field() { kv-cli call INFO all | tr -d '\r' | sed -n "s/^$1://p"; }
 seconds() { kv-cli call TIME | sed -n 1p; }
 
-# kv-cli checks the name in the certificate, which may have only one of the service's names.
+# A client checks the name in the certificate, which may have only one of the service's names.
 choose_host() {
     local name host=${HOSTS%% *}
     if [[ -n $TLS_DIR ]]; then
@@ -54,20 +54,12 @@ prepare_undo() { # sets SAVE and HINT, and MOMENT if the undo needs the history
     fi
 }
 
-# Replaces the advice of kv-cli, which is for a terminal. The undo comes before the writes, because the pod can be killed.
+# The program says HINT before it writes, because the pod can be killed. It then advises no commands for a terminal.
 rewind() { # ARGUMENT…
-    local line
     [[ $WHEN == *.backup ]] || set -- "$@" --from "$FROM"
-    kv-cli -n "${KV_NODES%%=*}" rewind "$@" ${MATCH:+--match "$MATCH"} 2>&1 | while IFS= read -r line; do
-        case $line in
-            '==> Writing the changes') printf '%s\n' "$HINT" "$line" ;;
-            '==> Saving the present'*) [[ -z $SAVED ]] || echo "$line" ;;
-            'The rewind may be incomplete'*) echo "The rewind may be incomplete. Run the job again, with the time in this log." ;;
-            'To undo the rewind: '* | '  KV_NODES='*) ;;
-            kv-cli:*) printf '%s\n' "${line/add --force/add rewind.force=true}" ;;
-            *) printf '%s\n' "$line" ;;
-        esac
-    done
+    SIMPLE_KV_JOB=$HINT simple-kv rewind -n "${KV_NODES%%=*}" "$@" ${MATCH:+--match "$MATCH"} && return
+    echo "In this job, a time is rewind.to=TIME, --force is rewind.force=true, and --inexact is rewind.inexact=true."
+    exit 1
 }
 
 list() {
@@ -76,7 +68,7 @@ list() {
         cat "$DOWNLOAD/backups"
         compgen -G "$FROM/*" >/dev/null || return 0
     fi
-    rewind | sed '/^$/,$d' # the advice follows an empty line
+    rewind
     echo "To see what a rewind would change, set rewind.to."
 }
 
