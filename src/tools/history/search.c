@@ -231,7 +231,7 @@ static void search_add_offer(const struct search *s, struct shard_search *shard,
     const struct chain *c = o.chain;
     uint64_t moment_ms = search_moment_ms(s, shard);
     bool is_latest = moment_ms == REWIND_LATEST;
-    bool lacks_files = o.is_short || (is_latest && c->rewind.ends_broken);
+    bool lacks_files = o.is_short || o.lacks_flush || (is_latest && c->rewind.ends_broken);
     if (!o.cut.found || sources.size == 0)
         return;
     shard->offers[shard->candidate_count] = o;
@@ -269,8 +269,10 @@ static int search_offer_chain(struct search *s, struct shard_search *shard, stru
         return search_fail(s, error, c->all->reason);
     if (flushes_find_same(c, &shard->flush) != NULL) /* it has just arrived */
         return search_fail(s, -ENOENT, "the files have changed while they were read");
-    struct offer o = {
-        .chain = c, .cut = r->at.found ? r->at : r->nearest, .is_short = is_short || !r->at.found};
+    struct offer o = {.chain = c,
+                      .cut = r->at.found ? r->at : r->nearest,
+                      .is_short = is_short || !r->at.found,
+                      .lacks_flush = shard->flush.origin != 0};
     search_add_offer(s, shard, o, buffer_bytes(&r->at_sources));
     return 0;
 }
@@ -335,7 +337,7 @@ int search_choose(struct search *s, struct shard_search *shard, bool inexact)
         error = error != 0 ? error : search_offer_chain(s, shard, c);
     bool has_moment = false;
     for (size_t i = 0; i < shard->candidate_count; i++)
-        has_moment |= !shard->offers[i].is_short;
+        has_moment |= !shard->offers[i].is_short && !shard->offers[i].lacks_flush;
     if (error != 0 || !has_moment)
         return error;
     shard->verdict = choose_history(shard->candidates, shard->candidate_count);

@@ -16,6 +16,7 @@ struct offer {
     struct chain *chain;
     struct rewind_cut cut;
     bool is_short; /* its files end before the wanted moment */
+    bool lacks_flush; /* it has not got the one before which the rewind stops */
 };
 
 /* The chains of a shard, or of a cluster without shards. */
