@@ -640,6 +640,7 @@ cmd_get() {
         set) die "$EXIT_SERVER" "$key is a set; ./kv-cli.sh smembers prints it" ;;
         list) die "$EXIT_SERVER" "$key is a list; ./kv-cli.sh lrange prints it" ;;
         zset) die "$EXIT_SERVER" "$key is a sorted set; ./kv-cli.sh zrange prints it" ;;
+        stream) die "$EXIT_SERVER" "$key is a stream; ./kv-cli.sh call XRANGE KEY - + prints it" ;;
         *) REASON=$found && complain "$NODE" "$EXIT_SERVER" ;;
     esac
 }
@@ -1314,11 +1315,11 @@ part() { # FILE: reads it from PARTS
     . "$ROOT/$PARTS/$1"
 }
 
-cmd_backup() { part transfer.sh && part backup.sh && part shards.sh && save_shards backup "$@"; }
+cmd_backup() { part transfer.sh && part program.sh && part backup.sh && copy_all backup "$@"; }
 
 cmd_restore() { part program.sh && part transfer.sh && part restore.sh && restore "$@"; }
 
-cmd_export() { part transfer.sh && part backup.sh && part shards.sh && save_shards export_keys "$@"; }
+cmd_export() { part transfer.sh && part program.sh && part backup.sh && copy_all export "$@"; }
 
 cmd_import() { part program.sh && hand_over import "$@"; }
 
@@ -1460,7 +1461,7 @@ main() {
     NODE_NAMED=$NODE
     if [[ " ${DATA[*]} ${COLLECTIONS[*]} " == *" $command "* ]]; then
         NODE=${NODE:-${NAMES[0]}}
-        await_joined
+        [[ $command =~ ^(backup|export)$ ]] || await_joined # these wait themselves
     fi
     [[ " ${COLLECTIONS[*]} " != *" $command "* ]] || part collections.sh
     "cmd_$command" "$@"

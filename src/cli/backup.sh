@@ -1,89 +1,41 @@
 # shellcheck shell=bash
-# `kv-cli.sh backup` and `export`: all data into a file.
+# `kv-cli.sh backup` and `export` without the program simple-kv 0.6.0: through a port-forward, or before an upgrade.
+# They read only the chosen node. An export needs an older program.
 #
-# Sourced by kv-cli.sh, after transfer.sh.
+# Sourced by kv-cli.sh, after transfer.sh and program.sh.
 # shellcheck disable=SC2153,SC2034
 
-STALE='' EMPTY='' # see choose_current_node
-LOSS='' # see pull_all_shards
+readonly PATIENCE=12 # times KV_TIMEOUT that the node may be silent, as DOWNLOAD_PATIENCE in the program
+PART='' TALKER='' FILE='' ALL_SHARDS='' STALE=''
 
-is_current() { [[ ${INFO[state]} != joining ]] && reaches_majority; } # the node whose fields are in INFO
-
-# KV_NODES may also list other shards, whose nodes can have the same names.
-choose_current_node() { # unless -n has named one: sets NODE. Sets STALE if it may lack writes, and EMPTY if it has no keys
-    local node first=$NODE shard='' MEMBERS='' why='does not answer'
-    if node_info "$NODE"; then
-        [[ ${INFO[keys]-} != 0 ]] || EMPTY=yes
-        is_current && return
-        STALE=yes shard=${INFO[shard]-} why='is cut off, or still joins'
-        ask_members "$NODE"
-    elif [[ $REASON == ERROR* ]]; then # it runs; the backup gets its own answer
-        return
-    fi
-    [[ -z $NODE_NAMED ]] || return 0
-    for node in "${NAMES[@]}"; do
-        if [[ $node == "$first" ]] || ! node_info "$node" || ! is_current; then continue; fi
-        [[ ${INFO[shard]-} == "$shard" && ${INFO[peers_linked]} != 0 ]] || continue
-        [[ -z $STALE || $MEMBERS == *" ${INFO[name]} "* || $MEMBERS == *" ${ADDR[$node]} "* ]] || continue
-        say "$first $why; reading from $node"
-        NODE=$node STALE='' EMPTY=''
-        [[ ${INFO[keys]} != 0 ]] || EMPTY=yes
-        return
+parse_backup() { # COMMAND [ARGUMENT…]: sets FILE and ALL_SHARDS
+    local word
+    local -a files=()
+    for word in "${@:2}"; do
+        case $1:$word in
+            *:--all-shards) ALL_SHARDS=yes ;;
+            export:--for | export:--for=*) require_subcommands 'export --for' ;;
+            *:- | *:/dev/stdout) files+=(-) ;;
+            *:-*) misused "$1 does not know ${word/:\/\/*@/://}" ;;
+            *) files+=("$word") ;;
+        esac
     done
+    [[ $1:${#files[@]} =~ :1$|export:0 ]] || misused "$1 takes the name of a file, or - for stdout"
+    FILE=${files[0]--}
+    ! is_address "$FILE" || misused "$1 takes a file, not an address; only import reads a running Redis"
+    [[ $1:$FILE != backup:- || ! -t 1 ]] || misused "a backup is no text for a terminal; redirect it"
 }
 
-has_keys() { # PATH of a backup or an export. Without the program, the size must tell
-    if ((${#PROGRAM[@]} == 0)); then
-        (($(stat -c %s "$1") > $(stat -c %s "$PART")))
-    else
-        # shellcheck disable=SC2094
-        [[ $({ program --export <"$1" || program --import <"$1" | program --export; } 2>/dev/null |
-            grep -c -m 1 '^{"key') == 1 ]]
-    fi
-}
-
-# A job that runs after a FLUSHALL must not destroy the only backup. It must not fail either: the user may mean it.
-keep_old_file() { # renames FILE if PART is clearly a worse copy
-    local why n=1
-    [[ -s $FILE ]] || return 0
-    if [[ -n $LOSS ]]; then
-        why=$LOSS
-    elif [[ -n $EMPTY ]] && has_keys "$FILE"; then
-        why="$NODE has no keys"
-    elif (($(stat -c %s "$PART") < $(stat -c %s "$FILE") / 10)); then
-        why='the new file has less than a tenth of the size of the old one'
-    elif [[ -n $STALE && ! -e $FILE.1.kept ]]; then # only once, because a node can be alone for long
-        why='the old file may have newer data'
-    else
-        return 0
-    fi
-    while [[ -e $FILE.$n.kept ]]; do ((++n)); done
-    ln "$FILE" "$FILE.$n.kept" 2>/dev/null || mv "$FILE" "$FILE.$n.kept" || return
-    say "kv-cli.sh: warning: $why, so the old $FILE is kept as $FILE.$n.kept"
-}
-
-discard() { rm -f "$PART"; }
+# --- the file -------------------------------------------------------------------------------------
 
 begin_file() { # PART is where it is written to, and goes if it stays unfinished
-    [[ ! -d $FILE ]] || misused "$FILE is a directory; expected the name of a file"
     [[ $FILE != - ]] || return 0
     [[ ! -L $FILE ]] || FILE=$(readlink -f "$FILE")
-    if [[ -e $FILE && ! -f $FILE ]]; then
-        misused "$FILE is no plain file; - as the name is stdout, which goes anywhere"
-    fi
+    [[ ! -e $FILE || -f $FILE ]] || misused "$FILE is no plain file; - as the name is stdout, which goes anywhere"
+    [[ $FILE != *.zst ]] || require_zstd
     PART=$FILE.part.$$
-    AT_END=discard
     # It contains all data, so other users must not be able to read it.
     REASON=$({ umask 027 && : >"$PART"; } 2>&1) || die 1 "cannot write $PART: ${REASON##*: }"
-}
-
-finish_file() {
-    [[ $FILE != - ]] || return 0
-    if ! sync "$PART" || ! keep_old_file || ! mv -f "$PART" "$FILE"; then
-        die 1 "cannot write $FILE"
-    fi
-    AT_END=:
-    say "$FILE: $(stat -c %s "$FILE") bytes"
 }
 
 # Opening /dev/stdout again would empty a file after >>, and fails on a socket.
@@ -95,76 +47,105 @@ save() { # copies stdin to stdout or PART, packed if the name of FILE asks for i
     esac
 }
 
-pull_failed() { # STATUS REASON
-    (($1 != 141)) || exit 141 # SIGPIPE: the reader of stdout has ended
+# As src/tools/backup/keep_rule.c, but only sizes can tell here.
+keep_old_file() { # renames FILE if PART is clearly a worse copy
+    local old new n=1
+    [[ -s $FILE ]] || return 0
+    old=$(stat -c %s "$FILE") new=$(stat -c %s "$PART")
+    ((new < old / 10 || (new < old && ${INFO[keys]:-1} == 0))) || [[ -n $STALE && ! -e $FILE.1.kept ]] || return 0
+    while [[ -e $FILE.$n.kept ]]; do ((++n)); done
+    ln "$FILE" "$FILE.$n.kept" 2>/dev/null || mv "$FILE" "$FILE.$n.kept" || return
+    say "kv-cli.sh: warning: the new file may be a worse copy, so the old $FILE is kept as $FILE.$n.kept"
+}
+
+finish_file() {
+    [[ $FILE != - ]] || return 0
+    { sync "$PART" && keep_old_file && mv -f "$PART" "$FILE"; } || die 1 "cannot write $FILE"
+    say "$FILE: $(stat -c %s "$FILE") bytes"
+}
+
+# --- the node -------------------------------------------------------------------------------------
+
+look_at_node() { # COMMAND: sets INFO and STALE; ends the script unless the node can give what was asked for
+    await_joined
+    request COUNT # also where writes are refused
+    node_info "$NODE" || { [[ -z $ALL_SHARDS ]] || complain "$NODE" "$EXIT_SERVER"; return; }
+    [[ -z $ALL_SHARDS || -z ${INFO[shard]-} ]] ||
+        die 1 "--all-shards needs the program simple-kv 0.6.0 or later; without it, run $1 with -n NODE for each shard"
+    [[ ${INFO[state]} == joining ]] || ! reaches_majority || return 0
+    STALE=yes
+    say "kv-cli.sh: warning: $NODE does not reach a majority of the nodes, so it may lack their writes" \
+        "(./kv-cli.sh status shows which nodes are up; -n NODE asks another one)"
+}
+
+# dd reports each second in which it copies. If it does not, but input waits for it, the reader is slow, and not the node.
+watch_silence() { # in the reports on stdin: ends the connection after too long
+    local quiet=0
+    while read -rd $'\r' -t "$TIMEOUT" _ && quiet=-1 || (($? > 128)); do
+        ! read -rt 0 -u 6 || quiet=-1
+        ((++quiet != PATIENCE)) || { : >"$WORK/silent" && kill "$TALKER"; }
+    done
+}
+
+receive() { # copies descriptor 6 to stdout, a pipe, if that is a backup; puts anything else aside
+    local begin
+    { dd bs=1M status=progress <&6 2>&1 >&5 | watch_silence; } 5>&1 | {
+        begin=$(head -c 8 | tr -d '\0')
+        [[ $begin != SIMPLEKV ]] || { printf '%s' "$begin" && exec cat; }
+        { printf '%s' "$begin" && cat; } | tr -d '\0' | head -n 1 >"$WORK/refused"
+        false
+    }
+}
+
+pull_failed() { # STATUS
+    [[ ! -e $WORK/silent ]] || die "$EXIT_CONNECT" "the backup of $NODE was not complete:" \
+        "no answer within $PATIENCE times $TIMEOUT s; KV_TIMEOUT changes that"
     [[ $FILE == - ]] || can_grow "$PART" || die 1 "cannot write $FILE: ${REASON##*: }"
+    can_grow "$WORK/room" || cannot_copy "the backup"
     [[ ! -s $WORK/refused ]] || { REASON=$(<"$WORK/refused"); complain "$NODE" "$EXIT_SERVER"; }
+    (($1 != 141)) || [[ $FILE != - ]] || exit 141 # SIGPIPE: the reader of stdout has ended
     find_fault "$WORK/pull.err"
-    REASON=${REASON:-${2:-the connection ended early}}
-    die "$EXIT_CONNECT" "the backup of $NODE was not complete: $REASON"
+    REASON=${REASON:-$(tail -n 1 "$WORK/task.err")}
+    die "$EXIT_CONNECT" "the backup of $NODE was not complete: ${REASON:-the connection ended early}"
+}
+
+end_pull() {
+    [[ -z $TALKER ]] || kill "$TALKER" 2>/dev/null
+    rm -f "$PART"
 }
 
 # QUIT ends the connection if the node refuses the backup; otherwise the node ignores it.
-pull() { # FILTER…: a backup of the chosen node goes through this command to stdout or PART
-    [[ $FILE != *.zst ]] || require_zstd
-    [[ -z ${ALL_SHARDS-} ]] || { pull_all_shards "$@"; return; }
-    choose_current_node
-    request COUNT # also where writes are refused
-    [[ -z $STALE ]] || say "kv-cli.sh: warning: $NODE does not reach a majority of the nodes, so it may lack their" \
-        "writes (./kv-cli.sh status shows which nodes are up)"
+pull() { # FILTER…: a backup of the node goes through this command to stdout or PART
+    AT_END=end_pull
     begin_file
-    printf 'BACKUP\nQUIT\n' | converse 2>"$WORK/pull.err" | guard | meter | "$@" 2>"$WORK/task.err" |
-        save || pull_failed $? "$(tail -n 1 "$WORK/task.err")"
+    exec 6< <(exec timeout 0 bash -c "$TALK" talk "${HOST[$NODE]}" "${PORT[$NODE]}" 4< <(login) 2>"$WORK/pull.err" <<<$'BACKUP\nQUIT')
+    TALKER=$!
+    receive | meter | "$@" 2>"$WORK/task.err" | save || pull_failed $?
+    TALKER=''
+}
+
+# --- the commands ---------------------------------------------------------------------------------
+
+verify_passing() { { tee /dev/fd/3 | verify >/dev/null; } 3>&1; } # copies stdin to stdout, a pipe
+
+# Only afterwards, because a node gives up a backup that falls too far behind its writes.
+verify_part() { if [[ $FILE == *.zst ]]; then zstd -dcq; else cat; fi <"$PART" | verify >/dev/null 2>"$WORK/task.err"; }
+
+plain_copy() { # backup|export [ARGUMENT…]
+    part verify.sh
+    parse_backup "$@"
+    [[ $1 == backup ]] || require_program export
+    look_at_node "$1"
+    case $1:${FILE%.zst} in
+        export:*.[Rr][Dd][Bb]) pull "${PROGRAM[@]}" --export-rdb ;;
+        export:*) pull "${PROGRAM[@]}" --export ;;
+        *) if [[ $FILE == - ]]; then pull verify_passing; else pull cat && { verify_part || pull_failed 1; }; fi ;;
+    esac
     cat "$WORK/task.err" >&2
-}
-
-backup() {
-    parse_file backup "$@"
-    [[ $FILE != - || ! -t 1 ]] || misused "a backup is no text for a terminal; redirect it"
-    if find_program; then
-        pull program --unpack
-    elif [[ $FILE == - ]]; then
-        part verify.sh && pull verify_passing
-    else
-        part verify.sh && pull cat && verify_part
-    fi
     finish_file
+    [[ -z ${INFO[shard]-} ]] || say "This is only shard ${INFO[shard]}. If there are others, run $1 with -n NODE for each."
 }
 
-# 0.3.0 refuses a file with a library, or with the expiry of a field. In a JSON text, each quote has a backslash, so no key
-# or value can match these patterns.
-export_for_0_3_0() {
-    local text='"([^"\\]|\\.)*"' count
-    program --export | sed -E "
-        /^\{\"library(_base64)?\":/ {
-            w $WORK/libraries
-            d
-        }
-        /_expires_ms\":\{/ !b
-        s/,\"hash(_base64)?_expires_ms\":\{($text:[0-9]+,?)*\}//g
-        T
-        h
-        s/^\{\"key(_base64)?\":($text).*/\2/
-        w $WORK/hashes
-        x" || return
-    count=$(wc -l <"$WORK/libraries")
-    ((count == 0)) || say "0.3.0 has no functions. Libraries that were left out: $count"
-    [[ -s $WORK/hashes ]] || return 0
-    say "In 0.3.0, fields cannot expire. The fields of these hashes will stay until you delete them:"
-    uniq "$WORK/hashes" >&2
-}
-
-export_keys() {
-    parse_file export "$@"
-    [[ $FOR =~ ^(0\.[345]\.0)?$ ]] || misused "--for takes the version that will import the file: 0.3.0, 0.4.0 or 0.5.0"
-    require_program export
-    if [[ ${FILE%.zst} == *.[Rr][Dd][Bb] ]]; then
-        [[ -z $FOR ]] || misused "--for writes JSON lines; choose a name that does not end in .rdb"
-        pull program --export-rdb
-    elif [[ $FOR == 0.3.0 ]]; then
-        pull export_for_0_3_0
-    else
-        pull program --export
-    fi
-    finish_file
+copy_all() { # backup|export [ARGUMENT…]
+    if has_subcommands; then hand_over "$@"; else plain_copy "$@"; fi
 }

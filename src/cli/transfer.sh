@@ -129,17 +129,6 @@ run_in_container() { # --fetch, --move, --route or --reshard, and its arguments
     image=$(docker inspect -f '{{.Image}}' "$CONTAINER") && docker run "${options[@]}" "$image" "${words[@]}"
 }
 
-require_zstd() {
-    local sudo=''
-    ! command -v zstd >/dev/null || return 0
-    [[ $(id -u) == 0 ]] || sudo=sudo
-    if command -v apt-get >/dev/null && command -v ${sudo:-env} >/dev/null; then
-        step "Installing zstd"
-        $sudo env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq zstd >&2 && return
-    fi
-    die 1 "zstd is not installed (on Debian: apt-get install zstd)"
-}
-
 # --- what passes through --------------------------------------------------------------------------
 
 meter() { # [BYTES]: copies stdin to stdout, a pipe; says on a terminal how far it is, of so many

@@ -6,6 +6,11 @@
 
 readonly END_BYTES=2097236 # the longest mark
 
+require_zstd() {
+    command -v zstd >/dev/null ||
+        die 1 "a packed file needs the program simple-kv, or else zstd, but zstd is not installed (on Debian: apt-get install zstd)"
+}
+
 number_at() { # FILE OFFSET BYTES: prints the little-endian number
     od -An --endian=little -tu"$3" -j "$2" -N "$3" "$1" | tr -d ' '
 }
@@ -35,17 +40,6 @@ verify() { # the backup on stdin: prints how many records it has, or fails with 
     find_end "$size" || { say "the backup is cut off or damaged"; return 1; }
     say "kv-cli.sh: warning: no byte of the backup is missing, but its checksums are not verified." \
         "That needs perl or the program simple-kv."
-}
-
-verify_passing() { # copies stdin to stdout, a pipe
-    { tee /dev/fd/3 | verify >/dev/null; } 3>&1
-}
-
-# Only afterwards, because a node gives up a backup that falls too far behind its writes.
-verify_part() {
-    if [[ $FILE == *.zst ]]; then zstd -dcq; else cat; fi <"$PART" | verify >/dev/null 2>"$WORK/task.err" ||
-        pull_failed 1 "$(tail -n 1 "$WORK/task.err")"
-    cat "$WORK/task.err" >&2
 }
 
 copy_source() { # NAME COMMAND…: replaces SOURCE by what the command makes of it

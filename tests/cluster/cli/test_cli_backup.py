@@ -159,18 +159,6 @@ def test_the_program_in_a_container_is_used_where_none_is_built(kv, node, tmp_pa
     assert live(other) == live(node)
 
 
-def test_zstd_is_installed_or_asked_for(cli, tmp_path):
-    bare = tmp_path / "bare"
-    bare.mkdir()
-    for name in ("bash", "cat", "dirname", "env", "head", "id", "mktemp", "readlink", "rm"):
-        (bare / name).symlink_to(shutil.which(name))
-    (bare / "apt-get").write_text('#!/bin/bash\necho "apt-get $*" >&2; exit 1\n')
-    (bare / "apt-get").chmod(0o755)
-    (bare / "sudo").symlink_to(bare / "env")
-    done = cli("backup", tmp_path / "x.zst", env={"PATH": str(bare)})
-    fails(done, MISSING, "apt-get install -y -qq zstd", "zstd is not installed")
-
-
 def test_a_damaged_file_is_refused_before_anything_is_written(kv, cli, tmp_path):
     data = bytearray(cli.out("backup", "-"))
     data[len(data) // 2] ^= 1

@@ -16,6 +16,8 @@ HERE = Path(__file__).resolve()
 TODAY = HERE.parents[1]
 # Tests of the last release that demand a fault. Empty this list after a release.
 OUTDATED = {
+    # backup installs zstd without asking
+    "test_cli_backup.py::test_zstd_is_installed_or_asked_for",
     # restore and import fail without a majority, although the cluster has no leader ports
     "test_cli_majority.py::test_a_majority_that_is_lost_meanwhile_is_an_error",
     "test_cli_majority.py::test_a_peer_with_a_full_disk_does_not_count",

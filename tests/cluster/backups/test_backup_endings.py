@@ -1,0 +1,196 @@
+"""How backup and export end if the node falls silent, a disk is full or a signal comes: with the program, and without."""
+
+import os
+import shutil
+import signal
+import socket
+import subprocess
+import threading
+from contextlib import ExitStack, suppress
+from pathlib import Path
+
+import pytest
+
+from backupfile import File
+from clitest import CLI, CONNECT, Cli, fails
+from kvtest import BINARY, REPOSITORY, SLOWNESS, eventually
+from shardbackuptest import HALVES, Installation
+
+DEADLINE_S = 120 * SLOWNESS
+KEYS = 300  # of 10 KB: more than pipes and buffers hold
+
+
+@pytest.fixture(scope="module")
+def plain(tmp_path_factory):
+    """The arguments for a Cli on a machine without simple-kv, docker and zstd. Its apt-get would leave a file."""
+    root = tmp_path_factory.mktemp("machine")
+    shutil.copy(CLI, root)
+    shutil.copytree(REPOSITORY / "src/cli", root / "src/cli")
+    (root / "bin").mkdir()
+    for tool in Path("/usr/bin").iterdir():
+        if tool.name not in ("simple-kv", "docker", "zstd", "apt-get"):
+            (root / "bin" / tool.name).symlink_to(tool)
+    (root / "bin/apt-get").write_text(f"#!/bin/sh\ntouch {root}/installed\n")
+    (root / "bin/apt-get").chmod(0o755)
+    return {"script": root / "kv-cli.sh", "PATH": str(root / "bin")}
+
+
+@pytest.fixture
+def job(tmp_path):
+    (tmp_path / "job").mkdir()
+    return tmp_path / "job"
+
+
+def filled(node):
+    node.write_many(((f"key{i}", "v" * 10000) for i in range(KEYS)), window=100)
+    return node
+
+
+class Bottleneck:
+    """Leads to a node. After 100 KB of a reply, it passes on only so many bytes at a time, until it is opened."""
+
+    def __init__(self, node, drip_bytes):
+        self.node, self.drip_bytes = node, drip_bytes
+        self.reached, self.opened = threading.Event(), threading.Event()
+        self.server = socket.create_server(("127.0.0.1", 0))
+        self.nodes = f"127.0.0.1:{self.server.getsockname()[1]}"
+        threading.Thread(target=self.serve, daemon=True).start()
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.opened.set()
+        self.server.shutdown(socket.SHUT_RDWR)
+        self.server.close()
+
+    def serve(self):
+        with suppress(OSError):
+            while True:
+                threading.Thread(target=self.relay, args=[self.server.accept()[0]], daemon=True).start()
+
+    def relay(self, client):
+        with client, suppress(OSError), socket.create_connection((self.node.host, self.node.port)) as node:
+            replies = threading.Thread(target=self.pump, args=[node, client], daemon=True)
+            replies.start()
+            self.pump(client, node)
+            replies.join()
+
+    def pump(self, source, target):
+        passed = 0
+        with suppress(OSError):
+            while True:
+                is_narrow = passed > 100000 and not self.opened.is_set()
+                if is_narrow:
+                    self.reached.set()
+                    is_narrow = not self.opened.wait(0.2 if self.drip_bytes else None)
+                if not (data := source.recv(self.drip_bytes if is_narrow else 65536)):
+                    break
+                target.sendall(data)
+                passed += len(data)
+            target.shutdown(socket.SHUT_WR)
+
+
+def started(stack, cli, *words):
+    process = stack.enter_context(cli.start(*words))
+    stack.callback(lambda: process.poll() is None and os.killpg(process.pid, signal.SIGKILL))
+    return process
+
+
+def test_a_silent_node_ends_a_backup_but_a_slow_node_or_reader_does_not(kv, plain, job):
+    node = filled(kv.node(output_timeout="1d"))
+    machines = [{**machine, "KV_TIMEOUT": str(max(2, SLOWNESS))} for machine in ({"KV_BINARY": BINARY}, plain)]
+    with ExitStack() as stack:
+        necks, slow = [], []
+        for machine in machines:
+            necks.append(stack.enter_context(Bottleneck(node, drip_bytes=10)))
+            slow.append(started(stack, Cli(necks[-1].nodes, **machine), "backup", "-"))
+            assert necks[-1].reached.wait(DEADLINE_S)
+            slow.append(started(stack, Cli([node], **machine), "backup", "-"))
+            slow[-1].stdout.peek(1)
+        outputs = {}
+
+        def read(process):
+            outputs[process] = process.stdout.read()
+        readers = [threading.Thread(target=read, args=[process]) for process in slow]
+        for reader in readers[0::2]:  # the others do not read yet
+            reader.start()
+
+        dead = stack.enter_context(Bottleneck(node, drip_bytes=0))
+        silent = [started(stack, Cli(dead.nodes, **machine), command, job / f"all{i}") for i, (machine, command) in
+                  enumerate([(machines[0], "backup"), (machines[0], "export"), (machines[1], "backup")])]
+        for process in silent:
+            said = process.communicate(timeout=DEADLINE_S)[1]
+            assert process.returncode == CONNECT and b"not complete: no answer within" in said, said
+        assert os.listdir(job) == []
+
+        for neck, reader in zip(necks, readers[1::2]):
+            neck.opened.set()
+            reader.start()
+        for process, reader in zip(slow, readers):
+            assert process.wait(DEADLINE_S) == 0, process.stderr.read()
+            reader.join()
+            assert len(File(outputs[process]).live()) == KEYS
+
+
+def test_a_signal_leaves_the_old_file_and_no_other(kv, plain, job):
+    node, program = filled(kv.node()), {"KV_BINARY": BINARY}
+    (job / "all").write_text("old")
+    for machine, number in (program, signal.SIGINT), (program, signal.SIGTERM), (plain, signal.SIGINT):
+        with ExitStack() as stack:
+            neck = stack.enter_context(Bottleneck(node, drip_bytes=0))
+            process = started(stack, Cli(neck.nodes, KV_TIMEOUT="60", **machine), "backup", job / "all")
+            assert neck.reached.wait(DEADLINE_S)
+            if machine is plain:  # all of its processes must be there to get the signal
+                eventually(lambda: any(part.stat().st_size for part in job.glob("all.part.*")), 60, "data arrives")
+            os.killpg(process.pid, number)
+            process.communicate(timeout=DEADLINE_S)
+        assert process.returncode != 0 and os.listdir(job) == ["all"] and (job / "all").read_text() == "old"
+
+
+def test_a_reader_that_ends_needs_no_message(kv, plain):
+    node = filled(kv.node())
+    for machine, command in ({"KV_BINARY": BINARY}, "backup"), ({"KV_BINARY": BINARY}, "export"), (plain, "backup"):
+        with Cli([node], **machine).start(command, "-") as process:
+            process.stdout.read(1)
+            process.stdout.close()
+            assert (process.stderr.read(), process.wait(DEADLINE_S)) == (b"", 141)
+
+
+def test_a_full_disk_or_tmpdir_is_named(small_disk, kv, plain, job):
+    node = filled(kv.node())
+    fails(Cli([node], **plain)("backup", small_disk / "all"), 1, f"cannot write {small_disk}/all: No space left")
+    cli = Cli([node], KV_BINARY=BINARY, TMPDIR=str(small_disk))
+    assert cli("backup", job / "all").returncode == 0, "a backup needs no room there"
+    fails(cli("export", job / "lines"), 1, "No space left", "TMPDIR")
+    assert os.listdir(job) == ["all"] and os.listdir(small_disk) == []
+
+
+def test_all_shards_name_a_full_disk_or_tmpdir(small_disk, kv, job):
+    shards = Installation(kv, HALVES)
+    shards.ask("SET", "big", "v" * 3_000_000)
+    for command in "backup", "export":
+        fails(shards.cli(command, "--all-shards", job / "all", env={"TMPDIR": str(small_disk)}), 1,
+              f"to {small_disk}: No space left", "TMPDIR")
+        fails(shards.cli(command, "--all-shards", small_disk / "all"), 1, f"cannot write {small_disk}/all: No space")
+    assert os.listdir(job) == os.listdir(small_disk) == []
+
+
+def test_a_packed_file_installs_nothing(kv, plain, job):
+    node, path = kv.node(), job / "all.zst"
+    node.cmd("SET", "key", "value")
+    assert Cli([node], KV_BINARY=BINARY, **plain)("backup", path).returncode == 0
+    assert subprocess.run(["zstd", "-tq", path]).returncode == 0
+    assert Cli([node], KV_BINARY=BINARY, **plain).out("restore", "--yes", path) == b"OK 1 keys\n"
+    for words in ["backup", job / "other.zst"], ["restore", "--yes", path]:
+        fails(Cli([node], **plain)(*words), 1, "apt-get install zstd")
+    assert os.listdir(job) == ["all.zst"] and not (plain["script"].parent / "installed").exists()
+
+
+def test_without_the_program_a_job_after_a_flush_keeps_the_good_file(kv, plain, job):
+    node = filled(kv.node())
+    cli = Cli([node], **plain)
+    assert cli("backup", job / "all").returncode == 0
+    node.cmd("FLUSHALL")
+    assert b"is kept as" in cli("backup", job / "all").stderr and b"warning" not in cli("backup", job / "all").stderr
+    assert len(File((job / "all.1.kept").read_bytes()).live()) == KEYS
