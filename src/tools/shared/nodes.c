@@ -41,6 +41,8 @@ static int tell_refusal(const struct tool *t, const struct tool_node *node, cons
         strcpy(advice, " (KV_PASSWORD_FILE names the file with the password)");
     else if (remote_refused_with(r, "WRONGPASS") && file != NULL)
         snprintf(advice, sizeof advice, " (user %s, password in %s)", r->address.user, file);
+    else if (remote_refused_with(r, "NOPERM"))
+        strcpy(advice, " (this command needs admin rights; KV_USER names the user)");
     else if (remote_refused_with(r, "ERR unknown command"))
         snprintf(advice, sizeof advice, " (%s needs it; remove the rename-command for it)",
                  t->command->name);
