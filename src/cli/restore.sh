@@ -2,18 +2,18 @@
 # `kv-cli.sh restore` on a machine without the program simple-kv: one backup into one cluster or shard.
 #
 # Sourced by kv-cli.sh, after program.sh and transfer.sh.
-# shellcheck disable=SC2153,SC2034
+# shellcheck disable=SC2153,SC2034,SC2154,SC2094
 
 readonly MAJORITY_WAIT_S=300
 
-parse_restore() { # ARGUMENT…: sets FILE and YES
+parse_restore() { # ARGUMENT…: sets FILE, YES and SKIP
     local word
     local -a files=()
-    YES=''
+    YES='' SKIP=''
     for word in "$@"; do
         case $word in
             --yes | -y) YES=yes ;;
-            --skip-unsupported) ;; # a backup has nothing to skip
+            --skip-unsupported) SKIP=$word ;;
             --shard* | --partial | --try) require_subcommands "restore $word" ;;
             - | /dev/stdin) files+=(-) ;;
             -*) misused "restore does not know ${word/:\/\/*@/://}" ;;
@@ -24,6 +24,14 @@ parse_restore() { # ARGUMENT…: sets FILE and YES
     ((${#files[@]} == 1)) || require_subcommands "a restore of several files"
     FILE=${files[0]}
     ! is_address "$FILE" || misused "restore takes a file, not an address; only import reads a running Redis"
+}
+
+convert_dump() { # replaces SOURCE by a backup, if there is an older program
+    find_program || require_subcommands "a dump.rdb"
+    REASON=$("${PROGRAM[@]}" --import ${SKIP:+"$SKIP"} 2>&1 <"$SOURCE" >"$WORK/converted") ||
+        die 1 "$FILE: ${REASON#simple-kv: }; nothing was written"
+    head -n -1 <<<"$REASON" >&2 # names what was left out
+    SOURCE=$WORK/converted
 }
 
 # The node ends the connection after its reply. There is no time limit.
@@ -76,7 +84,7 @@ most_have_keys() { # SECONDS at the last key
     ask "$NODE" PEERS || complain "$NODE" $?
     for line in "${ANSWER[@]}"; do
         [[ $line =~ \ lag_ms=([0-9]+)\ lag_records=([0-9+]+)\  && $line != *' state=forgotten '* ]] || continue
-        [[ ${BASH_REMATCH[2]} != 0 ]] && ((BASH_REMATCH[1] >= (SECONDS - $1 - 6) * 1000)) || ((++copies))
+        [[ ${BASH_REMATCH[2]} != 0 && ${BASH_REMATCH[1]} -ge $(((SECONDS - $1 - 6) * 1000)) ]] || ((++copies))
     done
     ((2 * copies > INFO[peers_expected] + 1))
 }

@@ -46,14 +46,15 @@ def test_a_preview_shows_the_plan_and_changes_nothing(kv, tmp_path):
     assert node.cmd("GET", "a") == "new" and node.cmd("COUNT") == "1"
 
 
-def test_the_printed_rewind_brings_replaced_values_back(kv, tmp_path):
+def test_the_printed_rewind_brings_replaced_values_back(kv, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)  # so that the command has the whole path of the script
     node = kv.node(data_dir=tmp_path / "data")
     eventually(lambda: node.number("history_oldest_ms") != 0, 30, "the history has begun")
-    assert program([node]).out("import", stdin=lines("ab", "good")) == b"OK 2 keys\n"
-    done = program([node])("import", stdin=lines("bc", "stale"))
+    cli = Rewinder([node], tmp_path)
+    assert cli.out("import", "--force", stdin=lines("ab", "good")) == b"OK 2 keys\n"
+    done = cli("import", "--force", stdin=lines("bc", "stale"))
     assert done.stdout == b"OK 2 keys\n" and b"values were replaced: 1\n" in done.stderr, done
-    when = undo_command(done).split()[-1]
-    Rewinder([node], tmp_path).rewind(when, "--from", tmp_path / "data", "--yes")
+    cli.paste(undo_command(done) + " --yes")
     assert node.cmd("GET", "b") == "good" and node.cmd("EXISTS", "c") == "0"
 
 
@@ -67,7 +68,7 @@ def test_no_rewind_is_promised_without_a_history_and_scripts_hear_nothing(kv):
 
 def test_the_rewind_after_a_restore_covers_the_shards_that_got_keys(kv):
     shards = Installation(kv, HALVES)
-    eventually(lambda: all(node.number("history_oldest_ms") != 0 for node in shards.nodes), 30, "the histories have begun")
+    eventually(lambda: all(node.number("history_oldest_ms") != 0 for node in shards.nodes), 30, "both have a history")
     shards.fill("v")
     backup = shards.back_up("all", "--all-shards")
     done = shards.must("-n", "b1", "restore", "--yes", backup)
@@ -105,7 +106,7 @@ def test_a_node_that_falls_silent_is_an_error(kv):
 
 def test_a_long_wait_for_the_peers_is_no_error(kv):
     """A linked peer that is late gets 5 s, in which RESTORE says nothing."""
-    node, _, late = kv.cluster(3)
+    node, _, late = (one.wait_ready() for one in kv.cluster(3))
     process = start_import(program([node], KV_TIMEOUT=SHORT_S), lines(KEYS, "v" * 2000), "--try")
     late.pause()
     try:
@@ -140,3 +141,20 @@ def test_a_damaged_file_hides_no_obstacle_of_the_cluster(kv):
     node = kv.node()
     assert node.cmd("CONFIG", "SET", "min-replicas-to-write", 1) == "OK"
     fails(program([node])("import", stdin=b"{\n"), 1, "line 1: ", "min-replicas-to-write")
+
+
+def test_without_the_program_the_node_checks_first_and_a_missing_majority_gets_a_warning(kv, tmp_path):
+    node, peer = (one.wait_ready() for one in kv.cluster(2))
+    assert node.cmd("SET", "k", "v" * 2000) == "OK" and program([node])("backup", tmp_path / "backup").returncode == 0
+    (older := tmp_path / "older").write_text("#!/bin/sh\nexit 2\n")  # knows no subcommands
+    older.chmod(0o755)
+    restore = "restore", "--yes", tmp_path / "backup"
+    fails(Cli([kv.node("small", max_value="1KiB")], KV_BINARY=older)(*restore), SERVER, "--max-value",
+          "nothing was written")
+    cli = Cli([node], KV_BINARY=older)
+    fails(cli(*restore, "--partial"), 1, "needs the program")
+    assert cli.out(*restore) == b"OK 1 keys\n"
+    peer.kill()
+    node.wait_let_go(peer.name)
+    done = cli(*restore)
+    assert done.stdout == b"OK 1 keys\n" and b"warning: most nodes have not confirmed" in done.stderr, done
