@@ -38,7 +38,7 @@ static int tell_refusal(const struct tool *t, const struct tool_node *node, cons
     const char *error = r->io.reason + strlen(REMOTE_REFUSAL), *file = getenv("KV_PASSWORD_FILE");
     char advice[2 * UPSTREAM_TEXT_BYTES] = "";
     if (remote_refused_with(r, "NOAUTH"))
-        strcpy(advice, " (KV_PASSWORD_FILE names the file with the password)");
+        strcpy(advice, " (log in first: KV_PASSWORD_FILE names the file with the password)");
     else if (remote_refused_with(r, "WRONGPASS") && file != NULL)
         snprintf(advice, sizeof advice, " (user %s, password in %s)", r->address.user, file);
     else if (remote_refused_with(r, "NOPERM"))
