@@ -1461,7 +1461,7 @@ main() {
     NODE_NAMED=$NODE
     if [[ " ${DATA[*]} ${COLLECTIONS[*]} " == *" $command "* ]]; then
         NODE=${NODE:-${NAMES[0]}}
-        [[ $command =~ ^(backup|export)$ ]] || await_joined # these wait themselves
+        [[ $command =~ ^(backup|export|restore|import)$ ]] || await_joined # these wait themselves
     fi
     [[ " ${COLLECTIONS[*]} " != *" $command "* ]] || part collections.sh
     "cmd_$command" "$@"
