@@ -19,6 +19,7 @@ struct changes *changes_new(const struct changes_filter *filter, FILE *messages,
     bool fits = c != NULL;
     if (fits) {
         exchange_begin(&c->x, NULL, NULL, messages);
+        buffer_init(&c->all_keys, &c->x.allocator);
         c->keeps_new = filter->keeps_new;
         c->on_progress = on_progress;
         c->seed = hash_mix(c->x.now_ms, (uint64_t)getpid());
@@ -103,20 +104,23 @@ static enum fate fate_of_key(const struct changes *c, const struct compared_key 
     return c->keeps_new ? FATE_KEPT : FATE_DELETED;
 }
 
-static void decide_fates(struct changes *c)
+static int decide_fates(struct changes *c)
 {
     bool then_has_more = false;
+    c->then_keys = c->number;
+    c->copies = allocator_zalloc(&c->x.allocator, c->then_keys + 1);
+    if (c->copies == NULL)
+        return exchange_out_of_memory(&c->x);
     for (unsigned slot = 0; slot < SHARD_SLOTS && c->has_present; slot++) {
         bool now = side_has_slot(c, SIDE_PRESENT, slot), then = side_has_slot(c, SIDE_THEN, slot);
         c->summary.missing[slot] = now && !then;
         then_has_more |= then && !now;
     }
-    for (size_t i = 0; i < c->capacity; i++) {
-        if (c->table[i] == NULL)
-            continue;
-        c->table[i]->fate = (uint8_t)fate_of_key(c, c->table[i], then_has_more);
-        changes_count_fate(c, c->table[i]);
+    for (struct compared_key *k = NULL; (k = changes_next(c, k)) != NULL;) {
+        k->fate = (uint8_t)fate_of_key(c, k, then_has_more);
+        changes_count_fate(c, k);
     }
+    return 0;
 }
 
 int changes_compare(struct changes *c, FILE *present, FILE *then)
@@ -127,9 +131,7 @@ int changes_compare(struct changes *c, FILE *present, FILE *then)
     int error = c->has_present ? read_side(c, SIDE_PRESENT, present) : 0;
     if (error == 0)
         error = read_side(c, SIDE_THEN, then);
-    if (error == 0)
-        decide_fates(c);
-    return error;
+    return error != 0 ? error : decide_fates(c);
 }
 
 /* --- output ---------------------------------------------------------------------------------- */
@@ -166,9 +168,11 @@ static int write_delete(struct changes *c, const struct compared_key *k)
         &(struct record){.kind = RECORD_CLUSTER, .part = bytes_of(part, prefix + k->name_bytes)});
 }
 
-static bool is_copied_now(const struct changes *c, const struct compared_key *k)
+static bool is_library_copied_now(const struct changes *c, const struct record *rec)
 {
-    return k != NULL && fate_copies(k->fate) && (k->growth_bytes >= 0) == c->copies_growing;
+    const struct compared_key *k =
+        library_is_live(rec) ? changes_find(c, CHANGES_LIBRARIES, library_name(rec)) : NULL;
+    return k != NULL && compared_copy(k) == c->copying;
 }
 
 /* Records keep their stamps, so that the parts of a key mean what they have meant. */
@@ -176,26 +180,21 @@ static int copy_changed_record(struct exchange *x, const struct record *rec, boo
 {
     struct changes *c = container_of(x, struct changes, x);
     changes_count_record(c);
-    if (is_new_key) {
-        const struct compared_key *k = changes_find(c, rec->database, rec->key);
-        c->number++;
-        c->is_wanted = is_copied_now(c, k) && k->number == c->number;
-    }
-    bool is_copied =
-        rec->kind == RECORD_CLUSTER
-            ? library_is_live(rec) &&
-                  is_copied_now(c, changes_find(c, CHANGES_LIBRARIES, library_name(rec)))
-            : c->is_wanted && !rec->flush && (rec->kind == RECORD_KEY || !rec->tombstone);
+    if (is_new_key)
+        c->is_wanted = ++c->number <= c->then_keys && c->copies[c->number] == c->copying;
+    bool is_copied = rec->kind == RECORD_CLUSTER ? is_library_copied_now(c, rec)
+                                                 : c->is_wanted && !rec->flush &&
+                                                       (rec->kind == RECORD_KEY || !rec->tombstone);
     return is_copied ? report_write(c, new_backup_copy(&x->made, rec)) : 0;
 }
 
-static int copy_changed_keys(struct changes *c, bool growing)
+static int copy_changed_keys(struct changes *c, enum key_copy copying)
 {
     static const struct export_format COPIES = {.record = copy_changed_record};
     int error = 0;
     begin_reading(c, c->x.in);
-    c->copies_growing = growing;
-    if (c->has_copies[growing])
+    c->copying = copying;
+    if (c->has_copies[copying])
         error = fseeko(c->x.in, c->then_start, SEEK_SET) == 0 ? export_keys(&c->x, &COPIES)
                                                               : export_unreadable(&c->x, -EIO);
     c->done_bytes += size_of_stream(c->x.in);
@@ -204,12 +203,9 @@ static int copy_changed_keys(struct changes *c, bool growing)
 
 static int write_deletes(struct changes *c)
 {
-    bool has_any = changes_deleted(&c->summary) + c->libraries[FATE_DELETED].count > 0;
     int error = 0;
-    for (size_t i = 0; has_any && i < c->capacity && error == 0; i++) {
-        if (c->table[i] != NULL && fate_deletes(c->table[i]->fate))
-            error = write_delete(c, c->table[i]);
-    }
+    for (const struct compared_key *k = NULL; error == 0 && (k = changes_next(c, k)) != NULL;)
+        error = fate_deletes(k->fate) ? write_delete(c, k) : 0;
     return error;
 }
 
@@ -221,9 +217,9 @@ int changes_write(struct changes *c, FILE *out)
     if (error == 0)
         error = report_write(c, write_deletes(c));
     if (error == 0)
-        error = copy_changed_keys(c, false);
+        error = copy_changed_keys(c, COPY_SHRINKING);
     if (error == 0)
-        error = copy_changed_keys(c, true);
+        error = copy_changed_keys(c, COPY_GROWING);
     if (error == 0)
         error = report_write(c, new_backup_end(&c->x.made));
     new_backup_close(&c->x.made);

@@ -27,6 +27,13 @@ struct compared_key {
     uint8_t name[];
 };
 
+struct key_place {
+    uint32_t hash;
+    uint32_t at; /* 1 + the offset in `all_keys`, in units of its alignment; 0 = a free place */
+};
+
+enum key_copy { COPY_NEVER, COPY_SHRINKING, COPY_GROWING };
+
 /* Of the key that is being read. */
 struct key_digest {
     uint64_t sum, last; /* of the hashes of its elements; that of the last one */
@@ -48,8 +55,11 @@ struct changes {
     bool keeps_new, has_present;
     changes_progress *on_progress;
     off_t then_start;
+    uint64_t then_keys;
 
-    struct compared_key **table; /* owned, with its keys; open addressing; NULL = a free place */
+    /* A cache miss costs more than all other work on a key. So only the search for a name jumps around. */
+    struct buffer all_keys; /* of struct compared_key, in the order in which they were read */
+    struct key_place *table; /* owned; open addressing */
     size_t capacity, count;
     uint64_t seed; /* so that no client can choose values with equal digests */
     struct backup_slots slots[SIDES];
@@ -57,14 +67,15 @@ struct changes {
     /* The results: */
     struct changes_summary summary;
     struct fate_count keys[FATES], libraries[FATES];
-    bool has_copies[2]; /* by `copies_growing` */
+    uint8_t *copies; /* owned; an enum key_copy for each number of a key in "then" */
+    bool has_copies[COPY_GROWING + 1];
 
     /* The current reading: */
     enum changes_side side;
     uint64_t number; /* of the key, from 1 */
     bool is_wanted; /* the key */
     struct key_digest digest;
-    bool copies_growing; /* the keys that grow, or the others */
+    enum key_copy copying;
 
     uint64_t records, done_bytes, total_bytes, reported_s; /* for the progress */
 };
@@ -84,7 +95,16 @@ static inline bool fate_deletes(enum fate fate)
     return fate == FATE_DELETED || fate == FATE_EXPIRES;
 }
 
-/* changes_keys.c */
+static inline enum key_copy compared_copy(const struct compared_key *k)
+{
+    return !fate_copies(k->fate)  ? COPY_NEVER
+           : k->growth_bytes >= 0 ? COPY_GROWING
+                                  : COPY_SHRINKING;
+}
+
+/* changes_keys.c. A key is borrowed until the next one is added. */
+/* Returns the key after `k`; the first one after NULL; NULL after the last one. */
+struct compared_key *changes_next(const struct changes *c, const struct compared_key *k);
 /* Returns NULL if neither backup has the key. */
 struct compared_key *changes_find(const struct changes *c, unsigned database, struct bytes name);
 /* Reads the digests of c->side from c->x.in. Returns 0, or an error that it has reported. */

@@ -7,6 +7,7 @@
 #include <time.h>
 
 #define FIRST_CAPACITY 1024u
+#define KEY_UNIT       _Alignof(struct compared_key)
 
 /* About what an element takes in memory besides its bytes. */
 #define ELEMENT_OVERHEAD_BYTES 16u
@@ -15,56 +16,94 @@
 
 /* --- the table ------------------------------------------------------------------------------- */
 
-static struct compared_key **place_of_key(const struct changes *c, unsigned database,
-                                          struct bytes name)
+static size_t size_of_key(size_t name_bytes)
 {
-    for (uint64_t i = hash_seeded(name, c->seed + database);; i++) {
-        struct compared_key **place = &c->table[i & (c->capacity - 1)];
-        if (*place == NULL ||
-            ((*place)->database == database && bytes_equal(compared_name(*place), name)))
+    return sizeof(struct compared_key) + (name_bytes + KEY_UNIT - 1) / KEY_UNIT * KEY_UNIT;
+}
+
+static struct compared_key *key_at(const struct changes *c, size_t offset)
+{
+    return offset < buffer_size(&c->all_keys) ? (void *)(c->all_keys.data + offset) : NULL;
+}
+
+static struct compared_key *key_of_place(const struct changes *c, const struct key_place *place)
+{
+    return place->at == 0 ? NULL : key_at(c, (place->at - 1) * KEY_UNIT);
+}
+
+struct compared_key *changes_next(const struct changes *c, const struct compared_key *k)
+{
+    return key_at(c, k == NULL ? 0
+                               : (size_t)((const uint8_t *)k - c->all_keys.data) +
+                                     size_of_key(k->name_bytes));
+}
+
+/* Returns the key's place, or a free one with its hash. */
+static struct key_place *place_of_key(const struct changes *c, unsigned database, struct bytes name)
+{
+    uint32_t hash = (uint32_t)hash_seeded(name, c->seed + database);
+    for (size_t i = hash;; i++) {
+        struct key_place *place = &c->table[i & (c->capacity - 1)];
+        const struct compared_key *k = place->hash == hash ? key_of_place(c, place) : NULL;
+        if (place->at == 0)
+            place->hash = hash;
+        if (place->at == 0 ||
+            (k != NULL && k->database == database && bytes_equal(compared_name(k), name)))
             return place;
     }
 }
 
 struct compared_key *changes_find(const struct changes *c, unsigned database, struct bytes name)
 {
-    return c->capacity == 0 ? NULL : *place_of_key(c, database, name);
+    return c->capacity == 0 ? NULL : key_of_place(c, place_of_key(c, database, name));
 }
 
 static bool grow_table(struct changes *c)
 {
-    struct compared_key **old = c->table;
-    size_t old_capacity = c->capacity, capacity = old == NULL ? FIRST_CAPACITY : 2 * old_capacity;
-    struct compared_key **table =
-        allocator_zalloc(&c->x.allocator, capacity * sizeof(struct compared_key *));
+    size_t capacity = c->table == NULL ? FIRST_CAPACITY : 2 * c->capacity;
+    struct key_place *table = allocator_zalloc(&c->x.allocator, capacity * sizeof *table);
     if (table == NULL)
         return false;
+    for (size_t i = 0; c->table != NULL && i < c->capacity; i++) {
+        size_t to = c->table[i].hash & (capacity - 1);
+        if (c->table[i].at == 0)
+            continue;
+        while (table[to].at != 0)
+            to = (to + 1) & (capacity - 1);
+        table[to] = c->table[i];
+    }
+    allocator_free(&c->x.allocator, c->table);
     c->table = table;
     c->capacity = capacity;
-    for (size_t i = 0; i < old_capacity; i++) {
-        if (old[i] != NULL)
-            *place_of_key(c, old[i]->database, compared_name(old[i])) = old[i];
-    }
-    allocator_free(&c->x.allocator, (void *)old);
     return true;
+}
+
+/* Returns NULL if out of memory. */
+static struct compared_key *find_or_add_key(struct changes *c, unsigned database, struct bytes name)
+{
+    size_t units = buffer_size(&c->all_keys) / KEY_UNIT;
+    if (units >= UINT32_MAX || (2 * c->count >= c->capacity && !grow_table(c)))
+        return NULL;
+    struct key_place *place = place_of_key(c, database, name);
+    if (place->at != 0)
+        return key_of_place(c, place);
+    struct compared_key *k = (void *)buffer_reserve(&c->all_keys, size_of_key(name.size));
+    if (k == NULL)
+        return NULL;
+    *k = (struct compared_key){.database = (uint16_t)database, .name_bytes = (uint16_t)name.size};
+    bytes_copy(name, k->name);
+    buffer_added(&c->all_keys, size_of_key(name.size));
+    place->at = (uint32_t)units + 1;
+    c->count++;
+    return k;
 }
 
 static int note_digest(struct changes *c, unsigned database, struct bytes name,
                        const struct key_digest *d)
 {
-    if (2 * c->count >= c->capacity && !grow_table(c))
+    struct compared_key *k = find_or_add_key(c, database, name);
+    if (k == NULL)
         return exchange_out_of_memory(&c->x);
-    struct compared_key **place = place_of_key(c, database, name), *k = *place;
-    if (k == NULL) {
-        k = *place = allocator_zalloc(&c->x.allocator, sizeof *k + name.size);
-        if (k == NULL)
-            return exchange_out_of_memory(&c->x);
-        k->database = (uint16_t)database;
-        k->name_bytes = (uint16_t)name.size;
-        if (name.size > 0)
-            memcpy(k->name, name.data, name.size);
-        c->count++;
-    }
     k->digest[c->side] = d->sum == 0 ? 1 : d->sum;
     k->growth_bytes += c->side == SIDE_THEN ? (int64_t)d->bytes : -(int64_t)d->bytes;
     k->file_bytes = d->file_bytes;
@@ -74,9 +113,9 @@ static int note_digest(struct changes *c, unsigned database, struct bytes name,
 
 void changes_free_keys(struct changes *c)
 {
-    for (size_t i = 0; i < c->capacity; i++)
-        allocator_free(&c->x.allocator, c->table[i]);
-    allocator_free(&c->x.allocator, (void *)c->table);
+    buffer_close(&c->all_keys);
+    allocator_free(&c->x.allocator, c->table);
+    allocator_free(&c->x.allocator, c->copies);
 }
 
 /* --- reading --------------------------------------------------------------------------------- */

@@ -39,7 +39,9 @@ void changes_count_fate(struct changes *c, const struct compared_key *k)
     s->libraries += is_library && (fate_copies(k->fate) || fate_deletes(k->fate));
     if (fate_copies(k->fate)) {
         s->bytes += k->file_bytes;
-        c->has_copies[k->growth_bytes >= 0] = true;
+        c->has_copies[compared_copy(k)] = true;
+        if (!is_library)
+            c->copies[k->number] = (uint8_t)compared_copy(k);
     } else if (fate_deletes(k->fate)) {
         s->bytes += record_bytes(&(struct record){.key = compared_name(k)});
     }
