@@ -1,4 +1,4 @@
-"""How backup and export end if the node falls silent, a disk is full or a signal comes: with the program, and without."""
+"""How backup and export end after a silent node, a full disk or a signal: with the program, and without."""
 
 import os
 import shutil
