@@ -10,7 +10,8 @@ MOUNTS=()    # further options for its container
 PASSED=(KV_NODES KV_PASSWORD_FILE KV_USER KV_CA KV_CERT KV_CERT_KEY KV_TIMEOUT KV_RUN_DIR REDIS_PASSWORD REDIS_CA REDIS_CERT
     REDIS_CERT_KEY SUDO_USER TMPDIR SIMPLE_KV_{CLI,SCRIPT,NODES,START,IMPLIED})
 
-knows_subcommands() { "$@" backup --help </dev/null &>/dev/null; } # PROGRAM…; since 0.6.0
+# Without the --, an older program would take a file called backup for a redis.conf, and print its help.
+knows_subcommands() { "$@" backup --help -- </dev/null &>/dev/null; } # PROGRAM…; since 0.6.0
 
 has_subcommands() { # sets PROGRAM, or IMAGE; false if neither has them
     local node
