@@ -14,6 +14,9 @@
 
 #define ASK_AGAIN_MS 1000u
 
+/* That of 0.5.0: earlier nodes take their slots from their file, without the consent of other shards. */
+#define SHARD_CONSENT_FORMAT 7u
+
 /* Shards that start together wait for each other briefly. That is not worth a warning. */
 #define WAIT_UNLOGGED_MS 2000u
 
@@ -94,7 +97,7 @@ static bool has_run_older_version(const struct mesh *mesh)
 {
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct member *peer = mesh->members.list[i];
-        if (peer->forgotten_ms == 0 && peer->format != 0 && peer->format < RECORD_FORMAT)
+        if (peer->forgotten_ms == 0 && peer->format != 0 && peer->format < SHARD_CONSENT_FORMAT)
             return true;
     }
     return mesh->replica->has_old_journal;
@@ -161,7 +164,8 @@ enum shard_stance migration_stance(const struct clients *clients)
         return STANCE_UNSURE;
     if (m->planned.epoch != 0)
         return STANCE_PLANS;
-    return versions_allow(clients->mesh, RECORD_FORMAT, NULL, 0) ? STANCE_READY : STANCE_MIXED;
+    return versions_allow(clients->mesh, SHARD_CONSENT_FORMAT, NULL, 0) ? STANCE_READY
+                                                                        : STANCE_MIXED;
 }
 
 enum shard_past migration_past(const struct clients *clients)
@@ -423,7 +427,8 @@ static bool may_store_file(const struct clients *clients)
         if (container_of(item, struct session, all)->moves_keys)
             return false;
     }
-    return !clients->migration.is_outdated && versions_allow(clients->mesh, RECORD_FORMAT, NULL, 0);
+    return !clients->migration.is_outdated &&
+           versions_allow(clients->mesh, SHARD_CONSENT_FORMAT, NULL, 0);
 }
 
 /* True if the foreign slots have at least half of their share of a sample of the keys. Strays are fewer. */
