@@ -22,6 +22,9 @@
 
 #define TRANSFER_TEXT_BYTES_MAX 1024u
 
+/* A cluster record beside CLOSING_RECORD, which earlier versions rewrite. See tools/move/move_sources.h. */
+#define TRANSFER_SOURCES_RECORD "sources"
+
 #define TRANSFER_NOT_EMPTY                                                                         \
     "this cluster is not empty; delete its keys and functions first, or let the move flush them"
 
@@ -444,6 +447,16 @@ static void cmd_transfer_open(struct command_call *call)
         transfer_begin(call, 0, BARRIER_NEEDS_NONE, transfer_open);
 }
 
+static void cmd_transfer_sources(struct command_call *call)
+{
+    if (call->word_count > 3)
+        reply_error_syntax(call->reply);
+    else if (transfer_words_are_valid(call) &&
+             command_write_cluster_record(call, TRANSFER_SOURCES_RECORD,
+                                          call->word_count == 3 ? call->words[2] : bytes_text("")))
+        reply_ok(call->reply);
+}
+
 static bool transfer_is_old(const struct member *m)
 {
     return m->format != 0 && m->format < CLUSTER_RECORDS_FORMAT;
@@ -477,6 +490,9 @@ static void cmd_transfer_status(struct command_call *call)
     buffer_printf(&text, "state:%s\nrun:%.*s\nother:%.*s\nnote:%.*s\n", closing_state_name(c.state),
                   (int)c.run.size, (const char *)c.run.data, (int)c.other.size,
                   (const char *)c.other.data, (int)c.note.size, (const char *)c.note.data);
+    struct bytes sources = cluster_records_get(call->replica->store, TRANSFER_SOURCES_RECORD);
+    if (sources.size > 0)
+        buffer_printf(&text, "sources:%.*s\n", (int)sources.size, (const char *)sources.data);
     transfer_list(&text, "old_nodes", call->clients->mesh, transfer_is_old);
     transfer_list(&text, "absent_nodes", call->clients->mesh, transfer_is_absent);
     buffer_printf(&text, "all_slots:%s\n",
@@ -509,6 +525,8 @@ static void cmd_transfer_help(struct command_call *call)
         "OPEN [<run>]",
         "    Cancel the move, delete an incomplete copy, and open the cluster.",
         "    With a run, only lift the FENCE of this run, if it still holds.",
+        "SOURCES [<text>]",
+        "    Keep the list of the servers from which the cluster has moved. STATUS shows it.",
         "STATUS",
         "    Return the state. This connection may then read while the cluster is closed.",
         "SWITCH",
@@ -528,6 +546,7 @@ static const struct command subcommands_transfer[] = {
     {"LEADER", cmd_transfer_leader, .access = ACCESS_ADMIN, .arity = 2},
     {"NOTE", cmd_transfer_note, .access = ACCESS_ADMIN, .arity = 3},
     {"OPEN", cmd_transfer_open, .access = ACCESS_ADMIN, .arity = -2},
+    {"SOURCES", cmd_transfer_sources, .access = ACCESS_ADMIN, .arity = -2},
     {"STATUS", cmd_transfer_status, .access = ACCESS_ADMIN, .arity = 2},
     {"SWITCH", cmd_transfer_switch, .access = ACCESS_ADMIN, .arity = 2},
     {"USERS", cmd_transfer_users, .access = ACCESS_ADMIN, .arity = -2},
