@@ -344,16 +344,6 @@ int delivery_check(struct delivery *d, const struct parcel *parcels, size_t coun
 
 /* --- write ------------------------------------------------------------------------------------ */
 
-/* Returns the node's time, if its history reaches it; else 0. */
-static uint64_t ask_undo_ms(struct remote *r)
-{
-    uint64_t oldest_ms =
-        info_text_number(remote_try(r, "INFO simple-kv").text, "history_oldest_ms");
-    uint64_t now_ms =
-        info_text_number(remote_try(r, "INFO server").text, "server_time_usec") / 1000;
-    return oldest_ms != 0 && oldest_ms <= now_ms ? now_ms : 0;
-}
-
 /* RUN ends any reshard, and a later one ends these connections. */
 static void prepare_recipients(struct delivery *d)
 {
@@ -363,7 +353,7 @@ static void prepare_recipients(struct delivery *d)
         if (!is_recipient(d, i))
             continue;
         struct remote *r = connect_recipient(d, i);
-        uint64_t undo_ms = ask_undo_ms(r);
+        uint64_t undo_ms = steps_undo_ms(r);
         d->facts.undo_ms = undo_ms < d->facts.undo_ms ? undo_ms : d->facts.undo_ms;
         if (d->facts.has_shards) {
             d->facts.is_local &= i == d->routing->map.own;

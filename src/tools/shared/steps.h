@@ -57,6 +57,9 @@ void steps_would_delete(struct steps *s, const struct deletion *d);
 int steps_go_ahead(struct steps *s, FILE *messages);
 int steps_go_ahead_as(struct steps *s, FILE *messages, const char *speaker);
 
+/* Returns the node's time if a rewind can reach it, or else 0. The caller lets a millisecond pass before it writes. */
+uint64_t steps_undo_ms(struct remote *node);
+
 /* Returns true when a majority of the cluster has the writes of this connection to a node. Otherwise the remote fails. */
 bool steps_confirm(struct remote *node);
 
