@@ -1327,7 +1327,7 @@ cmd_rewind() { part program.sh && part rewind.sh && rewind "$@"; }
 
 cmd_move() { part transfer.sh && part move.sh && move "$@"; }
 
-cmd_reshard() { part transfer.sh && part reshard.sh && reshard "$@"; }
+cmd_reshard() { part program.sh && part reshard.sh && reshard "$@"; }
 
 cmd_test() { part test.sh && test_cluster "$@"; }
 cmd_safe-to-stop() { part safety.sh && safe_to_stop "$@"; }

@@ -1,8 +1,93 @@
+/* The subcommand `reshard`: its arguments. */
 #include "../shared/tool.h"
+#include "reshard_state.h"
 
-static int not_yet(struct tool *t)
+#include <stdlib.h>
+#include <sys/stat.h>
+
+#define RESHARD_FORMS                                                                              \
+    "[--even] [--max-pause SECONDS] MAP, copy MAP, or finish [--keep-new|--drop-strays] MAP"
+
+static const char RESHARD_USAGE[] =
+    "Usage: simple-kv reshard [--even] MAP\n"
+    "       simple-kv reshard copy MAP\n"
+    "       simple-kv reshard finish [--keep-new|--drop-strays] MAP\n"
+    "\n"
+    "Moves slots to their shards in the new map, while the applications run. The map names the\n"
+    "nodes, so KV_NODES has no effect; - reads it from stdin. If anything fails, run it again.\n"
+    "\n"
+    "  --even               give all shards of MAP the same number of slots, and print that map\n"
+    "  --max-pause SECONDS  give up if the writes would wait longer (default: 1; with finish: 10)\n"
+    "  copy                 only check that the slots can move\n"
+    "  finish               also bring keys that are on the wrong shard to their owners\n"
+    "  --keep-new           if the owner has another value, keep that one\n"
+    "  --drop-strays        only delete such keys, if their owners have them, too\n";
+
+/* Each word refines one step. Returns false if the word does not apply to *step. */
+static bool refine_step(enum reshard_step *step, const char *word, bool is_first)
 {
-    return tool_fail(t, STATUS_USAGE, "use %s %s", t->cli, t->command->name);
+    static const struct {
+        const char *word;
+        enum reshard_step from, to;
+    } WORDS[] = {{"copy", RESHARD_LIVE, RESHARD_COPY},
+                 {"finish", RESHARD_LIVE, RESHARD_FINISH},
+                 {"--even", RESHARD_LIVE, RESHARD_EVEN},
+                 {"--keep-new", RESHARD_FINISH, RESHARD_KEEP_NEW},
+                 {"--drop-strays", RESHARD_FINISH, RESHARD_DROP_STRAYS}};
+    for (size_t i = 0; i < sizeof WORDS / sizeof *WORDS; i++) {
+        if (WORDS[i].from == *step && strcmp(WORDS[i].word, word) == 0 &&
+            (is_first || word[0] == '-')) {
+            *step = WORDS[i].to;
+            return true;
+        }
+    }
+    return false;
 }
 
-const struct subcommand reshard_subcommand = {.name = "reshard", .summary = "", .run = not_yet};
+static int reshard_with_map(struct tool *t, struct reshard_request *request, const char *path)
+{
+    /* They describe a Redis, and only --reshard takes them for the nodes. */
+    static const char *const FOREIGN[] = {"REDIS_PASSWORD", "REDIS_CA", "REDIS_CERT",
+                                          "REDIS_CERT_KEY"};
+    struct stat file;
+    if (strcmp(path, "-") == 0)
+        request->map = stdin;
+    else if (stat(path, &file) != 0 || S_ISDIR(file.st_mode) ||
+             (request->map = fopen(path, "re")) == NULL)
+        return tool_fail(t, STATUS_USAGE, "cannot read the map %s; reshard takes " RESHARD_FORMS,
+                         path);
+    for (size_t i = 0; i < sizeof FOREIGN / sizeof *FOREIGN; i++)
+        unsetenv(FOREIGN[i]);
+    int status = reshard_carry_out(request, stdout, stderr);
+    fclose(request->map);
+    return status;
+}
+
+static int run_reshard(struct tool *t)
+{
+    struct reshard_request request = {.step = RESHARD_LIVE};
+    const char *path = NULL;
+    for (char **at = t->words; *at != NULL; at++) {
+        const char *pause = tool_option_value(&at, "--max-pause");
+        if (pause != NULL)
+            request.max_pause = pause;
+        else if (refine_step(&request.step, *at, at == t->words))
+            continue;
+        else if (path == NULL && strncmp(*at, "--", 2) != 0)
+            path = *at;
+        else
+            return tool_misused(t, "reshard takes " RESHARD_FORMS);
+    }
+    if (path == NULL)
+        return tool_misused(t, "reshard takes " RESHARD_FORMS);
+    if (t->named != NULL)
+        return tool_misused(t, "reshard takes no -n: it finds the nodes in the map");
+    return reshard_with_map(t, &request, path);
+}
+
+const struct subcommand reshard_subcommand = {
+    .name = "reshard",
+    .summary = "move slots between shards, while the applications run",
+    .usage = RESHARD_USAGE,
+    .handles_signals = true,
+    .run = run_reshard};

@@ -1,4 +1,4 @@
-/* The three steps of --reshard: checks all shards, moves the keys, and confirms the result.
+/* The three steps of a reshard: checks all shards, moves the keys, and confirms the result.
  *
  * All requests go to leader ports, so a copy is as safe as any answered write before the old one is deleted. */
 #include "kv/tools/reshard.h"
@@ -45,20 +45,12 @@ static int adopt_variables(struct reshard *r)
     return 0;
 }
 
-static int read_step(struct reshard *r, const char *step)
+static int read_pause(struct reshard *r, const char *text)
 {
-    static const char *const STEPS[] = {"live",   "even",     "copy",
-                                        "finish", "keep-new", "drop-strays"};
-    struct bytes name = bytes_of(step, strcspn(step, ":"));
-    while (r->step < RESHARD_DROP_STRAYS && !bytes_equal(name, bytes_text(STEPS[r->step])))
-        r->step++;
-    if (!bytes_equal(name, bytes_text(STEPS[r->step])))
-        return steps_object(&r->steps, STATUS_USAGE, NULL,
-                            "--reshard takes live, even, copy, finish, keep-new or drop-strays");
     /* The applications usually stand still during `finish`. */
     const char *usual = r->step < RESHARD_COPY ? "1" : "10";
     char *end = NULL;
-    double seconds = strtod(step[name.size] == ':' ? step + name.size + 1 : usual, &end);
+    double seconds = strtod(text != NULL ? text : usual, &end);
     if (*end != '\0' || !(seconds >= 0.01 && seconds <= 3600))
         return steps_object(&r->steps, STATUS_USAGE, NULL,
                             "--max-pause takes seconds, from 0.01 to 3600");
@@ -160,20 +152,21 @@ static int run_step(struct reshard *r)
     return 0;
 }
 
-int reshard_run(const char *step, FILE *in, FILE *out, FILE *messages)
+int reshard_carry_out(const struct reshard_request *request, FILE *out, FILE *messages)
 {
     struct reshard *r = calloc(1, sizeof *r);
     if (r == NULL) {
         fputs("simple-kv: out of memory\n", messages);
         return STATUS_FAILED;
     }
+    r->step = request->step;
     r->out = out;
     r->messages = messages;
     r->allocator = allocator_of_c_library();
     buffer_init(&r->page, &r->allocator);
     signal(SIGPIPE, SIG_IGN);
-    int status = read_step(r, step);
-    status = status != 0 ? status : read_new_map(r, in);
+    int status = read_pause(r, request->max_pause);
+    status = status != 0 ? status : read_new_map(r, request->map);
     status = status != 0 ? status : adopt_variables(r);
     status = status != 0 ? status : run_step(r);
     steps_go_ahead(&r->steps, messages);
@@ -182,4 +175,20 @@ int reshard_run(const char *step, FILE *in, FILE *out, FILE *messages)
     buffer_close(&r->page);
     free(r);
     return status;
+}
+
+int reshard_run(const char *step, FILE *in, FILE *out, FILE *messages)
+{
+    static const char *const STEPS[] = {"live",   "even",     "copy",
+                                        "finish", "keep-new", "drop-strays"};
+    struct bytes name = bytes_of(step, strcspn(step, ":"));
+    struct reshard_request request = {
+        .max_pause = step[name.size] == ':' ? step + name.size + 1 : NULL, .map = in};
+    for (; request.step <= RESHARD_DROP_STRAYS; request.step++) {
+        if (bytes_equal(name, bytes_text(STEPS[request.step])))
+            return reshard_carry_out(&request, out, messages);
+    }
+    fputs("simple-kv: --reshard takes live, even, copy, finish, keep-new or drop-strays\n",
+          messages);
+    return STATUS_USAGE;
 }

@@ -58,7 +58,7 @@ static void measure_shard(struct reshard *r, struct plan *p, uint32_t shard)
     uint64_t cursor = 0;
     do {
         struct key_names page = {0};
-        for (int64_t left = reshard_scan(n, "SCAN", &cursor); left > 0 && n->status == 0; left--) {
+        for (int64_t left = remote_scan(n, "SCAN", &cursor); left > 0 && n->status == 0; left--) {
             struct bytes key = remote_read(n, '$').text;
             if (r->current.owners[shard_slot_of(key)] == shard && key_names_add(&page, key) < 0)
                 remote_fail(n, STATUS_FAILED, "this program is out of memory");

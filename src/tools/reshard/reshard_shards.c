@@ -27,14 +27,6 @@ bool reshard_map_is_in_force(const struct reshard *r)
     return memcmp(r->current.owners, r->map.owners, SHARD_SLOTS) == 0;
 }
 
-int64_t reshard_scan(struct remote *n, const char *command, uint64_t *cursor)
-{
-    int64_t count = remote_scan(n, command, cursor);
-    if (strcmp(n->io.reason, REMOTE_NO_CURSOR) == 0)
-        upstream_fail(&n->io, "its answer to SCAN is not that of simple-kv");
-    return count;
-}
-
 /* --- connecting ------------------------------------------------------------------------------- */
 
 void reshard_open(struct reshard *r, struct remote *n, uint32_t shard)
@@ -216,7 +208,7 @@ static int check_keeps_slots(struct reshard *r, uint32_t shard, uint32_t holder)
     if (!loses || remote_try(n, "EXISTS " RESHARD_NOTES).number == 1)
         return 0;
     do {
-        for (int64_t left = reshard_scan(n, "SCAN", &cursor); left > 0 && n->status == 0; left--)
+        for (int64_t left = remote_scan(n, "SCAN", &cursor); left > 0 && n->status == 0; left--)
             keys += lost[shard_slot_of(remote_read(n, '$').text)];
     } while (cursor != 0);
     if (n->status != 0 || keys == 0)

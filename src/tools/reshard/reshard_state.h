@@ -1,4 +1,4 @@
-/* What the files of --reshard share. A function that returns an exit status has noted the reason in `steps`. */
+/* What the files of `reshard` share. A function that returns an exit status has noted the reason in `steps`. */
 #ifndef KV_TOOLS_RESHARD_RESHARD_STATE_H
 #define KV_TOOLS_RESHARD_RESHARD_STATE_H
 
@@ -17,6 +17,12 @@ enum reshard_step {
     RESHARD_FINISH,
     RESHARD_KEEP_NEW,
     RESHARD_DROP_STRAYS
+};
+
+struct reshard_request {
+    enum reshard_step step;
+    const char *max_pause; /* seconds, as the user has typed them; NULL = the default */
+    FILE *map;
 };
 
 struct reshard {
@@ -39,6 +45,11 @@ struct reshard {
     uint64_t
         copied_users[SHARDS_MAX]; /* the version of the stored users that this run has written */
 };
+
+/* --- reshard.c --- */
+
+/* See reshard_run(). Prints the reason of a failure. */
+int reshard_carry_out(const struct reshard_request *request, FILE *out, FILE *messages);
 
 /* --- reshard_shards.c --- */
 
@@ -70,9 +81,6 @@ int reshard_spread_map(struct reshard *r, const char *step);
 
 /* Deletes the stale copies on a shard, and counts its strays. */
 int reshard_sweep(struct reshard *r, uint32_t shard);
-
-/* remote_scan(), with the message of earlier versions. */
-int64_t reshard_scan(struct remote *n, const char *command, uint64_t *cursor);
 
 /* --- reshard_check.c: these functions only note obstacles --- */
 

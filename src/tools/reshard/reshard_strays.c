@@ -256,7 +256,7 @@ static void run_page(struct pass *p, uint32_t shard, uint64_t *cursor)
     struct reshard *r = p->r;
     struct remote *n = &r->leaders[shard];
     struct key_names names[SHARDS_MAX] = {0};
-    int64_t left = reshard_scan(n, p->of_notes ? "HSCAN " RESHARD_NOTES : "SCAN", cursor);
+    int64_t left = remote_scan(n, p->of_notes ? "HSCAN " RESHARD_NOTES : "SCAN", cursor);
     for (; left > 0 && n->status == 0; left -= p->of_notes ? 2 : 1) {
         buffer_truncate(&r->page, 0);
         buffer_append(&r->page, remote_read(n, '$').text);

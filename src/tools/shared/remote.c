@@ -241,7 +241,7 @@ int64_t remote_scan(struct remote *r, const char *command, uint64_t *cursor)
     remote_ask(r, text, 0, NULL);
     remote_read(r, '*');
     if (!bytes_parse_u64(remote_read(r, '$').text, cursor))
-        remote_fail(r, STATUS_SERVER, REMOTE_NO_CURSOR);
+        remote_fail(r, STATUS_SERVER, "its answer to SCAN has no cursor");
     return remote_read(r, '*').number;
 }
 

@@ -12,8 +12,6 @@
 /* The reason of a failure begins like this if the text of an error reply follows. */
 #define REMOTE_REFUSAL "it answered: "
 
-#define REMOTE_NO_CURSOR "its answer to SCAN has no cursor"
-
 /* On a server whose clock is further ahead, copies would expire early. */
 #define REMOTE_CLOCK_DIFFERENCE_S 5u
 
