@@ -108,15 +108,19 @@ kv_library(kv_core data disk rdb peer leader client db script commands gateway)
 target_sources(kv_core PRIVATE src/node.c)
 target_link_libraries(kv_core PUBLIC kv_base kv_lua PkgConfig::OPENSSL PkgConfig::LZF PkgConfig::ZSTD)
 
-# The status page becomes an array in the program.
-file(READ src/server/web/page.html page_html HEX)
-string(REGEX REPLACE "(..)" "'\\\\x\\1'," page_html ${page_html})
-file(CONFIGURE OUTPUT generated/page_html.c
-     CONTENT "extern const char page_html[];\nconst char page_html[] = {@page_html@ 0};\n" @ONLY)
-set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS src/server/web/page.html)
-
 kv_library(kv_server options formats server tools)
-target_sources(kv_server PRIVATE ${CMAKE_BINARY_DIR}/generated/page_html.c)
+
+# These files become arrays in the program, such as page_html.
+foreach(path src/server/web/page.html src/tools/move/then_check.sh)
+    get_filename_component(array ${path} NAME)
+    string(MAKE_C_IDENTIFIER ${array} array)
+    file(READ ${path} content HEX)
+    string(REGEX REPLACE "(..)" "'\\\\x\\1'," content ${content})
+    file(CONFIGURE OUTPUT generated/${array}.c
+         CONTENT "extern const char @array@[];\nconst char @array@[] = {@content@ 0};\n" @ONLY)
+    set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${path})
+    target_sources(kv_server PRIVATE ${CMAKE_BINARY_DIR}/generated/${array}.c)
+endforeach()
 target_include_directories(kv_server PRIVATE ${CMAKE_BINARY_DIR}/generated)
 target_include_directories(kv_server SYSTEM PUBLIC ${CURL_INCLUDE_DIRS})
 target_link_libraries(kv_server PUBLIC kv_core PkgConfig::LIBUV PkgConfig::INIH

@@ -133,6 +133,7 @@ All data (from node1 unless -n names another node; of the whole cluster, since a
     --skip-replicas     do not send the password to the replicas of Redis, and so do not fence them
     --skip-user PATTERN do not copy, compare or delete these users, such as default or '*'
     --flush             first delete the keys that the target has, and stored users that Redis lacks
+    --force             copy a Redis again from which the cluster has moved
     --watch SECONDS     report late writes to the old Redis only so long (default: until it stops)
     --retire            only disconnect and watch the old Redis, after an interrupted switch
     --cancel            give up: open both sides again, and delete the cluster's incomplete copy
@@ -1325,7 +1326,7 @@ cmd_import() { part program.sh && hand_over import "$@"; }
 
 cmd_rewind() { part program.sh && part rewind.sh && rewind "$@"; }
 
-cmd_move() { part transfer.sh && part move.sh && move "$@"; }
+cmd_move() { part program.sh && part move.sh && move "$@"; }
 
 cmd_reshard() { part program.sh && part reshard.sh && reshard "$@"; }
 

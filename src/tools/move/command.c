@@ -1,8 +1,197 @@
-#include "../shared/tool.h"
+/* The subcommand `move`: its arguments, and the order of the check, the switch, the user's command and the watch of Redis. */
+#include "move.h"
+#include "new_address.h"
+#include "protection.h"
+#include "user_shell.h"
 
-static int not_yet(struct tool *t)
+#include <signal.h>
+#include <unistd.h>
+
+#define STATUS_INTERRUPTED (128 + SIGINT)
+
+static const char MOVE_USAGE[] =
+    "Usage: simple-kv move redis://HOST NODE [OPTION]…    move a running Redis in\n"
+    "       simple-kv move NODE redis://HOST [OPTION]…    move back\n"
+    "\n"
+    "Copies all keys, follows the changes, and switches over when you type \"switch\". Then the "
+    "old\n"
+    "side refuses writes. NODE is a name in KV_NODES. If anything fails, run the command again.\n"
+    "\n"
+    "  --then COMMAND       run this right after the switch, to redirect the applications\n"
+    "  --switch             do not wait for your request\n"
+    "  --max-pause SECONDS  do not switch if the writes would wait longer (default: 2)\n"
+    "  --skip-replicas      do not send the password to the replicas of Redis, so do not fence "
+    "them\n"
+    "  --skip-user PATTERN  do not copy, compare or delete these users, such as default or '*'\n"
+    "  --flush              first delete the target's keys, and stored users that Redis lacks\n"
+    "  --force              copy a Redis again from which the cluster has moved\n"
+    "  --watch SECONDS      report late writes to the old Redis only so long (default: until it "
+    "stops)\n"
+    "  --retire             only disconnect and watch the old Redis, after an interrupted switch\n"
+    "  --cancel             give up: open both sides again, and delete the cluster's incomplete "
+    "copy\n"
+    "\n"
+    "The address is redis://[USER:PASSWORD@]HOST[:PORT], or rediss://… for TLS. REDIS_PASSWORD,\n"
+    "REDIS_CA, REDIS_CERT and REDIS_CERT_KEY set the password and the files for TLS.\n";
+
+struct order {
+    struct tool *tool;
+    struct move_request request;
+    const struct tool_node *node;
+    const char *then; /* "" = none */
+    struct user_shell shell;
+    char new_address[NEW_ADDRESS_BYTES];
+};
+
+/* --- arguments -------------------------------------------------------------------------------- */
+
+static int refuse_side(const struct tool *t, const char *word)
 {
-    return tool_fail(t, STATUS_USAGE, "use %s %s", t->cli, t->command->name);
+    char names[UPSTREAM_TEXT_BYTES] = "";
+    const char *login_end = strrchr(word, '@');
+    for (size_t i = 0; i < t->node_count; i++)
+        snprintf(names + strlen(names), sizeof names - strlen(names), " %s", t->nodes[i].name);
+    return tool_misused(t, "move: \"%s\" is neither redis://HOST nor one of the nodes%s",
+                        login_end != NULL ? login_end + 1 : word, names);
 }
 
-const struct subcommand move_subcommand = {.name = "move", .summary = "", .run = not_yet};
+/* Returns the exit status. A word that is no option becomes *side. */
+static int read_word(struct order *o, char ***at, const char **side)
+{
+    struct upstream problem;
+    const char *word = **at, *then = tool_option_value(at, "--then");
+    if (then != NULL && **at == word && strchr(word, '=') == NULL)
+        return tool_misused(o->tool, "--then needs a value");
+    if (then != NULL && o->then[0] != '\0')
+        return tool_misused(o->tool, "move takes only one --then; join the commands with &&");
+    if (then != NULL) {
+        o->then = then;
+        return 0;
+    }
+    int taken = move_request_take_option(&o->request, at, &problem);
+    if (taken != 0)
+        return taken > 0 ? 0 : tool_misused(o->tool, "%s", problem.reason);
+    if (word[0] == '-')
+        return tool_unknown_word(o->tool, word);
+    if (strstr(word, "://") == NULL && (o->node = tool_find_node(o->tool, word)) == NULL)
+        return refuse_side(o->tool, word);
+    *side = strstr(word, "://") != NULL ? word : o->node->address;
+    return 0;
+}
+
+static int read_order(struct order *o)
+{
+    const struct tool *t = o->tool;
+    const char *sides[2] = {NULL}, *first = t->nodes[0].name;
+    struct upstream problem;
+    size_t count = 0;
+    if (t->named != NULL)
+        return tool_misused(t, "move takes no -n: name the node as FROM or TO");
+    for (char **at = t->words; *at != NULL; at++) {
+        const char *side = NULL;
+        int status = read_word(o, &at, &side);
+        if (status != 0)
+            return status;
+        if (side != NULL && count++ < 2)
+            sides[count - 1] = side;
+    }
+    if (count != 2 || (strstr(sides[0], "://") == NULL) == (strstr(sides[1], "://") == NULL))
+        return tool_misused(t, "move takes FROM and TO: redis://HOST %s, or %s redis://HOST", first,
+                            first);
+    if (o->request.cancels && o->then[0] != '\0')
+        return tool_misused(t, "move takes no --then with --cancel");
+    if (move_request_set_sides(&o->request, sides[0], sides[1], &problem) != 0)
+        return tool_misused(t, "%s", problem.reason);
+    return 0;
+}
+
+/* --- the order -------------------------------------------------------------------------------- */
+
+/* The check of --then has failed. */
+static int name_other_obstacles(struct order *o)
+{
+    o->request.checks = o->request.skips_replicas = o->request.is_quiet = true;
+    move_once(&o->request);
+    return STATUS_USAGE;
+}
+
+static void find_new_address(struct order *o)
+{
+    const char *address = o->node->address;
+    struct bytes host = bytes_of(address, (size_t)(strrchr(address, ':') - address));
+    /* kv-cli.sh has put in the name by which a container of Docker Desktop reaches the user's machine. */
+    if (o->shell.is_outside && bytes_equal(host, bytes_text("host.docker.internal")))
+        host = bytes_text("localhost");
+    if (o->request.is_inward)
+        new_address_find(o->tool, o->node, host, o->new_address);
+}
+
+/* With --retire, only makes sure that the move has switched. */
+static int reach_switch(struct order *o)
+{
+    struct move_request first = o->request;
+    first.checks = first.retires;
+    if (first.is_inward && !first.retires)
+        protection_check(&o->tool->steps, &first.redis, &first.node, o->node->name);
+    int status = tool_go_ahead(o->tool);
+    return status != 0 ? status : move_once(&first);
+}
+
+static void end_after_switch(int number)
+{
+    static const char TEXT[] =
+        "Interrupted after the switch. Redirect the applications, and add --retire.\n";
+    _exit(write(STDERR_FILENO, TEXT, sizeof TEXT - 1) < 0 ? STATUS_FAILED : 128 + number);
+}
+
+/* Returns the exit status, or USER_SHELL_PENDING. */
+static int redirect_applications(struct order *o)
+{
+    if (o->then[0] == '\0') {
+        printf("Redirect the applications now, to %s\n", o->new_address);
+        fflush(stdout);
+        return 0;
+    }
+    void (*before)(int) = signal(SIGINT, end_after_switch);
+    int status = user_shell_run(&o->shell, o->then);
+    signal(SIGINT, status == STATUS_INTERRUPTED ? SIG_IGN : before);
+    if (status == STATUS_INTERRUPTED)
+        end_after_switch(SIGINT);
+    if (status <= 0)
+        return status;
+    return tool_fail(o->tool, STATUS_FAILED,
+                     "the command of --then has failed, but the move has switched. Redirect the "
+                     "applications now, to %s",
+                     o->new_address);
+}
+
+static int run_move(struct tool *t)
+{
+    struct order o = {.tool = t, .then = "", .shell = user_shell_of(t), .new_address = "Redis"};
+    move_request_init(&o.request);
+    o.request.tool = t;
+    int status = read_order(&o);
+    if (status != 0)
+        return status;
+    if (o.request.cancels || (o.request.retires && o.then[0] == '\0'))
+        return move_once(&o.request);
+    status = user_shell_check(&o.shell, o.then);
+    if (status != 0)
+        return status == USER_SHELL_PENDING ? USER_SHELL_LEFT : name_other_obstacles(&o);
+    find_new_address(&o); /* now, while no application waits for it */
+    if (!user_shell_is_ahead(&o.shell) && (status = reach_switch(&o)) != 0)
+        return status;
+    int redirected = redirect_applications(&o);
+    if (redirected == USER_SHELL_PENDING)
+        return USER_SHELL_LEFT;
+    o.request.retires = true;
+    status = move_once(&o.request);
+    return status != 0 ? status : redirected;
+}
+
+const struct subcommand move_subcommand = {
+    .name = "move",
+    .summary = "move a running Redis into the cluster, or back, while the applications run",
+    .usage = MOVE_USAGE,
+    .handles_signals = true,
+    .run = run_move};

@@ -1,11 +1,14 @@
 /* The steps of a move, in both directions: copy, follow until the user asks, and switch. */
-#include "kv/tools/move.h"
+#include "move.h"
 
+#include "move_mark.h"
+#include "move_sources.h"
 #include "move_users.h"
 #include "move_ways.h"
 #include "redis_replicas.h"
 
 #include "kv/peer/members.h"
+#include "kv/tools/move.h"
 
 #include <inttypes.h>
 #include <openssl/rand.h>
@@ -272,6 +275,19 @@ static void copy_and_switch(struct follower *f)
         move_say(m, "Keys that the source has evicted during the move: %" PRIu64, evicted);
 }
 
+/* Whoever gives up the way back stays with the cluster, so the move into it still counts. Only the cancel of that move itself,
+ * as after a rehearsal, declares that Redis is in use again. */
+static bool open_cluster(struct move *m)
+{
+    if (!move_state_is(m, "switched"))
+        return remote_run(m->node, "TRANSFER OPEN");
+    if (!m->request.is_inward || move_mark_exists(m->redis))
+        return true;
+    if (!move_sources_is_other(buffer_bytes(&m->node->info), m->redis))
+        move_sources_save(m->node);
+    return remote_run(m->node, "TRANSFER OPEN");
+}
+
 /* Each side opens, even if the other one is down. The node opens first, so that no run can switch after the fence is gone. */
 static int cancel(struct move *m)
 {
@@ -281,7 +297,7 @@ static int cancel(struct move *m)
         return status;
     bool was_switched = move_state_is(m, "switched") || move_state_is(m, "left");
     bool was_filling = move_state_is(m, "filling") && move_read_note(m).process != 0;
-    if (remote_run(m->node, "TRANSFER OPEN"))
+    if (open_cluster(m))
         move_say(m, "%s is open%s.", m->node->name, was_filling ? ", and empty" : "");
     if (was_filling)
         move_users_tell_stored(m);
@@ -341,19 +357,11 @@ static void on_interrupt(int number)
     _exit(write(STDERR_FILENO, TEXT, sizeof TEXT - 1) < 0 ? STATUS_FAILED : 128 + number);
 }
 
-int move_run(char **arguments)
+int move_once(const struct move_request *request)
 {
-    struct move m = {.allocator = allocator_of_c_library()};
-    struct upstream problem;
-    if (move_request_read(&m.request, arguments, &problem) != 0) {
-        fprintf(stderr, "simple-kv: %s\n", problem.reason);
-        return STATUS_USAGE;
-    }
-    signal(SIGPIPE, SIG_IGN);
-    if (!m.request.retires) {
-        signal(SIGINT, on_interrupt);
-        signal(SIGTERM, on_interrupt);
-    }
+    struct move m = {.request = *request, .allocator = allocator_of_c_library()};
+    void (*interrupt)(int) = request->retires ? NULL : signal(SIGINT, on_interrupt);
+    void (*terminate)(int) = request->retires ? NULL : signal(SIGTERM, on_interrupt);
     RAND_bytes((uint8_t *)&m.run, sizeof m.run);
     m.run = FENCE_RUN_MIN + m.run % FENCE_RUNS;
     m.mirror.from_redis = m.request.is_inward;
@@ -364,5 +372,21 @@ int move_run(char **arguments)
     mirror_close(&m.mirror);
     move_users_close(&m);
     buffer_close(&m.redis_info);
+    if (!request->retires) {
+        signal(SIGINT, interrupt);
+        signal(SIGTERM, terminate);
+    }
     return status;
+}
+
+int move_run(char **arguments)
+{
+    struct move_request request;
+    struct upstream problem;
+    if (move_request_read(&request, arguments, &problem) != 0) {
+        fprintf(stderr, "simple-kv: %s\n", problem.reason);
+        return STATUS_USAGE;
+    }
+    signal(SIGPIPE, SIG_IGN);
+    return move_once(&request);
 }

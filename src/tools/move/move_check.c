@@ -120,7 +120,7 @@ static void check_writers(struct move *m, bool has_keys)
     bool in = m->request.is_inward;
     uint64_t before = count_unsaved(target), changes = 0, enough = in ? BUSY_CHANGES : 1;
     move_read_record(m);
-    if (in ? !has_keys || !move_state_is(m, "open")
+    if (in ? !has_keys || !(move_state_is(m, "open") || move_state_is(m, "switched"))
            : (!has_keys && before == 0) || fence_run(target) != 0)
         return;
     for (unsigned i = 0; i < WATCH_STEPS && changes < enough; i++) {

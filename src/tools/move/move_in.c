@@ -1,5 +1,6 @@
 /* The way from Redis into a cluster. The cluster's record closes the target, and the fence closes the source. */
 #include "late_writes.h"
+#include "move_sources.h"
 #include "move_users.h"
 #include "move_ways.h"
 #include "redis_replicas.h"
@@ -32,15 +33,51 @@ static void tell_how_redis_closes(struct move *m)
                  m->request.switches ? " --switch does not apply." : "");
 }
 
+/* For --force. The note has the settings that Redis had before its fence, and the new run will replace that note. */
+static void end_earlier_move(struct move *m)
+{
+    if (!remote_run(m->node, "TRANSFER OPEN"))
+        return;
+    redis_replicas_lift(m);
+    if (fence_run(m->redis) != 0)
+        fence_lift(m->redis, move_read_note(m).unfenced);
+}
+
+/* Returns the moment to which a rewind can bring back the keys that the cluster has now; 0 = none. */
+static uint64_t find_undo_moment(struct move *m)
+{
+    if (m->has_begun || move_state_is(m, "filling"))
+        return 0;
+    uint64_t moment_ms = move_contents_of(m->node).keys > 0 ? steps_undo_ms(m->node) : 0;
+    uv_sleep(1);
+    return moment_ms;
+}
+
+static void tell_undo(const struct move *m, uint64_t moment_ms)
+{
+    char moment[BYTES_DIGITS_MAX + 2], command[TOOL_COMMAND_BYTES];
+    if (moment_ms == 0 || m->request.tool == NULL)
+        return;
+    snprintf(moment, sizeof moment, "@%" PRIu64, moment_ms);
+    tool_say(
+        "After the switch, or after --cancel, this command brings the deleted keys back:\n  %s",
+        tool_command(m->request.tool, NULL, (const char *[]){"rewind", moment, NULL}, command));
+}
+
 static void in_begin(struct move *m)
 {
     uint64_t earlier_run = remote_number(m->node, "run");
     bool resumes = move_state_is(m, "filling");
+    move_sources_save(m->node);
+    if (!m->has_begun && m->replaces_switched)
+        end_earlier_move(m);
+    uint64_t undo_ms = find_undo_moment(m);
     if (!remote_run(m->node, "TRANSFER FILL %" PRIu64 " %s%s", m->run, m->redis->name,
                     m->request.flushes ? " FLUSH" : "") ||
         m->has_begun)
         return;
     m->has_begun = true;
+    tell_undo(m, undo_ms);
     /* Only now is it certain that the earlier run cannot switch. */
     if (resumes)
         redis_replicas_lift(m);

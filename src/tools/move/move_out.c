@@ -1,6 +1,7 @@
 /* The way from a cluster back to Redis. The cluster's record closes the source, and a key marks the target. */
 #include "../shared/info_text.h"
 #include "move_mark.h"
+#include "move_sources.h"
 #include "move_users.h"
 #include "move_ways.h"
 #include "redis_replicas.h"
@@ -106,6 +107,8 @@ static void out_begin(struct move *m)
         remote_fail(m->node, STATUS_FAILED, "the state has changed since the check");
     m->steps.deletions[0] = '\0'; /* the check has announced them */
     m->unfenced = move_read_note(m).unfenced;
+    if (mirror_failure(&m->mirror) == NULL)
+        move_sources_save(m->node);
     /* The node refuses the new fence if the earlier run has switched. */
     if (mirror_failure(&m->mirror) == NULL && move_state_is(m, "fenced") && close_cluster(m))
         remote_run(m->node, "TRANSFER OPEN %" PRIu64, m->run);

@@ -8,9 +8,9 @@
 static bool *find_switch(struct move_request *q, const char *word)
 {
     const char *const names[] = {"--flush",  "--switch", "--retire",
-                                 "--cancel", "--check",  "--skip-replicas"};
+                                 "--cancel", "--force",  "--skip-replicas"};
     bool *const fields[] = {&q->flushes, &q->switches, &q->retires,
-                            &q->cancels, &q->checks,   &q->skips_replicas};
+                            &q->cancels, &q->forces,   &q->skips_replicas};
     for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
         if (strcmp(word, names[i]) == 0)
             return fields[i];
@@ -21,22 +21,53 @@ static bool *find_switch(struct move_request *q, const char *word)
 static bool read_seconds(const char *text, uint64_t *ms)
 {
     char *end = NULL;
-    double seconds = text == NULL ? -1 : strtod(text, &end);
-    if (end == NULL || end == text || *end != '\0' || !(seconds >= 0 && seconds <= SECONDS_MAX))
+    double seconds = strtod(text, &end);
+    if (end == text || *end != '\0' || !(seconds >= 0 && seconds <= SECONDS_MAX))
         return false;
     *ms = (uint64_t)(seconds * 1000);
     return true;
 }
 
-static int read_sides(struct move_request *q, const char *from, const char *to,
-                      struct upstream *problem)
+void move_request_init(struct move_request *q)
+{
+    *q = (struct move_request){.max_pause_ms = MAX_PAUSE_MS, .watch_ms = UINT64_MAX};
+}
+
+int move_request_take_option(struct move_request *q, char ***at, struct upstream *problem)
+{
+    const char *value;
+    bool *field = find_switch(q, **at);
+    if (field != NULL) {
+        *field = true;
+    } else if ((value = tool_option_value(at, "--watch")) != NULL) {
+        if (!read_seconds(value, &q->watch_ms))
+            return upstream_fail(problem, "--watch takes a number of seconds, such as 5");
+    } else if ((value = tool_option_value(at, "--max-pause")) != NULL) {
+        if (!read_seconds(value, &q->max_pause_ms))
+            return upstream_fail(problem, "--max-pause takes a number of seconds, such as 5");
+    } else if ((value = tool_option_value(at, "--skip-user")) != NULL) {
+        if (value[0] == '\0' || q->skipped_user_count == MOVE_SKIPPED_USERS_MAX)
+            return upstream_fail(problem, "--skip-user takes a name or a pattern, at most %u times",
+                                 MOVE_SKIPPED_USERS_MAX);
+        q->skipped_users[q->skipped_user_count++] = value;
+    } else {
+        return 0;
+    }
+    return 1;
+}
+
+int move_request_set_sides(struct move_request *q, const char *from, const char *to,
+                           struct upstream *problem)
 {
     q->is_inward = strstr(from, "://") != NULL;
     if (q->is_inward == (strstr(to, "://") != NULL))
         return upstream_fail(problem,
                              "one side of a move must be redis://HOST, and the other a node");
     q->node_text = q->is_inward ? to : from;
-    if (upstream_parse_address(problem, q->is_inward ? from : to, &q->redis) != 0)
+    const char *redis = q->is_inward ? from : to;
+    if ((q->tool != NULL
+             ? upstream_parse_login_address(problem, redis, &q->redis, q->redis_password)
+             : upstream_parse_address(problem, redis, &q->redis)) != 0)
         return -1;
     if (q->redis.has_database)
         return upstream_fail(problem, "a move takes all databases: leave out the /NUMBER. "
@@ -48,32 +79,25 @@ int move_request_read(struct move_request *q, char **arguments, struct upstream 
 {
     const char *sides[2];
     size_t count = 0;
-    *q = (struct move_request){.max_pause_ms = MAX_PAUSE_MS, .watch_ms = UINT64_MAX};
+    move_request_init(q);
     for (; *arguments != NULL; arguments++) {
-        const char *word = *arguments;
-        bool *field = find_switch(q, word), is_watch = strcmp(word, "--watch") == 0;
-        if (field != NULL) {
-            *field = true;
-        } else if (is_watch || strcmp(word, "--max-pause") == 0) {
-            if (!read_seconds(*++arguments, is_watch ? &q->watch_ms : &q->max_pause_ms))
-                return upstream_fail(problem, "%s takes a number of seconds, such as 5", word);
-        } else if (strcmp(word, "--skip-user") == 0) {
-            if (*++arguments == NULL || q->skipped_user_count == MOVE_SKIPPED_USERS_MAX)
-                return upstream_fail(problem,
-                                     "--skip-user takes a name or a pattern, at most %u times",
-                                     MOVE_SKIPPED_USERS_MAX);
-            q->skipped_users[q->skipped_user_count++] = *arguments;
-        } else if (word[0] == '-' || count == 2) {
+        int taken = move_request_take_option(q, &arguments, problem);
+        if (taken < 0)
+            return -1;
+        if (taken > 0)
+            continue;
+        if (strcmp(*arguments, "--check") == 0)
+            q->checks = true;
+        else if (**arguments == '-' || count == 2)
             break;
-        } else {
-            sides[count++] = word;
-        }
+        else
+            sides[count++] = *arguments;
     }
     if (*arguments != NULL || count != 2)
         return upstream_fail(
             problem,
-            "a move takes FROM and TO, and the options --flush, --switch, "
+            "a move takes FROM and TO, and the options --flush, --force, --switch, "
             "--skip-replicas, --skip-user PATTERN, --max-pause SECONDS, --check, --retire, --watch "
             "SECONDS and --cancel");
-    return read_sides(q, sides[0], sides[1], problem);
+    return move_request_set_sides(q, sides[0], sides[1], problem);
 }

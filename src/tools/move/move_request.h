@@ -1,23 +1,37 @@
-/* The arguments and variables of --move. */
+/* The arguments and variables of a move. */
 #ifndef KV_TOOLS_MOVE_MOVE_REQUEST_H
 #define KV_TOOLS_MOVE_MOVE_REQUEST_H
 
-#include "../shared/upstream.h"
+#include "../shared/tool.h"
 
 #define MOVE_SKIPPED_USERS_MAX 256u
 
+/* The addresses point into the request. */
 struct move_request {
+    const struct tool *tool; /* NULL = the flag --move */
     struct upstream_address node, redis;
     const char *node_text; /* borrowed: host:port */
-    char node_password[UPSTREAM_PASSWORD_BYTES];
+    char node_password[UPSTREAM_PASSWORD_BYTES], redis_password[UPSTREAM_PASSWORD_BYTES];
     bool is_inward; /* from Redis to the node */
-    bool flushes, switches, retires, cancels, checks, skips_replicas; /* the options */
+    bool is_quiet; /* prints only obstacles */
+    bool flushes, forces, switches, retires, cancels, checks, skips_replicas; /* the options */
     uint64_t max_pause_ms, watch_ms;
     const char *skipped_users[MOVE_SKIPPED_USERS_MAX]; /* borrowed: glob patterns */
     size_t skipped_user_count;
 };
 
-/* arguments: borrowed, up to a NULL. Returns 0, or -1 with a message in problem->reason. */
+/* The functions that return an int borrow their words. They return -1 with a message in problem->reason. */
+
+void move_request_init(struct move_request *q);
+
+/* Returns 1 if **at is an option, and then *at is its last word. Otherwise returns 0. */
+int move_request_take_option(struct move_request *q, char ***at, struct upstream *problem);
+
+/* One side is the address of a Redis, and the other HOST:PORT. */
+int move_request_set_sides(struct move_request *q, const char *from, const char *to,
+                           struct upstream *problem);
+
+/* Does all this with the arguments of --move, up to a NULL. */
 int move_request_read(struct move_request *q, char **arguments, struct upstream *problem);
 
 #endif

@@ -1,5 +1,6 @@
 /* The states of a move, and what each command does in them. docs/internals/moves.md shows them as a table. */
 #include "move_mark.h"
+#include "move_sources.h"
 #include "move_ways.h"
 
 enum task { IN, BACK, RETIRE_IN, RETIRE_BACK, CANCEL };
@@ -12,7 +13,10 @@ enum sign {
     SAME = 4, /* it is the process in the record's note, and still a primary */
     NO_NOTE = 8, /* the run has copied nothing */
     MARKED = 16, /* it has the incomplete copy of a way back */
-    ONLY_COPY = 32 /* and nothing else */
+    ONLY_COPY = 32, /* and nothing else */
+    ABANDONED = 64, /* the cluster has moved from it, and --force is not given */
+    FORCED = 128, /* the same with --force */
+    IN_USE = 256 /* the cluster has keys */
 };
 
 enum action {
@@ -43,14 +47,18 @@ static const struct rule {
     {IN, "filling", SAME | NAMED, RESUME, NULL},
     {IN, "filling", NO_NOTE, REPLACE, NULL},
     {IN, "filling", ANY, REPLACE, MAY_BE_NEWEST},
-    {IN, "switched", NAMED, REFUSE,
+    {IN, "switched", FORCED, REPLACE, NULL},
+    {IN, "switched", ABANDONED, REFUSE,
      "a move into this cluster has switched, and another copy would delete the writes since then. "
      "If that move was interrupted, redirect the applications, and add --retire. If it was a "
-     "rehearsal, first end it with --cancel"},
+     "rehearsal, first end it with --cancel. To give up those writes, add --flush --force"},
     {IN, "switched", ANY, REFUSE,
      "a move from another address has switched, and another copy would delete the writes since "
      "then. If that move was a rehearsal, first end it with --cancel"},
     {IN, "fenced", ANY, REFUSE, "a move out of this cluster is not complete. End it with --cancel"},
+    {IN, NULL, ABANDONED | IN_USE, REFUSE,
+     "this cluster has moved from that Redis, so another copy would delete the writes since then. "
+     "To give up those writes, add --flush --force"},
     {IN, NULL, ANY, REPLACE, NULL},
 
     {BACK, "filling", ANY, REFUSE,
@@ -88,8 +96,10 @@ static unsigned read_signs(struct move *m)
 {
     bool is_marked = move_mark_exists(m->redis), is_only_copy = is_marked && move_mark_holds(m);
     uint64_t fence = fence_run(m->redis);
+    bool has_keys = move_contents_of(m->node).keys > 0;
     remote_query(m->redis, "INFO");
     move_read_record(m);
+    bool is_source = move_sources_have(buffer_bytes(&m->node->info), m->redis);
     uint64_t process = move_read_note(m).process;
     bool has_fence =
         fence != 0 && fence == remote_number(m->node, "run") && !move_state_is(m, "open");
@@ -98,7 +108,8 @@ static unsigned read_signs(struct move *m)
     return (fence != 0 && !has_fence ? OTHER_FENCE : 0u) |
            (has_fence || remote_field_is(m->node, "other", m->redis->name) ? NAMED : 0u) |
            (is_same ? SAME : 0u) | (process == 0 ? NO_NOTE : 0u) | (is_marked ? MARKED : 0u) |
-           (is_only_copy ? ONLY_COPY : 0u);
+           (is_only_copy ? ONLY_COPY : 0u) | (has_keys ? IN_USE : 0u) |
+           (is_source ? m->request.forces ? FORCED : ABANDONED : 0u);
 }
 
 static const struct rule *find_rule(const struct move *m, unsigned signs)
@@ -159,6 +170,7 @@ bool move_judge(struct move *m)
         steps_object(&m->steps, STATUS_FAILED, NULL, "%s", r->reason);
     if (r->action == REFUSE || r->action == GO)
         return r->action == GO;
+    m->replaces_switched = r->task == IN && move_state_is(m, "switched");
     redis.keys -= (signs & MARKED) != 0 && redis.keys > 0;
     struct deletion d = {.who = is_back ? m->redis->name : m->node->name,
                          .keys = is_back ? redis.keys : cluster.keys,

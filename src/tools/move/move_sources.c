@@ -94,9 +94,19 @@ static void add_source(char list[LIST_BYTES], struct source s)
         list[used] = '\0';
 }
 
+static struct source other_server(struct bytes record)
+{
+    return (struct source){info_text_field(record, "other"), move_parse_note(record).process};
+}
+
+static struct source source_of(const struct remote *redis)
+{
+    return (struct source){bytes_text(redis->address.url), move_process_of(&redis->info)};
+}
+
 static struct bytes list_sources(struct bytes record, char list[LIST_BYTES])
 {
-    struct source other = {info_text_field(record, "other"), move_parse_note(record).process};
+    struct source other = other_server(record);
     bool has_come = info_text_is(record, "state", "switched");
     bool has_left = info_text_is(record, "state", "left");
     list[0] = '\0';
@@ -110,20 +120,23 @@ static struct bytes list_sources(struct bytes record, char list[LIST_BYTES])
     return bytes_text(list);
 }
 
+bool move_sources_is_other(struct bytes record, struct remote *redis)
+{
+    if (is_same_server(other_server(record), source_of(redis)))
+        return true;
+    /* A replica has only the fence in common with its primary. */
+    uint64_t run = remote_field(redis, "min_slaves_good_slaves").size > 0 ? fence_run(redis) : 0;
+    return run != 0 && run == info_text_number(record, "run");
+}
+
 bool move_sources_have(struct bytes record, struct remote *redis)
 {
     char list[LIST_BYTES];
-    struct source wanted = {bytes_text(redis->address.url), move_process_of(&redis->info)};
     for (struct bytes rest = list_sources(record, list); rest.size > 0;) {
-        if (is_same_server(take_source(&rest), wanted))
+        if (is_same_server(take_source(&rest), source_of(redis)))
             return true;
     }
-    /* A replica has only the fence in common with its primary. */
-    if (!info_text_is(record, "state", "switched") ||
-        remote_field(redis, "min_slaves_good_slaves").size == 0)
-        return false;
-    uint64_t run = fence_run(redis);
-    return run != 0 && run == info_text_number(record, "run");
+    return info_text_is(record, "state", "switched") && move_sources_is_other(record, redis);
 }
 
 void move_sources_save(struct remote *node)

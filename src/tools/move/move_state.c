@@ -185,6 +185,8 @@ static void clear_progress(struct move *m)
 void move_say(struct move *m, const char *format, ...)
 {
     va_list arguments;
+    if (m->request.is_quiet)
+        return;
     clear_progress(m);
     va_start(arguments, format);
     vprintf(format, arguments);
@@ -197,7 +199,7 @@ void move_say(struct move *m, const char *format, ...)
 void move_show_progress(struct move *m, const char *format, ...)
 {
     char text[60];
-    bool is_terminal = isatty(STDERR_FILENO);
+    bool is_terminal = tool_is_terminal(STDERR_FILENO);
     uint64_t now_ms = upstream_clock_ms();
     if (now_ms < m->progress_ms + (is_terminal ? TERMINAL_PROGRESS_MS : LOG_PROGRESS_MS))
         return;

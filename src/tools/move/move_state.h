@@ -1,4 +1,4 @@
-/* What all steps of --move share: the user's request, the connections, and the way in which they report. */
+/* What all steps of a move share: the user's request, the connections, and the way in which they report. */
 #ifndef KV_TOOLS_MOVE_MOVE_STATE_H
 #define KV_TOOLS_MOVE_MOVE_STATE_H
 
@@ -30,6 +30,7 @@ struct move {
     struct remote *node, *redis; /* the mirror's source and target, in the order of the request */
     uint64_t run; /* names this run, in the cluster's record and in the fence */
     bool has_begun; /* the target was changed */
+    bool replaces_switched; /* the check has allowed to end a move that has switched */
     bool is_switched, may_have_failed_over;
     uint64_t stopped_ms; /* when the source's writes were stopped */
     bool needs_stopped_writers; /* the source cannot be fenced */

@@ -1,4 +1,4 @@
-/* The two directions of --move, and the checks before them. */
+/* The two directions of a move, and the checks before them. */
 #ifndef KV_TOOLS_MOVE_MOVE_WAYS_H
 #define KV_TOOLS_MOVE_MOVE_WAYS_H
 
