@@ -1,0 +1,77 @@
+"""kv-cli.sh rewind after a loss of all disks: the copies of several clusters, shards and versions in one bucket."""
+
+import re
+import shutil
+
+from released import released_program
+from rewindcli import Rewinder, moment
+from shardbackuptest import HALVES, KEYS, ONLY_A, Installation
+
+
+def lose(bucket, *nodes):
+    """Leaves only the copies of the histories. A stop finishes the last file."""
+    for node in nodes:
+        data = node.stop().options["data_dir"]
+        shutil.copytree(data / "history", bucket / node.name, dirs_exist_ok=True)
+        shutil.rmtree(data)
+
+
+def test_a_cluster_that_came_from_the_bucket_is_recovered_from_it_again(kv, tmp_path):
+    bucket = tmp_path / "bucket"
+    first = kv.node("node", data_dir=tmp_path / "data", binary=released_program("0.5.0"))
+    first.cmd("SET", "first", "v")
+    lose(bucket, first)
+    second = kv.node("node", data_dir=tmp_path / "data")
+    Rewinder([second], tmp_path).rewind("latest", "--from", bucket, "--yes")
+    then = moment()
+    second.cmd("SET", "second", "v")
+    second.cmd("FLUSHALL")
+    second.cmd("SET", "last", "v")
+    lose(bucket, second)
+
+    third = kv.node("third")
+    cli = Rewinder([third], tmp_path)
+    for when, keys in (then, ["first"]), ("before-flush", ["first", "second"]):
+        cli.rewind(when, "--from", bucket, "--yes")
+        assert sorted(third.lines("KEYS", "*")) == keys
+    shown = cli.rewind("latest", "--from", bucket, "--yes", status=1)
+    assert third.number("keys") == 2
+    for command, key in zip(re.findall(r"with 1 key. To take it:\n(.*)", shown), ("first", "last"), strict=True):
+        cli.paste(command + " --yes --force")
+        assert third.lines("KEYS", "*") == [key]
+
+
+def test_an_early_end_is_shown_before_the_question_and_is_not_taken_by_yes_alone(kv, tmp_path):
+    node = kv.prepare("node", data_dir=tmp_path / "data")
+    for value in "first", "second", "third":  # each run ends a segment
+        node.start().wait_ready().cmd("SET", "k", value)
+        node.stop()
+    next(path for path in tmp_path.glob("data/history/*/journal-*") if b"second" in path.read_bytes()).unlink()
+    empty = kv.node("empty")
+    cli, words = Rewinder([empty], tmp_path), ("latest", "--from", tmp_path / "data/history")
+    for option in "--yes", "--output=then.backup":
+        assert "add --inexact" in cli.rewind(*words, option, status=1)
+    assert empty.number("keys") == 0 and not cli.saved()
+    with cli.terminal(*words) as terminal:
+        terminal.wait("Rewind? [y/N]")
+        assert re.search(r"this ends [\d.]+ s early", terminal.shown)
+        terminal.type("y")
+        assert terminal.end() == 0
+    assert empty.cmd("GET", "k") == "first"
+
+
+def test_one_folder_has_the_histories_of_all_shards_and_a_missing_one_is_noticed(kv, tmp_path):
+    shards, bucket = Installation(kv, ONLY_A), tmp_path / "bucket"
+    shards.fill("before")
+    before = moment()
+    shards.reshard(HALVES)
+    shards.fill("after")
+    lose(bucket, *shards.nodes)
+    shards = Installation(kv, HALVES)
+    cli = Rewinder(shards.nodes, tmp_path)
+    for when, folder in ("latest", "a1"), (before, "b1"):
+        cli.rewind(when, "--from", bucket / folder, "--yes", status=1)
+    assert shards.stored() == 0
+    for when, value in ("latest", b"after"), (before, b"before"):
+        cli.rewind(when, "--from", bucket, "--yes")
+        assert shards.values() == {value} and shards.stored() == len(KEYS)
