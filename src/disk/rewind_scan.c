@@ -69,6 +69,7 @@ struct scan {
     uint64_t records, early; /* early: those up to the target */
     uint64_t marked_early, at_early; /* `early` at the last mark, and at r->at */
     uint64_t in_database[STORE_DATABASES]; /* records since its last flush */
+    bool reads_note;
     bool has_old_record; /* from before the header of this file */
     size_t marked_flushes; /* bytes of r->flushes that a mark follows */
 };
@@ -263,8 +264,11 @@ static void scan_take_flush(struct scan *c, const struct record *rec, uint64_t s
         (f.databases[rec->database / 64] & bit) == 0) {
         buffer_truncate(all, buffer_size(all) - sizeof f);
     } else {
-        f = (struct rewind_flush){
-            .origin = rec->origin, .stamp = stamp, .records = c->records, .before = c->s.newest};
+        f = (struct rewind_flush){.origin = rec->origin,
+                                  .stamp = stamp,
+                                  .records = c->records,
+                                  .is_committed = c->reads_note,
+                                  .before = c->s.newest};
         f.before.left_out = c->records - c->s.newest_records;
         f.sources_at = buffer_size(&c->r->flush_sources);
         buffer_append(&c->r->flush_sources, buffer_bytes(&c->sources));
@@ -288,8 +292,12 @@ static void scan_note_shard(struct scan *c, const struct record *rec)
 static int scan_take_record(void *scan, const struct record *rec)
 {
     struct scan *c = scan;
-    if (rec->origin == REPLICA_NOTE_ORIGIN)
-        return replica_restore_note(c->follower, rec, &c->entry, scan_take_record, c);
+    if (rec->origin == REPLICA_NOTE_ORIGIN) {
+        c->reads_note = true;
+        int error = replica_restore_note(c->follower, rec, &c->entry, scan_take_record, c);
+        c->reads_note = false;
+        return error;
+    }
     uint64_t stamp = scan_corrected(c, rec->stamp);
     c->s.written = stamp_greater(c->s.written, stamp);
     /* A node without peers writes the removal of a part only as a drop. */

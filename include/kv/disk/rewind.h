@@ -45,6 +45,7 @@ struct rewind_flush {
     uint64_t databases[4]; /* a bit for each */
     uint64_t ended; /* records that these databases have got since their last flush */
     uint64_t records; /* of the whole chain before it, without flushes */
+    bool is_committed; /* it came in an entry of the log, so the node had all earlier entries */
     struct rewind_cut before;
     size_t sources_at, sources_bytes; /* of `before`, in `flush_sources` */
 };

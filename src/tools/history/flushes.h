@@ -24,7 +24,7 @@ static inline bool flushes_are_same(const struct rewind_flush *a, const struct r
 /* A catch-up begins with the flushes. So a node that was away or is new cannot know what they have deleted. */
 static inline bool flush_is_hearsay(const struct rewind_flush *f)
 {
-    return f->ended == 0 && f->before.was_away;
+    return f->ended == 0 && f->before.was_away && !f->is_committed;
 }
 
 #endif

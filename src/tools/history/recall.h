@@ -37,8 +37,7 @@ struct recall_request {
     size_t place_count;
     const char *when; /* "before-flush", "latest", or what when_parse() reads */
     bool inexact; /* --inexact: the user accepts parts of requests, and an early end */
-    bool
-        can_consent; /* a question follows, or nothing is written: --try, or neither --yes nor --output */
+    bool can_consent; /* a question follows, or this is a --try */
     bool is_for_file; /* --output: the backup of a single shard need not name its slots */
     /* Prints a command that the user can paste, without indentation or newline. */
     void (*print_command)(void *owner, const struct recall_command *command, FILE *out);
@@ -76,8 +75,7 @@ struct recall {
     size_t shard_count, backup_count; /* after RECALL_DONE, there is at least one backup */
     bool lacks_room; /* after RECALL_FAILED: a backup has not fitted into TMPDIR */
     char when[WHEN_TEXT_BYTES]; /* means the same moment in a later command, unlike "10m" */
-    bool
-        needs_consent; /* it is inexact or ends early, so a later command with --yes needs --inexact */
+    bool needs_consent; /* it is inexact or ends early, so --yes would need --inexact */
     char reason
         [RECALL_REASON_BYTES]; /* unless RECALL_DONE: one sentence, without a prefix or a period */
 };

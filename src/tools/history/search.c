@@ -254,6 +254,8 @@ static int search_offer_chain(struct search *s, struct shard_search *shard, stru
     const struct rewind *r = &c->rewind;
     const struct rewind_flush *f = flushes_find_same(c, &shard->flush);
     uint64_t moment_ms = search_moment_ms(s, shard);
+    if (f != NULL && !f->before.found)
+        return 0;
     if (f != NULL) {
         struct bytes sources = bytes_after(buffer_bytes(&r->flush_sources), f->sources_at);
         search_add_offer(s, shard, (struct offer){.chain = c, .cut = f->before},

@@ -34,10 +34,8 @@ struct shard_search {
     size_t candidate_count;
     enum verdict verdict;
     const struct offer *best; /* NULL with VERDICT_NONE */
-    const struct chain
-        *broken; /* a missing or cut file of it hides writes that `best` should have; NULL = none */
-    uint64_t
-        early_ms; /* by which `best` ends too early for lack of files; may be 0 with `broken`, if nothing shows it */
+    const struct chain *broken; /* its missing or cut file hides later writes; NULL = none */
+    uint64_t early_ms; /* by which `best` ends early; with `broken`, 0 = unknown */
 };
 
 struct search {
