@@ -134,11 +134,11 @@ verify_part() { if [[ $FILE == *.zst ]]; then zstd -dcq; else cat; fi <"$PART" |
 plain_copy() { # backup|export [ARGUMENT…]
     part verify.sh
     parse_backup "$@"
-    [[ $1 == backup ]] || require_program export
+    [[ $1 == backup ]] || find_old_program || require_subcommands export
     look_at_node "$1"
     case $1:${FILE%.zst} in
-        export:*.[Rr][Dd][Bb]) pull "${PROGRAM[@]}" --export-rdb ;;
-        export:*) pull "${PROGRAM[@]}" --export ;;
+        export:*.[Rr][Dd][Bb]) pull "${OLD_PROGRAM[@]}" --export-rdb ;;
+        export:*) pull "${OLD_PROGRAM[@]}" --export ;;
         *) if [[ $FILE == - ]]; then pull verify_passing; else pull cat && { verify_part || pull_failed 1; }; fi ;;
     esac
     cat "$WORK/task.err" >&2

@@ -91,31 +91,30 @@ leave_virtual_machine() {
 # A node's container has another localhost, none of this machine's files, and no memory to spare. So a new one is
 # started from its image. Without a log driver, Docker keeps no copy of the data.
 run_in_container() { # COMMAND ARGUMENT…
-    local name engine terminals=''
+    local name engine
     local -a MOUNTS=("${MOUNTS[@]}") options=(--user "$(id -u):$(id -g)") WORDS
     local -x TMPDIR=$WORK KV_NODES=${KV_NODES-} SIMPLE_KV_NODES=$SIMPLE_KV_NODES
-    local REDIS_CA=${REDIS_CA:-/etc/ssl/certs/ca-certificates.crt}
+    local -x REDIS_CA=${REDIS_CA:-/etc/ssl/certs/ca-certificates.crt} SIMPLE_KV_TERMINALS='' TZ=${TZ-/etc/localtime}
+    TZ=$(zone)
     for name in $(id -G); do options+=(--group-add "$name"); done
     share "$(pwd -P)" && options+=(-w "$INSIDE")
     share "$WORK"
     share_words "$@"
     for name in "${PASSED[@]}"; do
         if [[ $name =~ _(FILE|CA|CERT|KEY)$ && -f ${!name-} ]]; then
-            INSIDE=$(realpath -s -- "${!name}")
-            options+=(-e "$name=$INSIDE")
-            share "$INSIDE" :ro
-        else
-            options+=(-e "$name")
+            local -x "$name=$(realpath -s -- "${!name}")"
+            share "${!name}" :ro
         fi
+        options+=(-e "$name")
     done
     engine=$(docker info -f '{{.OperatingSystem}} {{.SecurityOptions}}')
     [[ $engine != 'Docker Desktop'* ]] || leave_virtual_machine
     [[ $engine != *rootless* ]] || options[1]=0 # that is this user
-    for name in 0 1 2; do [[ ! -t $name ]] || terminals+=$name; done
+    for name in 0 1 2; do [[ ! -t $name ]] || SIMPLE_KV_TERMINALS+=$name; done
     # Docker reads all of its input, also if the program does not.
     [[ $1 =~ ^(import|move)$ || (! $1 =~ ^(backup|export)$ && (-t 0 || " $* " =~ \ (-|/dev/stdin)\ )) ]] && options+=(-i)
     docker run --rm --init --read-only --network host --log-driver none --no-healthcheck --entrypoint simple-kv \
-        -e "SIMPLE_KV_TERMINALS=$terminals" -e "TZ=$(zone)" "${options[@]}" "${MOUNTS[@]}" "$IMAGE" "${WORDS[@]}"
+        -e SIMPLE_KV_TERMINALS -e TZ "${options[@]}" "${MOUNTS[@]}" "$IMAGE" "${WORDS[@]}"
 }
 
 # --- running --------------------------------------------------------------------------------------
@@ -130,7 +129,7 @@ describe_script() { # for the program's advice; see src/tools/shared/tool.h
 run_subcommand() { # COMMAND [ARGUMENT…]: returns its exit status
     require_subcommands "$1"
     describe_script
-    set -- "$1" ${NODE_NAMED:+-n "$NODE_NAMED"} -- "${@:2}"
+    set -- "$1" ${NODE_NAMED:+-n "$NODE_NAMED"} ${ONLY_DATA:+--} "${@:2}"
     if [[ -n $IMAGE ]]; then run_in_container "$@"; else "$PROGRAM" "$@"; fi
 }
 
@@ -140,7 +139,7 @@ hand_over() { # COMMAND [ARGUMENT…]: ends the script
     if [[ -z $IMAGE ]]; then
         describe_script
         rm -rf "$WORK"
-        exec "$PROGRAM" "$1" ${NODE_NAMED:+-n "$NODE_NAMED"} -- "${@:2}"
+        exec "$PROGRAM" "$1" ${NODE_NAMED:+-n "$NODE_NAMED"} ${ONLY_DATA:+--} "${@:2}"
     fi
     run_subcommand "$@"
     exit

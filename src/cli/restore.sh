@@ -27,8 +27,8 @@ parse_restore() { # ARGUMENT…: sets FILE, YES and SKIP
 }
 
 convert_dump() { # replaces SOURCE by a backup, if there is an older program
-    find_program || require_subcommands "a dump.rdb"
-    REASON=$("${PROGRAM[@]}" --import ${SKIP:+"$SKIP"} 2>&1 <"$SOURCE" >"$WORK/converted") ||
+    find_old_program || require_subcommands "a dump.rdb"
+    REASON=$("${OLD_PROGRAM[@]}" --import ${SKIP:+"$SKIP"} 2>&1 <"$SOURCE" >"$WORK/converted") ||
         die 1 "$FILE: ${REASON#simple-kv: }; nothing was written"
     head -n -1 <<<"$REASON" >&2 # names what was left out
     SOURCE=$WORK/converted

@@ -5,7 +5,7 @@ install(CODE "execute_process(COMMAND \"${CMAKE_CURRENT_SOURCE_DIR}/generate.sh\
                               COMMAND_ERROR_IS_FATAL ANY)")
 install(TARGETS simple-kv RUNTIME DESTINATION bin)
 install(PROGRAMS ${generated}/kv-cli DESTINATION bin)
-install(FILES ${generated}/backup.sh ${generated}/collections.sh ${generated}/shards.sh ${generated}/test.sh
+install(FILES ${generated}/backup.sh ${generated}/collections.sh ${generated}/test.sh
               ${generated}/move.sh ${generated}/reshard.sh ${generated}/safety.sh ${generated}/verify.sh
               ${generated}/program.sh ${generated}/rewind.sh
               ${generated}/restore.sh ${generated}/transfer.sh ../cli/verify.pl local.sh DESTINATION share/simple-kv)

@@ -27,7 +27,7 @@ manual() { # PROGRAM WHAT-IT-IS
 # Another user may have installed before.
 rm -f "$out/kv-cli" "$out"/*.sh "$out"/*.gz
 installed kv-cli.sh >"$out/kv-cli"
-for part in backup collections move program reshard restore rewind safety shards test transfer verify; do
+for part in backup collections move program reshard restore rewind safety test transfer verify; do
     installed "src/cli/$part.sh" >"$out/$part.sh"
 done
 chmod +x "$out/kv-cli"

@@ -143,13 +143,12 @@ def test_the_program_in_a_container_is_used_where_none_is_built(kv, node, tmp_pa
     shutil.copy(CLI, tmp_path)
     shutil.copytree(REPOSITORY / "src" / "cli", tmp_path / "src" / "cli")
     path = tool(tmp_path / "tools", "docker", f"""
-        [[ $1 == exec ]] || exit 1
-        shift
-        [[ $1 != -i ]] || shift
-        [[ $1 == simple-kv-a ]] || exit 1 # the container of the node
-        shift
-        [[ $1 != simple-kv ]] || {{ shift; set -- {BINARY} "$@"; }}
-        exec "$@" """)
+        case $* in
+            'exec simple-kv-a simple-kv '*) exec {BINARY} "${{@:4}}" ;; # the container of the node
+            'inspect '*' simple-kv-a') echo image ;;
+            'run '*' image '*) while [[ $1 != image ]]; do shift; done && exec {BINARY} "${{@:2}}" ;;
+            *) exit 1 ;;
+        esac """)
     cli = Cli([node], script=tmp_path / "kv-cli.sh", PATH=path)
     lines = cli.out("export")
     other = kv.node("b")

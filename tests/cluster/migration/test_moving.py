@@ -347,7 +347,7 @@ def test_without_the_program_a_new_container_copies(node, tls_redis, tmp_path, m
               REDIS_CA="redis.crt", REDIS_CERT="client.pem")
     done = cli("import", f"rediss://:hush@127.0.0.1:{tls_redis}")
     assert done.stdout.startswith(b"32 keys came"), done
-    (tmp_path / "docker").write_text(DOCKER.format(program="false"))
+    (tmp_path / "docker").write_text(DOCKER.format(program="true"))
     cli("import", f"rediss://:hush@localhost:{tls_redis}", env={"SYSTEM": "Docker Desktop"})
     assert (tmp_path / "address").read_text().endswith(f"host.docker.internal:{tls_redis}\n")
 

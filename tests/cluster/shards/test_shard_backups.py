@@ -236,7 +236,8 @@ options, words = words[:words.index("image")], words[words.index("image") + 1:]
 given = lambda flag: [b for a, b in zip(options, options[1:]) if a == flag]
 env = dict(v.split("=", 1) if "=" in v else (v, os.environ.get(v, "")) for v in given("-e"))
 mounts = tuple(v.split(":")[0] for v in given("-v"))
-assert all(path.startswith(mounts) for path in [*env.values(), *words[4:][::-2]] if path.startswith("/"))
+files = [*words, *(value for name, value in env.items() if name not in ("SIMPLE_KV_SCRIPT", "REDIS_CA"))]
+assert all(path.startswith(mounts) for path in files if path.startswith("/"))
 os.execve("{BINARY}", ["simple-kv", *words], env)
 """
 
