@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # `kv-cli.sh backup` and `export` without the program simple-kv 0.6.0: through a port-forward, or before an upgrade.
-# They read only the chosen node. An export needs an older program.
+# They read only one shard. An export needs an older program.
 #
 # Sourced by kv-cli.sh, after transfer.sh and program.sh.
 # shellcheck disable=SC2153,SC2034
@@ -66,13 +66,36 @@ finish_file() {
 
 # --- the node -------------------------------------------------------------------------------------
 
+is_current() { [[ ${INFO[state]} != joining ]] && reaches_majority; } # the node whose fields are in INFO
+
+# As src/tools/shared/current.c. KV_NODES may also list other shards, whose nodes can have the same names.
+choose_current_node() { # sets NODE, if it is down or may lack writes
+    local node shard='' MEMBERS='' why='does not answer'
+    if node_info "$NODE"; then
+        ! is_current || return 0
+        shard=${INFO[shard]-} why='is cut off, or still joins'
+        ask_members "$NODE"
+    elif [[ $REASON == ERROR* ]]; then # it runs; the backup gets its own answer
+        return
+    fi
+    for node in "${NAMES[@]}"; do
+        if [[ $node == "$NODE" ]] || ! node_info "$node" || ! is_current; then continue; fi
+        [[ ${INFO[shard]-} == "$shard" && ${INFO[peers_linked]} != 0 ]] || continue
+        [[ -z $MEMBERS || $MEMBERS == *" ${INFO[name]} "* || $MEMBERS == *" ${ADDR[$node]} "* ]] || continue
+        say "$NODE $why; reading from $node"
+        NODE=$node
+        return
+    done
+}
+
 look_at_node() { # COMMAND: sets INFO and STALE; ends the script unless the node can give what was asked for
     await_joined
+    [[ -n $NODE_NAMED ]] || choose_current_node
     request COUNT # also where writes are refused
     node_info "$NODE" || { [[ -z $ALL_SHARDS ]] || complain "$NODE" "$EXIT_SERVER"; return; }
     [[ -z $ALL_SHARDS || -z ${INFO[shard]-} ]] ||
         die 1 "--all-shards needs the program simple-kv 0.6.0 or later; without it, run $1 with -n NODE for each shard"
-    [[ ${INFO[state]} == joining ]] || ! reaches_majority || return 0
+    ! is_current || return 0
     STALE=yes
     say "kv-cli.sh: warning: $NODE does not reach a majority of the nodes, so it may lack their writes" \
         "(./kv-cli.sh status shows which nodes are up; -n NODE asks another one)"

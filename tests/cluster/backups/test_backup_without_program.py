@@ -147,3 +147,14 @@ def test_the_verifier_finds_damage_anywhere(kv):
     first = file.marks[0].position + file.marks[0].size
     assert verified(data[:first] + data[first + file.records[0].size:]) is None
     assert verified(data + b"x") is None
+
+
+def test_a_node_that_is_down_is_passed_over(kv, machine):
+    first, *others = nodes = kv.cluster(3)
+    filled(others[0].wait_ready())
+    first.kill()
+    others[0].wait_let_go(first.name)
+    done = machine(nodes)("backup", "-")
+    assert done.returncode == 0 and b"node1 does not answer; reading from node2" in done.stderr, done
+    assert b"key" in File(done.stdout).live()
+    fails(machine(nodes)("-n", "node1", "backup", "-"), CONNECT, "cannot reach node1")
