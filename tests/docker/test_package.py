@@ -78,9 +78,12 @@ def test_the_shell_completes_options_commands_and_nodes():
         complete_last simple-kv --min
         complete_last simple-kv --data-dir /tmp/data --po 2>&1
         complete_last simple-kv --fsync ''
+        complete_last simple-kv rew
+        complete_last simple-kv rewind --kee
         complete_last kv-cli sta
         KV_NODES=a=h:1,h:2 complete_last kv-cli -n ''"""
-    assert on_machine(script).splitlines() == ["--min-acks", "--port", "always everysec no", "status", "a node2"]
+    assert on_machine(script).splitlines() == ["--min-acks", "--port", "always everysec no", "rewind", "--keep-new",
+                                               "status", "a node2"]
 
 
 def test_a_reload_reads_the_password_again():
