@@ -4,9 +4,10 @@ clients must read. After each step, the tool has either refused and changed noth
 import random
 import shutil
 from collections import Counter
+from functools import cached_property
 
 from clitest import Cli
-from kvtest import BINARY, eventually
+from kvtest import BINARY, SANITIZER_REPORT, eventually
 from leadertest import connect, start_cluster, wait_leader, wait_voters
 from movetest import Move
 from resp import RedisServer
@@ -58,7 +59,12 @@ class Operator:
     def __init__(self, kv, stack, seed):
         self.directory, self.stack, self.rng = kv.directory, stack, random.Random(seed)
         self.data, self.backups, self.story, self.outcomes = {}, [], [f"KV_SEED={seed}"], Counter()
-        self.foreign = self.start_redis("foreign")
+        self.taken = set()  # the names of steps
+        self.variables = {"KV_BINARY": BINARY, "KV_TIMEOUT": "60"}  # of the tools
+
+    @cached_property
+    def foreign(self):
+        return self.start_redis("foreign")
 
     def start_redis(self, name):
         (self.directory / name).mkdir()
@@ -85,6 +91,7 @@ class Operator:
             for _ in range(count):
                 names = [name for name in names if name in self.steps()] or self.shuffled_steps()
                 self.story.append(names[0])
+                self.taken.add(names[0])
                 getattr(self, names.pop(0))()
                 self.check()
         finally:
@@ -94,12 +101,14 @@ class Operator:
         names = list(Counter(self.steps()).elements())
         return self.rng.sample(names, len(names))
 
-    def tool(self, node, *words, succeeds):
-        """succeeds: None = it may also refuse. Returns whether it has."""
-        words = [str(word) for word in words]
-        done = Cli([node], KV_BINARY=BINARY, KV_TIMEOUT="60")(*words)
-        self.story.append(f"  {node.name}: {words} -> {done.returncode} {(done.stdout + done.stderr).decode()!r}")
+    def tool(self, nodes, *words, succeeds):
+        """nodes: one, or a list. succeeds: None = it may also refuse. Returns whether it has succeeded."""
+        nodes, words = nodes if isinstance(nodes, list) else [nodes], [str(word) for word in words]
+        done = Cli(nodes, **self.variables)(*words)
+        said = (done.stdout + done.stderr).decode()
+        self.story.append(f"  {' '.join(node.name for node in nodes)}: {words} -> {done.returncode} {said!r}")
         self.outcomes[words[0], done.returncode == 0] += 1
+        assert 0 <= done.returncode < 126 and not SANITIZER_REPORT.search(said), f"a crash: {self.story[-1]}"
         assert succeeds in (None, done.returncode == 0), self.story[-1]
         return done.returncode == 0
 
