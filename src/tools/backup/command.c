@@ -9,6 +9,7 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
+#include <sys/stat.h>
 
 struct copy {
     struct tool *tool;
@@ -147,6 +148,7 @@ static int run_copy(struct tool *t, bool exports)
     if (c == NULL)
         return tool_fail(t, STATUS_FAILED, "out of memory");
     c->tool = t;
+    umask(027); /* a job of the same group may read the file */
     int status = copy_request_read(t, exports, &c->request);
     status = status != 0 ? status : make_copy(c);
     output_close(&c->output);
