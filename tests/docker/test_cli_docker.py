@@ -1,7 +1,10 @@
 """kv-cli.sh up, status, logs and down with --docker, on a real engine."""
 
+import os
 import shutil
 import subprocess
+import tempfile
+from pathlib import Path
 
 import pytest
 
@@ -119,6 +122,26 @@ def test_another_project_may_have_the_addresses(monkeypatch):
         kv.compose("down")
     finally:
         kv.docker("network", "rm", OTHER_NETWORK)
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="changes the user")
+def test_a_user_rewinds_in_a_container_and_owns_the_saved_file():
+    """The program of this machine could not read the volumes. Here it would do nothing."""
+    user, engine = 23456, os.environ.get("DOCKER_HOST", "/var/run/docker.sock").removeprefix("unix://")
+    kv.cli("up", "--docker", timeout_s=kv.BUILD_TIMEOUT_S)
+    kv.cli("set", "of-user", "value")
+    kv.cli("call", "FLUSHALL")
+    with tempfile.TemporaryDirectory(dir="/tmp") as home:
+        shutil.copy(kv.REPOSITORY / "kv-cli.sh", home)
+        shutil.copytree(kv.REPOSITORY / "src/cli", f"{home}/src/cli")
+        os.chown(home, user, user)
+        kv.run("setpriv", f"--reuid={user}", f"--regid={user}", f"--groups={os.stat(engine).st_gid}",
+               "env", "-C", home, f"HOME={home}", "TMPDIR=/tmp", "KV_BINARY=/bin/true",
+               "./kv-cli.sh", "rewind", "before-flush", "--yes", timeout_s=300)
+        saved, = (path.stat() for path in Path(home).glob("before-rewind-*"))
+    assert (saved.st_uid, saved.st_mode & 0o777) == (user, 0o600)
+    kv.wait_value("node3", "of-user", "value")
+    kv.compose("down", "-v")
 
 
 def test_rewind_reads_the_volumes_of_running_stopped_and_removed_containers(tmp_path):
