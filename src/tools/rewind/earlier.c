@@ -142,8 +142,9 @@ int earlier_make(struct rewinding *w, uint32_t databases)
     struct rewind_request *q = &w->request;
     if (q->is_file) {
         tool_say("==> Reading %s", q->when);
-        int status =
-            parcel_open(w->tool, q->when, &(struct unpacking){.databases = databases}, &w->given);
+        int status = parcel_open(
+            w->tool, q->when,
+            &(struct unpacking){.databases = databases, .most_bytes = tell_room(w)}, &w->given);
         w->then = w->given.file;
         return status;
     }

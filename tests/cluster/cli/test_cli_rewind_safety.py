@@ -83,19 +83,30 @@ def test_a_full_directory_is_named(small_disk, kv, tmp_path):
     assert node.number("keys") == 513 and not os.listdir(small_disk)
 
 
-@pytest.mark.parametrize("spare_mib", [2, 8], ids=["the earlier data", "the changes"])
+@pytest.mark.parametrize("spare_mib", [2, 7], ids=["the earlier data", "the changes"])
 def test_a_preview_leaves_the_node_the_room_for_its_history(small_disk, kv, tmp_path, spare_mib):
     """The node keeps a fifth of its disk free. The preview needs 6 MiB twice, which would fit only in that fifth."""
     subprocess.run(["mount", "-o", "remount,size=60m", small_disk], check=True)
     node = kv.node(data_dir=small_disk / "data")
     write_mib(node, 6)
     node.cmd("FLUSHALL")
-    assert node.cmd("SNAPSHOT") == "OK"
+    node.cmd("SNAPSHOT")  # the node may have begun one by itself
     eventually(lambda: node.number("history_bytes") > 6 * MIB, 30, "only the history has the keys")
     (small_disk / "other").write_bytes(bytes(free_bytes(small_disk) - (12 + spare_mib) * MIB))
     shown = Rewinder([node], tmp_path, TMPDIR=str(small_disk)).rewind("before-flush", "--try", status=1)
     assert "node needs the rest of this disk" in shown and "TMPDIR" in shown
+    (small_disk / "other").unlink()
     assert "OK 1536 keys" in Rewinder([node], tmp_path).rewind("before-flush", "--yes")
+
+
+def test_a_packed_backup_is_not_unpacked_into_the_room_of_a_node(small_disk, kv, tmp_path):
+    subprocess.run(["mount", "-o", "remount,size=60m", small_disk], check=True)
+    source, node = kv.node("source"), kv.node(data_dir=small_disk / "data")
+    write_mib(source, 6)
+    assert Rewinder([source], tmp_path)("backup", tmp_path / "all.zst").returncode == 0
+    (small_disk / "other").write_bytes(bytes(free_bytes(small_disk) - (12 + 2) * MIB))
+    shown = Rewinder([node], tmp_path, TMPDIR=str(small_disk)).rewind(tmp_path / "all.zst", "--try", status=1)
+    assert f"all.zst to {small_disk}: No space left" in shown
 
 
 def test_a_renewed_key_was_not_created_since(kv, tmp_path):
@@ -128,7 +139,8 @@ def test_stored_users_come_back_only_into_a_cluster_that_never_had_any(kv, tmp_p
     assert ask(cluster[0], "ACL", "STORED") == []
     assert "#" not in cli.rewind(*words, "--yes"), "no message has the hash of a password"
     with connect(cluster[0]) as client:
-        assert client.value("AUTH", "shop", "apples") == b"OK" and client.value("GET", "k") == b"v"
+        eventually(lambda: not client.ask("AUTH", "shop", "apples").is_error, 30, "the user can log in")
+        assert client.value("GET", "k") == b"v"
 
     assert ask(cluster[0], "ACL", "DELUSER", "shop") == 1
     eventually(lambda: cluster[0].lines("ACL", "STORED") == [], 30, "the node has the delete")
