@@ -178,7 +178,7 @@ static bool history_has_data(const struct storage *s)
     return has_data;
 }
 
-/* path: of DISK_NAME_BYTES. Without memory, the next start tries again. */
+/* path: of DISK_NAME_BYTES. Without memory for the path, the next listing finds the file again. */
 static void history_removed(struct storage *s, const char *path, int error)
 {
     struct buffer *stuck = &s->history.state->stuck;
@@ -186,6 +186,7 @@ static void history_removed(struct storage *s, const char *path, int error)
         return;
     history_warn(s, DISK_REMOVE, path, error);
     buffer_append(stuck, bytes_of(path, DISK_NAME_BYTES));
+    s->history.state->must_list |= buffer_failed(stuck);
     stuck->failed = false;
 }
 
@@ -256,7 +257,7 @@ void storage_history_open(struct storage *s)
     buffer_close(&listed);
 }
 
-/* Blocks, but only after a start that could not list the files. They would keep deleted data, and their space. */
+/* Blocks, but only after a failed listing or a lack of memory. Unknown files would keep deleted data, and their space. */
 static void history_list_again(struct storage *s, struct moment now)
 {
     struct history_state *h = s->history.state;

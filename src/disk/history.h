@@ -53,7 +53,7 @@ struct history_state {
     uint64_t held_mono_ms; /* when failing links have first cost a snapshot; 0 = they have not */
     bool was_shortened;
     bool lacks_space; /* it was shortened, and has not covered half of its period since */
-    bool must_list; /* `files` may lack some of earlier runs */
+    bool must_list; /* `files` may lack some that are on the disk */
     uint32_t warned; /* a bit for each operation that has failed */
 };
 

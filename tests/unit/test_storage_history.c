@@ -231,6 +231,32 @@ TEST(storage_history_removes_a_file_later_if_the_first_try_fails)
     stored_close(&t);
 }
 
+TEST(storage_history_finds_a_file_again_if_it_has_no_memory_to_note_a_failed_removal)
+{
+    struct stored t;
+    const struct disk_request *r;
+    open_with_history(&t, PERIOD_MS);
+    put_value(&t, "key", bytes_text("value"));
+    stored_stop(&t);
+    t.config.history_ms = 0;
+    assert_int_equal(stored_start(&t), 0);
+    for (r = &t.storage->history.request; !r->busy || r->operation != DISK_REMOVE;) {
+        if (!stored_finish(&t))
+            stored_pass(&t, 100);
+        stored_turn(&t);
+    }
+    t.disk.dials.request_error_one_in = 1;
+    failing_allocator_arm(&t.allocator, 1);
+    while (r->busy)
+        assert_true(stored_finish(&t));
+    assert_true(failing_allocator_disarm(&t.allocator));
+    assert_int_equal(stored_told(&t, "cannot remove history/"), 1);
+    t.disk.dials.request_error_one_in = 0;
+    live_for(&t, 5000);
+    assert_int_equal(t.disk.link_count, 0);
+    stored_close(&t);
+}
+
 /* --- flushes and space --------------------------------------------------------------------- */
 
 #define LIMIT_BYTES  100000u
