@@ -528,6 +528,37 @@ JOIN_TEST(a_new_node_waits_for_a_machine_that_boots)
     assert_true(ready_after_ms(p, 1) <= JOIN_BOOT_MS);
 }
 
+JOIN_TEST(a_new_node_names_the_machine_that_boots_and_not_a_peer_that_is_down)
+{
+    struct pair *p = *state;
+    p->nodes[0].peers = 1u << 1 | 1u << 2;
+    pair_cut(p, 0, 2);
+    pair_start(p, 0);
+    pair_run(p, 2 * TIMEOUT_MS);
+    pair_heal(p, 0, 2);
+    pair_run(p, JOIN_BOOT_MS / 2);
+    assert_waits_for(p, 0, "looking for 10.0.0.3:8080 (connection refused)");
+}
+
+JOIN_TEST(a_new_node_does_not_name_a_member_that_it_has_forgotten)
+{
+    struct pair *p = *state;
+    p->nodes[0].peers = 1u << 1 | 1u << 2;
+    p->nodes[1].peers = 0;
+    pair_cut(p, 0, 2);
+    pair_cut(p, 1, 2);
+    p->nodes[1].config.bootstrap_expect = 3;
+    pair_start(p, 1);
+    pair_start(p, 0);
+    pair_run(p, 2000);
+    pair_cut(p, 0, 1);
+    pair_run(p, 4 * LINK_SILENCE_MS);
+    assert_string_equal(pair_command(p, 0, "FORGET b"), "OK");
+    assert_waits_for(p, 0,
+                     "looking for 10.0.0.3:8080 (no answer); to start without it, send FORGET "
+                     "10.0.0.3:8080 to this node");
+}
+
 /* As behind NAT, where a machine often cannot reach its own public address. */
 JOIN_TEST(a_new_node_does_not_wait_for_its_own_address)
 {

@@ -254,13 +254,18 @@ static uint64_t patience_ms(const struct mesh *mesh, const struct address *a)
     return mesh->replica->config.join_timeout_ms;
 }
 
+/* For an address with a link, awaits_link() decides. */
+static bool is_missing(const struct address *a)
+{
+    const struct member *m = a->member;
+    return !a->own && !a->forgotten && (m == NULL || (m->forgotten_ms == 0 && !join_is_linked(m)));
+}
+
 static bool awaits_address(const struct mesh *mesh, struct address *a, struct moment now)
 {
     const struct member *m = a->member;
-    if (a->own || a->forgotten)
+    if (!is_missing(a))
         return false;
-    if (m != NULL && (m->forgotten_ms != 0 || join_is_linked(m)))
-        return false; /* awaits_link() decides */
     if (a->awaited_mono_ms == 0)
         a->awaited_mono_ms = now.mono_ms;
     if (m != NULL && !mesh->is_new && a->refusal != REFUSED_LOADING && !is_moving_stamps(mesh, a) &&
@@ -449,15 +454,16 @@ static const struct member *searching_member(const struct mesh *mesh)
     return NULL;
 }
 
-/* Returns an address where a node may run, or else any without a link, or NULL. */
+/* Returns an address where a node may run, or else the one without a link that is awaited longest, or NULL. */
 static const struct address *missing_address(const struct mesh *mesh)
 {
     const struct address *found = NULL;
     for (uint32_t i = 0; i < mesh->members.address_count; i++) {
         const struct address *a = mesh->members.addresses[i];
-        if ((a->member != NULL && join_is_linked(a->member)) || a->own || a->forgotten)
+        if (!is_missing(a))
             continue;
-        if (found == NULL || (found->absent && !a->absent))
+        if (found == NULL ||
+            (found->absent && (!a->absent || patience_ms(mesh, a) > patience_ms(mesh, found))))
             found = a;
     }
     return found;
