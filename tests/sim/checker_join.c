@@ -284,6 +284,19 @@ static bool may_wait(const struct sim *s, const struct sim_node *n)
     return false;
 }
 
+/* A new node waits JOIN_BOOT_MS for an address that was silent, and has begun to refuse connections. */
+static bool awaits_boot(const struct sim *s, const struct sim_node *n)
+{
+    const struct members *members = &n->node->mesh.members;
+    for (uint32_t i = 0; i < members->address_count && n->node->mesh.is_new; i++) {
+        const struct address *a = members->addresses[i];
+        if (a->absent && a->was_unreachable &&
+            sim_now(s, n).mono_ms < a->awaited_mono_ms + JOIN_BOOT_MS)
+            return true;
+    }
+    return false;
+}
+
 /* Whatever its peers do, a node that is sound has to be ready some time. */
 static void check_patience(struct sim *s, const struct sim_node *n)
 {
@@ -295,7 +308,7 @@ static void check_patience(struct sim *s, const struct sim_node *n)
         v->fed_ms = s->now_ms;
     uint64_t since_ms =
         later(later(v->started_ms, v->fed_ms), later(v->upset_ms, n->paused_until_ms));
-    if (!n->node->replica.refilling && s->now_ms > since_ms + JOINING_MS_MAX)
+    if (!n->node->replica.refilling && s->now_ms > since_ms + JOINING_MS_MAX && !awaits_boot(s, n))
         sim_fail(s, 19, "%s is still joining %u ms after it got anything", n->name, JOINING_MS_MAX);
 }
 
