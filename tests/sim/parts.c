@@ -259,13 +259,21 @@ static void read_by_name(struct sim *s, struct sim_node *n)
     }
 }
 
-void parts_turn(struct sim *s, struct sim_node *n)
+void parts_check_served(struct sim *s, struct sim_node *n)
 {
     struct parts queue;
+    if (n->consumes && n->consumer.job != NULL && parts_use_key(s, n, KEY_QUEUE, &queue) &&
+        parts_count(&queue) > 0)
+        sim_fail(s, 14, "a client of %s waits for an item although there is one", n->name);
+}
+
+void parts_turn(struct sim *s, struct sim_node *n)
+{
     if (n->consumes && n->consumer.job == NULL)
         end_wait(s, n);
-    else if (n->consumes && parts_use_key(s, n, KEY_QUEUE, &queue) && parts_count(&queue) > 0)
-        sim_fail(s, 14, "a client of %s waits for an item although there is one", n->name);
+    /* link_output() can merge an item. The node then takes another turn at once, and runs no command before the waiting one. */
+    if (n->consumes && !awaited_has_ready(&n->node->clients.awaited))
+        parts_check_served(s, n);
     if (n->node == NULL)
         return;
     note_own_writes(s, n);

@@ -59,6 +59,9 @@ bool applications_tell(struct sim *s, struct story *t);
 /* A client reads everything. */
 void parts_read(struct sim *s, struct sim_node *n);
 
+/* After node_turn(): no client may still wait for an item that is there. */
+void parts_check_served(struct sim *s, struct sim_node *n);
+
 /* After each turn: a client that has waited may have got something. */
 void parts_turn(struct sim *s, struct sim_node *n);
 

@@ -205,6 +205,7 @@ static bool take_turn(struct sim *s, struct sim_node *n)
     node_turn(n->node, now);
     if (!disk_survives(s, n))
         return false;
+    parts_check_served(s, n);
     network_flush(s, n);
     node_begin_replies(n->node);
     send_replies(s, n, now);
