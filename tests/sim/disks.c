@@ -239,6 +239,7 @@ void disk_take_image(struct sim *s, struct sim_node *n)
     memory_disk_copy(&n->disk.older, &n->disk.memory);
     memory_disk_crash(&n->disk.older, disk_crash_drawn(s));
     n->disk.older_taken = true;
+    n->disk.older_is_mixed = n->mixed.disk;
 }
 
 void disk_roll_back(struct sim *s, struct sim_node *n)
@@ -246,6 +247,7 @@ void disk_roll_back(struct sim *s, struct sim_node *n)
     sim_tell(s, "%s: its disk is an old one", n->name);
     memory_disk_copy(&n->disk.memory, &n->disk.older);
     memory_disk_crash(&n->disk.memory, MEMORY_KILL);
+    n->mixed.disk = n->disk.older_is_mixed;
     checker_disk_void(s, n);
     leader_disk_void(s, n);
 }

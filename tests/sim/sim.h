@@ -107,6 +107,7 @@ struct sim_disk {
     struct memory_disk memory;
     struct memory_disk older; /* an image of it as it was once */
     bool older_taken;
+    bool older_is_mixed; /* sim_mixed.disk at that time */
     struct memory_disk copy; /* as of a step at which the node is going to have died */
     bool dying; /* there will be such a step */
     enum memory_crash how; /* … and this becomes of it then */
