@@ -102,7 +102,7 @@ bool db_field_expire(struct db_elements *e, struct bytes name, uint64_t expires_
         return write_own_record(e, &rec, field.own.value);
     }
     /* Nodes of 0.4.0 know no such share. The sum replaces all shares, also those that have not arrived. */
-    if (!versions_allow(call->clients->mesh, record_format(&share), NULL, 0))
+    if (versions_know_older(call->clients->mesh, record_format(&share)))
         return elements_have_memory(e, db_elements_get(e, name, &shown)) &&
                write_own_record(e, &rec, shown.value);
     put_u64(deadline, rec.expires_ms);

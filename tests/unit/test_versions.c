@@ -35,3 +35,17 @@ PAIR_TEST(1, versions_before_0_3_0_are_refused)
     peer_close(&x);
     assert_true(refused);
 }
+
+/* The sum would replace the increments that have not arrived yet. */
+PAIR_TEST(1, versions_a_member_that_was_never_met_makes_no_counter_a_sum)
+{
+    struct pair *p = *state;
+    pair_start(p, 0);
+    struct node *n = p->nodes[0].node;
+    n->replica.has_peers = true;
+    assert_string_equal(pair_command(p, 0, "HSETEX other EX 100 FIELDS 1 f v"), "1");
+    assert_non_null(members_add(&n->mesh.members, bytes_text("unmet")));
+    assert_string_equal(pair_command(p, 0, "HINCRBY h f 5"), "5");
+    pair_command(p, 0, "HEXPIRE h 100 FIELDS 1 f");
+    assert_int_equal(store_format(n->replica.store), RECORD_FORMAT);
+}

@@ -23,6 +23,10 @@ struct mesh;
  * not store them, and says what to do. */
 bool versions_allow(const struct mesh *mesh, unsigned format, char *reason, size_t size);
 
+/* Returns true if a member is known to be unable to store this format. Unlike versions_allow(), it ignores the members that
+ * this node has never met. Use it if the older form of a write can lose data. */
+bool versions_know_older(const struct mesh *mesh, unsigned format);
+
 /* Returns true if this node may be linked to another one that can store this format. Otherwise, `reason` says why not.
  * name: the other node's. */
 bool versions_fit(const struct mesh *mesh, struct bytes name, unsigned format, char *reason,

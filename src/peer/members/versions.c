@@ -7,8 +7,9 @@
 #include <stdio.h>
 
 /* Returns a member that may be unable to store the format, or NULL. If the store has such records already, no older
- * member is linked, and one more record changes nothing. */
-static const struct member *versions_find_older(const struct mesh *mesh, unsigned format)
+ * member is linked, and one more record changes nothing. A member that this node has never met has the format 0. */
+static const struct member *versions_find_older(const struct mesh *mesh, unsigned format,
+                                                bool only_met)
 {
     if (format <= VERSIONS_FORMAT_MIN || format <= store_format(mesh->replica->store))
         return NULL;
@@ -17,15 +18,20 @@ static const struct member *versions_find_older(const struct mesh *mesh, unsigne
         return NULL;
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct member *m = mesh->members.list[i];
-        if (m->forgotten_ms == 0 && m->format < format)
+        if (m->forgotten_ms == 0 && m->format < format && (m->format != 0 || !only_met))
             return m;
     }
     return NULL;
 }
 
+bool versions_know_older(const struct mesh *mesh, unsigned format)
+{
+    return versions_find_older(mesh, format, true) != NULL;
+}
+
 bool versions_allow(const struct mesh *mesh, unsigned format, char *reason, size_t size)
 {
-    const struct member *m = versions_find_older(mesh, format);
+    const struct member *m = versions_find_older(mesh, format, false);
     if (m != NULL)
         snprintf(reason, size,
                  "%s %s simple-kv %s, which cannot store this write: upgrade it, or send "
