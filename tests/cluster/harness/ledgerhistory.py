@@ -71,11 +71,14 @@ class Rewinds(Operator):
         self.forget_moments(nodes)
         super().start_empty(nodes)
 
+    def is_on_disks(self, past):
+        return all(past.witnesses.intersection(nodes) for nodes in self.clusters.values())
+
     def any_moment(self):
-        """One that lies before a write, and that a node still has."""
-        if not any(past.witnesses for past in self.moments):
+        """One that lies before a write, and that the nodes still have."""
+        if not any(map(self.is_on_disks, self.moments)):
             self.write()
-        past = self.rng.choice([past for past in self.moments if past.witnesses])
+        past = self.rng.choice([past for past in self.moments if self.is_on_disks(past)])
         self.write()
         return past
 
@@ -409,7 +412,7 @@ class FullDiskOperator(HistoryOperator):
 class ShardHistoryOperator(Rewinds, ShardOperator):
     STEPS = dict.fromkeys(["rewind_over_reshard", "recover", "recover_over_reshard"], 1)
     MORE_STEPS = [*Rewinds.MORE_STEPS, "rewind", "rewind_some_keys", "rewind_to_backup", "preview", "replace_node",
-                  "recover_each_shard"]
+                  "recover_each_shard", "rewind_over_wipe"]
 
     def wait_whole(self):
         super().wait_whole()
@@ -428,6 +431,13 @@ class ShardHistoryOperator(Rewinds, ShardOperator):
         past = self.any_moment()
         self.move_slots()
         self.go_back([past.when], past.data)
+
+    def rewind_over_wipe(self):
+        """If one shard has lost the moment, the others must not go back alone."""
+        past = self.any_moment()
+        self.wipe()
+        self.write()
+        self.go_back([past.when], past.data, succeeds=None)
 
     def recover(self):
         """With the command of the guide."""
