@@ -135,10 +135,15 @@ static bool scan_has_flushes_of_base(const struct scan *c)
     return true;
 }
 
+static bool scan_knows_end_of_walk(const struct rewind_file *base)
+{
+    return !base->is_snapshot || base->header.kind == SEGMENT_BACKUP;
+}
+
 /* The walk of a snapshot has ended, as far as its content shows, once the journal has all that the walk has met. */
 static bool scan_walk_has_ended(struct scan *c, const struct rewind_file *base)
 {
-    if (!base->is_snapshot || base->header.kind == SEGMENT_BACKUP)
+    if (scan_knows_end_of_walk(base))
         return c->s.position >= base->needed;
     return c->s.stamp >= c->base_stamp && vector_covers_vector(&c->dropped, &c->base_dropped) &&
            scan_has_flushes_of_base(c) && (scan_covers(c, &c->base_records) || c->r->inexact);
@@ -167,7 +172,9 @@ static void scan_offer_cut(struct scan *c, uint32_t index)
 {
     struct stretch *s = &c->s;
     if (s->waiting != NO_FILE && scan_walk_has_ended(c, &c->files[s->waiting])) {
-        s->base = s->waiting;
+        /* A delete can remove the parts of a key while the walk is among them, and leave no trace in the snapshot. */
+        if (s->base == NO_FILE || scan_knows_end_of_walk(&c->files[s->waiting]))
+            s->base = s->waiting;
         s->waiting = NO_FILE;
         s->newest_ms = stamp_greater(s->newest_ms, c->base_ms);
     }

@@ -154,6 +154,49 @@ FIXTURE_TEST(rewind_uses_no_base_for_a_time_during_its_walk)
     memory_disk_close(&history);
 }
 
+/* The walk passes the key, and then misses the fields. So the snapshot has no trace of the delete. */
+FIXTURE_TEST(rewind_finds_the_fields_that_a_delete_has_hidden_from_a_snapshot)
+{
+    struct past *p = *state;
+    struct replica *r = &p->t.node->replica, loaded = {0};
+    struct record field = {.key = bytes_text("hash"), .kind = RECORD_FIELD}, found;
+    struct record delete = {.key = field.key, .tombstone = true};
+    static const char *const names[] = {"a", "b", "c"};
+    struct memory_disk history;
+    for (size_t i = 0; i < 3; i++) {
+        struct record rec = field;
+        rec.part = rec.value = bytes_text(names[i]);
+        assert_int_equal(replica_write(r, p->t.now, &rec), 0);
+    }
+    end_batch(p);
+    p->t.storage->config.snapshot_step_bytes = 1;
+    begin_snapshot(p);
+    memory_disk_init(&history, 1);
+    memory_disk_add(&history, "journal-0000000000000001",
+                    memory_file_bytes(stored_file(&p->t, "journal", 1)));
+    while (!p->t.storage->snapshot.dump.dump.cursor.in_parts) {
+        stored_finish(&p->t);
+        stored_turn(&p->t);
+    }
+    uint64_t before = p->t.now.wall_ms;
+    p->t.now.wall_ms += 10;
+    p->t.now.mono_ms += 10;
+    assert_int_equal(replica_write(r, p->t.now, &delete), 0);
+    end_batch(p);
+    p->rewind.history = &history.disk;
+    assert_int_equal(rewind_scan(&p->rewind, before), 0);
+    assert_int_equal(replica_init(&loaded, &r->config, &p->t.allocator.allocator, p->t.now), 0);
+    assert_int_equal(rewind_load(&p->rewind, &p->rewind.at, &loaded, p->t.now), 0);
+    struct store_cursor c;
+    uint32_t work = 0, fields = 0;
+    store_pass_begin(&c, loaded.store, STORE_RECORDS, 0, STORE_PARTITIONS);
+    while (store_pass_next(&c, &work, UINT32_MAX, &found))
+        fields += found.kind == RECORD_FIELD;
+    replica_close(&loaded);
+    memory_disk_close(&history);
+    assert_int_equal(fields, 3);
+}
+
 FIXTURE_TEST(rewind_corrects_the_stamps_of_a_clock_that_was_ahead)
 {
     struct past *p = *state;
