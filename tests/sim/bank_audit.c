@@ -47,17 +47,20 @@ static void audit_files(struct sim *s, const struct sim_node *n, struct memory_d
     struct storage_config config = n->disk.config;
     int left;
     config.read_only = true;
-    struct node *other = node_new(&n->config, &s->plain, sim_now(s, n));
-    CHECK(other != NULL && node_open_storage(other, &disk->disk, &config));
-    while ((left = storage_recover(other->storage, sim_now(s, n))) > 0) {
+    struct replica other = {0};
+    CHECK(replica_init(&other, &n->config, &s->plain, sim_now(s, n)) == 0);
+    struct storage *storage = storage_new(&other, &disk->disk, &config);
+    CHECK(storage != NULL);
+    while ((left = storage_recover(storage, sim_now(s, n))) > 0) {
     }
-    int64_t sum = bank_sum(other->replica.store);
+    int64_t sum = bank_sum(other.store);
     if (left != 0)
-        sim_fail(s, 27, "%s of %s cannot be loaded: %s", what, n->name, other->storage->reason);
+        sim_fail(s, 27, "%s of %s cannot be loaded: %s", what, n->name, storage->reason);
     else if (sum != 0)
         sim_fail(s, 27, "%s of %s has half of a request: the sum is %lld", what, n->name,
                  (long long)sum);
-    node_free(other);
+    storage_free(storage);
+    replica_close(&other);
     memory_disk_close(disk);
 }
 

@@ -48,6 +48,7 @@ void checker_reload(struct sim *s, const struct sim_node *n)
 {
     struct memory_disk copy;
     struct storage_config config = n->disk.config;
+    struct replica other = {0};
     int left;
     if (!is_written(n))
         return;
@@ -55,14 +56,16 @@ void checker_reload(struct sim *s, const struct sim_node *n)
     memory_disk_init(&copy, s->plan.seed);
     memory_disk_copy(&copy, &n->disk.memory);
     memory_disk_crash(&copy, MEMORY_KILL);
-    struct node *other = node_new(&n->config, &s->plain, sim_now(s, n));
-    CHECK(other != NULL && node_open_storage(other, &copy.disk, &config));
-    while ((left = storage_recover(other->storage, sim_now(s, n))) > 0) {
+    CHECK(replica_init(&other, &n->config, &s->plain, sim_now(s, n)) == 0);
+    struct storage *storage = storage_new(&other, &copy.disk, &config);
+    CHECK(storage != NULL);
+    while ((left = storage_recover(storage, sim_now(s, n))) > 0) {
     }
     if (left != 0)
-        sim_fail(s, 24, "the disk of %s cannot be loaded: %s", n->name, other->storage->reason);
+        sim_fail(s, 24, "the disk of %s cannot be loaded: %s", n->name, storage->reason);
     else
-        compare_stores(s, n, other->replica.store);
-    node_free(other);
+        compare_stores(s, n, other.store);
+    storage_free(storage);
+    replica_close(&other);
     memory_disk_close(&copy);
 }

@@ -69,12 +69,15 @@ static void read_from_disk(struct sim *s, struct sim_node *n, struct past *p,
     struct disk disk = d->disk;
     config.read_only = true;
     d->dials = (struct memory_dials){0};
-    struct node *other = node_new(&n->config, &s->plain, sim_now(s, n));
-    CHECK(other != NULL && node_open_storage(other, &d->disk, &config));
-    while (storage_recover(other->storage, sim_now(s, n)) > 0) {
+    struct replica other = {0};
+    CHECK(replica_init(&other, &n->config, &s->plain, sim_now(s, n)) == 0);
+    struct storage *storage = storage_new(&other, &d->disk, &config);
+    CHECK(storage != NULL);
+    while (storage_recover(storage, sim_now(s, n)) > 0) {
     }
-    pasts_read(&other->replica, &n->history.unshifted, p, records);
-    node_free(other);
+    pasts_read(&other, &n->history.unshifted, p, records);
+    storage_free(storage);
+    replica_close(&other);
     d->disk = disk;
     d->dials = dials;
 }
