@@ -105,6 +105,22 @@ PAIR_TEST(2, due_fields_leave_nothing_to_the_next_write)
     }
 }
 
+/* Otherwise the field that B adds in time would never expire. */
+PAIR_TEST(2, due_fields_leave_the_expiry_of_their_key_to_a_delete)
+{
+    struct pair *p = started(state);
+    pair_command(p, A, "HSETEX h PX 3000 FIELDS 1 f 1\nEXPIRE h 900");
+    pair_settle(p);
+    pair_cut(p, A, B);
+    assert_at(p, B, "HSET h g 1\nHLEN h", "1\n2");
+    pair_run(p, 3000);
+    assert_at(p, A, "HDEL h f", "0");
+    pair_heal(p, A, B);
+    pair_run(p, LONG_MS);
+    client_assert_both(p, "HLEN h", "1");
+    assert_string_not_equal(pair_command(p, A, "TTL h"), "-1");
+}
+
 PAIR_TEST(2, due_fields_that_two_nodes_increment_count_both)
 {
     struct pair *p = started(state);

@@ -139,7 +139,8 @@ static int end_due_hash(struct replica *r, struct moment now, const struct recor
         &(struct expiry){.expires_ms = last_ms, .stamp = store_parts_newest(r->store, key)});
 }
 
-/* Makes a key ready for a client's write of a part. *x: out, the expiry under which the client writes. */
+/* Makes a key ready for a client's write of a part. *x: out, the expiry under which the client writes.
+ * The delete of a due field creates no key, so it leaves the expiry (rule 4). */
 static int prepare_key(struct replica *r, struct moment now, struct record *part, struct expiry *x)
 {
     bool may_replace =
@@ -148,7 +149,7 @@ static int prepare_key(struct replica *r, struct moment now, struct record *part
     if (error != 0)
         return error;
     bool has_expiry = find_expiry_at(r, now, part, x);
-    if (has_expiry && (has_passed(x, now) || is_emptied(r, x))) {
+    if (has_expiry && (has_passed(x, now) || (!part->tombstone && is_emptied(r, x)))) {
         error = has_passed(x, now) ? end_life(r, now, part, x) : replica_clear_expiry(r, now, part);
         *x = (struct expiry){0};
         has_expiry = false;
