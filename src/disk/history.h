@@ -88,7 +88,7 @@ bool history_live_has_flush(const struct storage *s, uint64_t number);
 /* The same for any of its segments. */
 bool history_live_has_any_flush(const struct storage *s);
 
-/* Sets `has_flush` and `walked` of the listed files. Blocks: it reads the header of each segment. */
+/* Sets `has_flush` and `walked` of the listed files, and corrects `stamp_ms` of the bases. Blocks: it reads the header of each segment. */
 void history_find_flushes(struct storage *s);
 
 /* Sets `is_pinned`: of each span that a flush needs, for the files up to the flush. No file may be doomed. */

@@ -27,6 +27,9 @@ void history_find_flushes(struct storage *s)
         }
         f->has_flush |= is_last_chain && history_live_has_flush(s, f->name.number);
         bool is_read = history_read_header(s->disk, f, &header);
+        /* A later run can have linked the base. It then counts from that run on, and not from the time of its file. */
+        if (is_read && walking != NULL && header.position + f->bytes <= walking->name.needed)
+            walking->stamp_ms = stamp_greater(walking->stamp_ms, f->ended_ms);
         if (is_read && walking != NULL && header.position + f->bytes >= walking->name.needed) {
             walking->walked = f->name.number;
             walking = NULL;
@@ -36,6 +39,8 @@ void history_find_flushes(struct storage *s)
             files[before].name.number + 1 == f->name.number)
             files[before].has_flush |= !is_read || header.follows_flush;
     }
+    if (walking != NULL)
+        walking->stamp_ms = stamp_greater(walking->stamp_ms, s->recovery.begun.wall_ms);
 }
 
 /* Returns the number of the first segment of the data directory with a flush, from `next` on, or UINT64_MAX. */

@@ -146,6 +146,26 @@ TEST(storage_history_begins_at_once_with_the_files_that_a_start_finds)
     stored_close(&t);
 }
 
+/* The end of the snapshot's walk is not known in a later run, so the base counts only from the start of that run. */
+TEST(storage_history_reports_no_time_before_a_base_that_a_later_run_has_linked)
+{
+    struct stored t;
+    open_with_history(&t, PERIOD_MS);
+    put_value(&t, "key", bytes_text("value"));
+    assert_int_equal(storage_snapshot(t.storage), 0);
+    live_for(&t, MINUTE_MS);
+    uint64_t written_ms = t.disk.wall_ms = t.now.wall_ms;
+    put_value(&t, "key", bytes_text("another"));
+    t.config.history_bytes = 1;
+    for (int run = 0; run < 2; run++) {
+        stored_stop(&t);
+        assert_int_equal(stored_start(&t), 0);
+        live_for(&t, 5000);
+        assert_in_range(t.storage->history.oldest_ms, written_ms, written_ms + 1000);
+    }
+    stored_close(&t);
+}
+
 TEST(storage_history_of_deleted_files_stays_for_a_period_beside_a_new_chain)
 {
     struct stored t;
@@ -211,6 +231,41 @@ TEST(storage_history_reports_no_future_after_a_clock_that_was_ahead)
         live_for(&t, MINUTE_MS);
     }
     assert_in_range(covered_ms(&t), PERIOD_MS, 3 * PERIOD_MS);
+    stored_close(&t);
+}
+
+TEST(storage_history_reports_the_range_of_a_due_shift_only_while_it_is_due)
+{
+    struct stored t;
+    open_with_history(&t, PERIOD_MS);
+    put_value(&t, "key", bytes_text("value"));
+    live_for(&t, MINUTE_MS);
+    uint64_t oldest_ms = t.storage->history.oldest_ms;
+    t.node->replica.clock.due = (struct stamp_shift){.after = 2, .by = stamp_of_wall(5000)};
+    storage_step(t.storage, t.now);
+    assert_int_equal(t.storage->history.oldest_ms, oldest_ms - 5000);
+    t.node->replica.clock.due = (struct stamp_shift){0};
+    storage_step(t.storage, t.now);
+    assert_int_equal(t.storage->history.oldest_ms, oldest_ms);
+    stored_close(&t);
+}
+
+TEST(storage_history_dates_a_base_by_the_end_of_its_walk_however_slow_the_sync)
+{
+    struct stored t;
+    open_with_history(&t, PERIOD_MS);
+    t.storage->config.history_bytes = 1;
+    put_value(&t, "key", bytes_text("value"));
+    assert_int_equal(storage_snapshot(t.storage), 0);
+    while (t.storage->snapshot.dump.stage != DUMP_FILE_PUBLISHING) {
+        stored_finish(&t);
+        stored_turn(&t);
+    }
+    uint64_t walked_ms = t.now.wall_ms;
+    t.now.mono_ms += MINUTE_MS;
+    t.now.wall_ms += MINUTE_MS;
+    live_for(&t, 5000);
+    assert_int_equal(t.storage->history.oldest_ms, walked_ms);
     stored_close(&t);
 }
 
