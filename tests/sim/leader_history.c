@@ -304,6 +304,14 @@ static void run_in_model(struct history *h, struct request *r, struct model_call
     buffer_append(&h->texts, bytes_of("", 1));
 }
 
+/* Returns a stamp that a vector covers only together with the whole request. `last_write` excludes a paused script. */
+static uint64_t stamp_of_request(const struct replica *r)
+{
+    if (!r->request.paused)
+        return r->last_write;
+    return r->request.written != 0 ? r->request.written : r->clock.stamps.last + 1;
+}
+
 static void keep_write(struct sim *s, struct command_call *call, uint32_t number,
                        const struct model *after)
 {
@@ -320,7 +328,7 @@ static void keep_write(struct sim *s, struct command_call *call, uint32_t number
     h->requests[number].hides_tail = false;
     if (call->replica->log.term == 0)
         h->requests[number].unlogged =
-            (struct oplog_position){call->replica->origin, call->replica->last_write};
+            (struct oplog_position){call->replica->origin, stamp_of_request(call->replica)};
     h->written = number;
     check_may_run(s, number);
 }
