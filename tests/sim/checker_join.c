@@ -213,13 +213,17 @@ static void check_empty(struct sim *s, const struct sim_node *n, const struct si
 }
 
 /* A peer may have no keys left when n catches up with it, and write new ones once the two are cut off. Then n
- * need not wait for these. */
+ * need not wait for these. If that peer answers clients, n is no longer new, and waits for no other peer beyond its timeout. */
 static void note_empty_peers(struct sim *s, const struct sim_node *n)
 {
+    struct node_view *v = &s->checker->views[n->index];
     for (uint32_t i = 0; i < s->size && !n->node->mesh.is_new; i++) {
         const struct sim_node *m = &s->nodes[i];
-        if (m->node != NULL && is_linked_to(n, m) && store_live_count(m->node->replica.store) == 0)
-            s->checker->views[n->index].keys[i] = 0;
+        if (m->node == NULL || !is_linked_to(n, m) || store_live_count(m->node->replica.store) != 0)
+            continue;
+        v->keys[i] = 0;
+        if (!m->node->replica.joining)
+            memset(v->keys, 0, sizeof v->keys);
     }
 }
 
