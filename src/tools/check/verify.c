@@ -126,7 +126,8 @@ static int verify_directory(const struct options *o)
     else
         status = recover(&r, &disk, o);
     if (status == VERIFY_UNREADABLE && faccessat(disk.directory, "dump.rdb", F_OK, 0) == 0)
-        fprintf(stderr, "simple-kv: to verify the dump of Redis, run simple-kv check \"%s/dump.rdb\"\n",
+        fprintf(stderr,
+                "simple-kv: to verify the dump of Redis, run simple-kv check \"%s/dump.rdb\"\n",
                 o->check);
     replica_close(&r);
     file_disk_close(&disk);
