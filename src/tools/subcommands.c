@@ -2,8 +2,6 @@
 
 #include "shared/tool.h"
 
-#include <stdlib.h>
-
 extern const struct subcommand backup_subcommand, restore_subcommand, export_subcommand,
     import_subcommand, rewind_subcommand, move_subcommand, reshard_subcommand, check_subcommand,
     gateway_subcommand, healthcheck_subcommand;
@@ -20,21 +18,6 @@ static const struct subcommand *const SUBCOMMANDS[] = {&backup_subcommand,
                                                        &healthcheck_subcommand,
                                                        NULL};
 
-static const char COMMON_USAGE[] =
-    "\n"
-    "Environment:\n"
-    "  KV_NODES          the cluster: node1=host:port,node2=host:port… or host:port,host:port…\n"
-    "                    (default: localhost:8080)\n"
-    "  KV_PASSWORD_FILE  file with the password\n"
-    "  KV_USER           user to log in as (default: default)\n"
-    "  KV_CA             certificate of the nodes' authority; if set, all connections use TLS\n"
-    "  KV_CERT           certificate of this client, followed by its private key\n"
-    "  KV_CERT_KEY       the private key of KV_CERT, if it is in another file\n"
-    "  KV_TIMEOUT        seconds that a node may take to answer (default: 5)\n"
-    "\n"
-    "Exit status: 0 ok, 1 refused or failed, 2 usage, 3 cannot connect, 4 a server answered with "
-    "an error\n";
-
 const struct subcommand *subcommands_find(const char *name)
 {
     const struct subcommand *const *at = SUBCOMMANDS;
@@ -49,37 +32,7 @@ void subcommands_print(FILE *out)
         fprintf(out, "  %-12s %s\n", (*at)->name, (*at)->summary);
 }
 
-static bool asks_for_help(char **arguments)
-{
-    for (; *arguments != NULL && strcmp(*arguments, "--") != 0; arguments++) {
-        if (strcmp(*arguments, "--help") == 0 || strcmp(*arguments, "-h") == 0)
-            return true;
-    }
-    return false;
-}
-
 int subcommands_run(const struct subcommand *command, char **arguments)
 {
-    const char *cli = getenv("SIMPLE_KV_CLI");
-    if (command->usage != NULL && asks_for_help(arguments)) {
-        printf("%s%s", command->usage, COMMON_USAGE);
-        return 0;
-    }
-    struct tool *t = calloc(1, sizeof *t);
-    if (t == NULL) {
-        fputs("simple-kv: out of memory\n", stderr);
-        return STATUS_FAILED;
-    }
-    t->command = command;
-    t->words = arguments;
-    t->allocator = allocator_of_c_library();
-    t->cli = cli != NULL ? cli : "kv-cli";
-    t->speaker = cli != NULL ? cli + strspn(cli, "./") : "simple-kv";
-    tool_begin(t);
-    int status = command->usage != NULL ? tool_read_arguments(t, arguments) : 0;
-    status = status != 0 ? status : command->run(t);
-    tool_end(t);
-    free(t->nodes);
-    free(t);
-    return status;
+    return tool_run(command, arguments);
 }

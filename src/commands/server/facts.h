@@ -66,7 +66,7 @@ struct saving_state {
     bool is_running, has_failed;
 };
 
-/* saving.c */
+/* saving_state.c */
 struct saving_state saving_state_of(const struct clients *clients, bool of_leader_port);
 
 /* slots.c: prints the facts about the shards. */

@@ -5,8 +5,6 @@
 #include "cargo.h"
 #include "old_nodes.h"
 
-#include "kv/tools/subcommands.h"
-
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
@@ -121,5 +119,5 @@ static int route_choose_task(struct tool *t)
 int route_run(char **arguments)
 {
     static const struct subcommand ROUTE = {.name = "restore", .run = route_choose_task};
-    return subcommands_run(&ROUTE, arguments);
+    return tool_run(&ROUTE, arguments);
 }

@@ -46,6 +46,9 @@ struct subcommand {
     int (*run)(struct tool *t); /* returns the exit status */
 };
 
+/* arguments: those after the name, up to a NULL; the array is changed. Returns the exit status. */
+int tool_run(const struct subcommand *command, char **arguments);
+
 /* --- messages (messages.c). Each is one text, to which a newline is added ---------------------- */
 
 /* Control characters other than newlines are escaped. */

@@ -1,0 +1,38 @@
+/* How far the saves are, for INFO and LASTSAVE. */
+#include "facts.h"
+
+#include "kv/client/clients.h"
+#include "kv/data/replica.h"
+#include "kv/disk/storage.h"
+
+static struct saving_state state_of_node(const struct clients *clients)
+{
+    const struct rdb_saves *d = &clients->rdb_saves;
+    const struct storage *s = clients->storage;
+    if (d->name != NULL || s == NULL)
+        return (struct saving_state){.last_s = d->last_s,
+                                     .changes = rdb_saves_changes(d, clients->replica),
+                                     .count = d->count,
+                                     .is_running = d->ended < d->wanted,
+                                     .has_failed = d->succeeded < d->ended};
+    return (struct saving_state){
+        .last_s = s->snapshot.last_saved_ms / 1000,
+        .changes = clients->replica->changed_records - s->snapshot.saved_records,
+        .count = s->snapshots,
+        .is_running = s->snapshot.wanted || s->snapshot.dump.stage != DUMP_FILE_NONE,
+        .has_failed = storage_snapshot_has_failed(s)};
+}
+
+struct saving_state saving_state_of(const struct clients *clients, bool of_leader_port)
+{
+    const struct save_round *r = &clients->save_round;
+    struct saving_state state = state_of_node(clients);
+    if (state.last_s == 0)
+        state.last_s = clients->replica->started.wall_ms / 1000;
+    if (of_leader_port && r->succeeded < r->begun) {
+        state.last_s = r->last_s;
+        state.is_running |= r->ended < r->begun;
+        state.has_failed |= r->succeeded < r->ended;
+    }
+    return state;
+}
