@@ -14,8 +14,11 @@
 #define SERIES_MS    60000u
 #define SERIES_TIMES 10u
 
-/* A flush that arrives later has not come by the stream. */
+/* A record that arrives later has not come by the stream. */
 #define LATE_MS 1000u
+
+/* An idle node writes no marks, so such a silence of its peers counts only if a late record ends it. */
+#define APART_MS 5000u
 
 /* Older segments may lack the flag is_unsharded. */
 #define UNSHARDED_FLAG_FORMAT 7u
@@ -36,6 +39,9 @@ struct stretch {
     uint64_t stamp, written; /* as in a cut */
     uint64_t origin; /* of the run that has written the last segment */
     bool was_down; /* at the target */
+    bool was_apart; /* as in a cut, for `at` */
+    uint64_t heard; /* the greatest entry of another node at the last mark */
+    uint64_t missed; /* the oldest record since that mark that may show was_apart; 0 = none */
     bool is_of_shard; /* as in a cut */
     uint64_t newest_ms; /* the node is known to have run until then */
     uint64_t restored; /* older records come from a backup, whose vector need not cover them */
@@ -204,6 +210,7 @@ static void scan_offer_cut(struct scan *c, uint32_t index)
     if (s->stamp <= c->target) {
         c->r->nearest = s->at = s->newest;
         s->at_early = c->early;
+        s->was_apart = false;
         buffer_truncate(&c->r->at_sources, 0);
         buffer_append(&c->r->at_sources, buffer_bytes(&c->sources));
     }
@@ -242,6 +249,7 @@ static void scan_end_stretch(struct scan *c, bool is_present)
     if (s->at.found && (c->target == UINT64_MAX || stamp_wall_ms(c->target) <= span.newest_ms)) {
         r->at = s->at;
         r->at.was_away = s->was_down;
+        r->at.was_apart = s->was_apart;
         c->at_early = s->at_early;
     }
 }
@@ -254,6 +262,24 @@ static void scan_note_fault(struct scan *c, const struct rewind_file *f, const c
 }
 
 /* --- entries ------------------------------------------------------------------------------- */
+
+static bool is_long_before(uint64_t stamp, uint64_t later)
+{
+    return stamp_wall_ms(stamp) + APART_MS < stamp_wall_ms(later);
+}
+
+/* A catch-up has only the last record of each key. So one from after the target can hide a write from before it. The log
+ * has all writes. */
+static void scan_note_missed(struct scan *c, const struct record *rec, uint64_t stamp)
+{
+    struct stretch *s = &c->s;
+    if (c->target == UINT64_MAX || (c->reads_note && stamp > c->target))
+        return;
+    if ((s->missed == 0 || stamp < s->missed) &&
+        (is_long_before(s->heard, c->target) || is_long_before(stamp, c->target)) &&
+        rec->origin != s->origin && !vector_covers(&c->r->vector, rec->origin, rec->stamp))
+        s->missed = stamp;
+}
 
 /* FLUSHALL writes a record for each database, in their order and at once. */
 static void scan_take_flush(struct scan *c, const struct record *rec, uint64_t stamp)
@@ -277,6 +303,8 @@ static void scan_take_flush(struct scan *c, const struct record *rec, uint64_t s
                                   .is_committed = c->reads_note,
                                   .before = c->s.newest};
         f.before.left_out = c->records - c->s.newest_records;
+        f.before.was_apart =
+            !f.is_committed && is_long_before(c->s.heard, stamp); /* if it is late */
         f.sources_at = buffer_size(&c->r->flush_sources);
         buffer_append(&c->r->flush_sources, buffer_bytes(&c->sources));
         f.sources_bytes = buffer_size(&c->r->flush_sources) - f.sources_at;
@@ -321,6 +349,8 @@ static int scan_take_record(void *scan, const struct record *rec)
     }
     /* The nodes write the other cluster records by themselves, also in a cluster that no client has used. */
     bool is_data = rec->kind != RECORD_CLUSTER || record_is_library(rec) || record_is_acl(rec);
+    if (is_data)
+        scan_note_missed(c, rec, stamp);
     int error = is_data ? vector_advance(&c->writers, rec->origin, stamp) : 0;
     return error != 0 || rec->drop ? error : vector_advance(&c->pending, rec->origin, rec->stamp);
 }
@@ -365,9 +395,22 @@ static void scan_mark_flushes(struct scan *c, uint64_t own_origin)
     for (; c->marked_flushes < buffer_size(all); c->marked_flushes += sizeof(struct rewind_flush)) {
         struct rewind_flush *f = (void *)(all->data + all->start + c->marked_flushes);
         uint64_t ms = stamp_wall_ms(f->stamp);
-        f->before.was_away = f->origin != own_origin && (ms + LATE_MS < stamp_wall_ms(c->s.stamp) ||
-                                                         ms < vector_get(&c->runs, own_origin) ||
-                                                         !scan_covers(c, &c->pending));
+        bool is_late =
+            ms + LATE_MS < stamp_wall_ms(c->s.stamp) || ms < vector_get(&c->runs, own_origin);
+        f->before.was_away = f->origin != own_origin && (is_late || !scan_covers(c, &c->pending));
+        f->before.was_apart &= f->origin != own_origin && is_late;
+    }
+}
+
+static void scan_mark_peers(struct scan *c)
+{
+    struct stretch *s = &c->s;
+    s->was_apart |= s->missed != 0 && stamp_wall_ms(s->missed) + LATE_MS < stamp_wall_ms(s->stamp);
+    s->missed = 0;
+    for (uint32_t i = 0; i < c->mark_vector.count; i++) {
+        const struct vector_entry *e = &c->mark_vector.entries[i];
+        if (vector_get(&c->runs, e->origin) == 0)
+            s->heard = stamp_greater(s->heard, scan_corrected(c, e->stamp));
     }
 }
 
@@ -384,6 +427,7 @@ static int scan_take_mark(struct scan *c, const struct mark *m, uint32_t index)
     if (error == 0)
         error = scan_take_vectors(c, &c->mark_vector, &c->mark_dropped);
     scan_mark_flushes(c, f->header.origin);
+    scan_mark_peers(c);
     /* This node has started from a backup, and has not fetched it from a peer. */
     if (is_first && c->r->start == REWIND_START_UNKNOWN && c->s.restored != 0 &&
         !c->has_old_record) {

@@ -22,6 +22,8 @@ struct rewind_cut {
     bool found;
     bool exact; /* the vector covers all earlier records */
     bool was_away; /* the node was down at the target, or has got the flush late */
+    bool
+        was_apart; /* a later catch-up shows that it may have lacked seconds of its peers' writes */
     bool is_of_shard; /* the node has never run without --shards */
     uint32_t base, last; /* indexes of the first and the last file to read */
     uint64_t position; /* in the journal, after a mark or a header */

@@ -36,6 +36,16 @@ void account_command(const struct search *s, const char *indent, const struct ch
     account_print_command(s, indent, &command);
 }
 
+/* Returns what means this state if its chain is given alone. */
+static const char *account_when(const struct search *s, const struct shard_search *shard,
+                                const struct offer *o, char text[WHEN_TEXT_BYTES])
+{
+    if (o->is_short)
+        return "latest";
+    return o->lacks_flush ? when_text(stamp_wall_ms(shard->flush.stamp) - 1, text)
+                          : search_when(s, text);
+}
+
 /* --- a choice ------------------------------------------------------------------------------ */
 
 void account_of_early_end(const struct search *s, const struct shard_search *shard)
@@ -46,7 +56,12 @@ void account_of_early_end(const struct search *s, const struct shard_search *sha
     double early_s = (double)shard->early_ms / 1000;
     results_for_each (struct rewind_fault, f, &c->rewind.faults)
         last = f;
-    if (shard->broken == NULL)
+    if (shard->may_be_idle)
+        tool_say("warning    this ends %.3f s early: the files of %s end at %s. Nothing is lost if "
+                 "shard %s had no writes between, but they cannot show that",
+                 early_s, account_name(c, path),
+                 when_text(search_wanted_ms(s, shard) - shard->early_ms, text), shard->name);
+    else if (shard->broken == NULL)
         tool_say("warning    this ends %.3f s early: the files of %s end at %s, and those that go "
                  "further lack its writes",
                  early_s, account_name(c, path),
@@ -63,23 +78,39 @@ void account_of_early_end(const struct search *s, const struct shard_search *sha
         tool_say("warning      %s %s", last->name, last->what);
 }
 
+void account_of_absence(const struct shard_search *shard)
+{
+    const struct chain *c = shard->best->chain;
+    const char *other = c->all->place->elsewhere;
+    char path[FILE_DISK_PATH_BYTES], text[WHEN_TEXT_BYTES];
+    tool_say(
+        "warning    %s was down or cut off then, and may lack what other nodes wrote after %s. "
+        "For these writes, run this on the machine of %s",
+        account_name(c, path), when_text(stamp_wall_ms(shard->best->cut.written), text),
+        other != NULL ? other : "another node");
+}
+
 static void account_of_cut(const struct search *s, const struct shard_search *shard)
 {
     const struct rewind_cut *cut = &shard->best->cut;
     const struct chain *c = shard->best->chain;
     uint64_t wanted_ms = search_wanted_ms(s, shard), reached_ms = stamp_wall_ms(cut->written);
     bool is_flush = shard->flush.origin != 0;
+    bool was_apart = search_was_apart(shard);
     char text[WHEN_TEXT_BYTES];
+    if (was_apart)
+        account_of_absence(shard);
     if (search_ends_early(shard))
         account_of_early_end(s, shard);
-    else if (cut->left_out > 0)
+    else if (cut->left_out > 0 && !was_apart)
         tool_say(
             "warning    this is %.3f s early, and lacks %" PRIu64 " earlier record%s: the node has "
             "no exact state between; another node%s may come closer%s",
             wanted_ms > reached_ms ? (double)(wanted_ms - reached_ms) / 1000 : 0, cut->left_out,
-            cut->left_out == 1 ? "" : "s", shard->inexact ? "" : " or --inexact",
+            cut->left_out == 1 ? "" : "s",
+            shard->inexact || !c->rewind.has_inexact ? "" : " or --inexact",
             is_flush ? ". Nothing is lost if only the flush's own MULTI or script is missing" : "");
-    if (cut->was_away)
+    if (cut->was_away && !was_apart)
         tool_say("warning    the node %s; another node may have later writes",
                  is_flush ? "has got the flush late" : "was not running at that time");
     if (!c->is_running && wanted_ms > c->rewind.ended_ms && !search_ends_early(shard))
@@ -112,8 +143,7 @@ static const struct chain *find_other_cluster(const struct shard_search *shard)
     return NULL;
 }
 
-uint32_t account_of_choice(const struct search *s, const struct shard_search *shard,
-                           const char *when)
+uint32_t account_of_choice(const struct search *s, const struct shard_search *shard)
 {
     const struct chain *best = shard->best->chain, *other = find_other_cluster(shard);
     char text[WHEN_TEXT_BYTES], own[FILE_DISK_PATH_BYTES], path[FILE_DISK_PATH_BYTES];
@@ -137,8 +167,13 @@ uint32_t account_of_choice(const struct search *s, const struct shard_search *sh
                  "such keys afterwards:",
                  account_name(c, path), account_name(best, own));
         account_command(s, "warning      ", c,
-                        (struct recall_command){.when = shard->offers[i].is_short ? "latest" : when,
-                                                .options = "--keep-new --match PATTERN"});
+                        (struct recall_command){
+                            .when = account_when(s, shard, &shard->offers[i], text),
+                            .shard = shard->name,
+                            .options = shard->offers[i].cut.was_apart ? "--inexact --match PATTERN"
+                                                                      : "--match PATTERN",
+                            .is_additional = true,
+                            .only_adds = true});
         sides++;
     }
     return sides;
@@ -170,30 +205,59 @@ void account_of_lack(const struct search *s, const struct shard_search *shard,
                  when_text(s->target_ms, text));
 }
 
-/* With folders of several shards, the command keeps what was chosen for the others. */
-static int account_pick(struct search *s, const struct shard_search *shard, const struct offer *o,
-                        const char *when)
+static bool is_an_end(const struct candidate *c)
 {
-    struct recall_command command = {.when = o->is_short ? "latest" : when};
-    if (s->shard_count == 1 || o->is_short || o->chain->all->place->is_node) {
-        account_command(s, "             ", o->chain, command);
+    return c->standing == STANDING_BEST || c->standing == STANDING_RIVAL;
+}
+
+/* Returns the chain of another shard that goes with `picked`: the chosen one, or the only end of the same time. NULL = the
+ * next run must look at all its chains again. */
+static const struct chain *find_companion(const struct shard_search *other,
+                                          const struct rewind *picked)
+{
+    const struct chain *found = NULL;
+    size_t count = 0;
+    if (other->verdict == VERDICT_TAKEN)
+        return other->best->chain;
+    for (size_t i = 0; i < other->candidate_count; i++) {
+        const struct chain *c = other->offers[i].chain;
+        if (is_an_end(&other->candidates[i]) && c->rewind.begun_ms <= picked->ended_ms &&
+            picked->begun_ms <= c->rewind.ended_ms) {
+            found = c;
+            count++;
+        }
+    }
+    return count == 1 ? found : NULL;
+}
+
+/* With folders of several shards, a moment needs them all. A flush is one shard's own. */
+static int account_pick(struct search *s, const struct shard_search *shard, const struct offer *o)
+{
+    char text[WHEN_TEXT_BYTES];
+    if (s->shard_count == 1 || s->wants_flush || o->chain->all->place->is_node) {
+        account_command(s, "             ", o->chain,
+                        (struct recall_command){.when = account_when(s, shard, o, text),
+                                                .shard = s->shard_count > 1 ? shard->name : NULL});
         return 0;
     }
     char(*paths)[FILE_DISK_PATH_BYTES] =
-        allocator_zalloc(&s->allocator, s->shard_count * sizeof *paths);
+        allocator_zalloc(&s->allocator, SHARDS_MAX * sizeof *paths);
     const char *from[SHARDS_MAX + 1] = {0};
     size_t count = 0;
     if (paths == NULL)
         return -ENOMEM;
-    for (const struct shard_search *each = s->shards; each != NULL && count < SHARDS_MAX;
-         each = each->next) {
-        if (each == shard || each->verdict == VERDICT_TAKEN) {
-            from[count] = chain_path(each == shard ? o->chain : each->best->chain, paths[count]);
-            count++;
+    for (const struct shard_search *each = s->shards; each != NULL; each = each->next) {
+        const struct chain *only =
+            each == shard ? o->chain : find_companion(each, &o->chain->rewind);
+        shard_for_each_chain (c, each) {
+            if ((only == NULL || c == only) && count < SHARDS_MAX) {
+                from[count] = chain_path(c, paths[count]);
+                count++;
+            }
         }
     }
-    command.from = from;
-    account_print_command(s, "             ", &command);
+    account_print_command(s, "             ",
+                          &(struct recall_command){.when = search_when(s, text), .from = from});
     allocator_free(&s->allocator, paths);
     return 0;
 }
@@ -208,15 +272,14 @@ static const char *fork_reason(enum verdict verdict)
     return "the nodes were apart, and neither side is clearly the greater one";
 }
 
-int account_of_fork(struct search *s, const struct shard_search *shard, const char *when,
+int account_of_fork(struct search *s, const struct shard_search *shard,
                     char reason[RECALL_REASON_BYTES])
 {
     char path[FILE_DISK_PATH_BYTES], text[WHEN_TEXT_BYTES];
     for (size_t i = 0; i < shard->candidate_count; i++) {
         const struct offer *o = &shard->offers[i];
-        enum standing standing = shard->candidates[i].standing;
         uint64_t keys, end_ms = shard->candidates[i].moment_ms;
-        if (standing != STANDING_BEST && standing != STANDING_RIVAL)
+        if (!is_an_end(&shard->candidates[i]))
             continue;
         s->reason = o->chain->all->reason;
         int error = rewound_count(o->chain, &o->cut, s->now, &keys);
@@ -225,7 +288,7 @@ int account_of_fork(struct search *s, const struct shard_search *shard, const ch
         tool_say("history    %s ends at '%s', with %" PRIu64 " key%s. To take it:",
                  account_name(o->chain, path), when_text(end_ms, text), keys, keys == 1 ? "" : "s");
         s->reason = "out of memory";
-        if ((error = account_pick(s, shard, o, when)) != 0)
+        if ((error = account_pick(s, shard, o)) != 0)
             return error;
     }
     snprintf(reason, RECALL_REASON_BYTES, "%s; choose one of the commands above",

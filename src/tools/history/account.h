@@ -4,13 +4,14 @@
 
 #include "search.h"
 
-/* Prints the moment of the best state, and all warnings about it. Returns the number of sides that it leaves out.
- * when: for the commands. */
-uint32_t account_of_choice(const struct search *s, const struct shard_search *shard,
-                           const char *when);
+/* Prints the moment of the best state, and all warnings about it. Returns the number of sides that it leaves out. */
+uint32_t account_of_choice(const struct search *s, const struct shard_search *shard);
 
 /* Says how early the best state ends, and why. */
 void account_of_early_end(const struct search *s, const struct shard_search *shard);
+
+/* For search_was_apart(): says what the best state may lack, and where to get it. */
+void account_of_absence(const struct shard_search *shard);
 
 /* For VERDICT_NONE: prints the histories, and writes which moment they lack. */
 void account_of_lack(const struct search *s, const struct shard_search *shard,
@@ -18,7 +19,7 @@ void account_of_lack(const struct search *s, const struct shard_search *shard,
 
 /* For the other refusals: prints each end with its keys and the command that picks it, and writes the reason. Loads each end
  * for that, and returns like chain_load(). */
-int account_of_fork(struct search *s, const struct shard_search *shard, const char *when,
+int account_of_fork(struct search *s, const struct shard_search *shard,
                     char reason[RECALL_REASON_BYTES]);
 
 /* Prints a command in one line, after `indent`. It takes the history of only this chain, or of its node. */

@@ -251,14 +251,31 @@ static size_t size_of_side(struct contest all, const struct candidate *a, const 
     return count;
 }
 
+/* Counts the nodes that `a` was linked with at its end, in runs that `b` has never heard of; and `a` itself. */
+static size_t count_linked_nodes(const struct candidate *a, const struct candidate *b)
+{
+    uint64_t end_ms = 0;
+    size_t count = 1;
+    sources_for_each (s, a)
+        end_ms = stamp_greater(end_ms, stamp_wall_ms(s->known));
+    sources_for_each (s, a) {
+        count += s->run_ms == 0 && !oplog_is_term(s->origin) &&
+                 stamp_wall_ms(s->known) + CHOICE_SILENCE_MS >= end_ms &&
+                 vector_get(b->heard, s->origin) == 0;
+    }
+    return count;
+}
+
 /* It takes a majority to commit. So if the side with the older log has as many disks, the newer log may be that of a clone. */
 static bool wins_clearly(struct contest all, const struct candidate *best,
                          const struct candidate *rival)
 {
-    size_t theirs = size_of_side(all, rival, best);
-    return size_of_side(all, best, rival) > theirs ||
-           (theirs < 2 && oplog_is_before(log_of(rival), log_of(best))) ||
-           !lacks_much_of(best, rival) || have_met_again(all, best, rival);
+    size_t ours = size_of_side(all, best, rival), theirs = size_of_side(all, rival, best);
+    size_t linked = count_linked_nodes(rival, best); /* not every node has a copy */
+    bool is_greater = ours > theirs || (theirs < 2 && oplog_is_before(log_of(rival), log_of(best)));
+    bool is_matched = linked >= 2 && linked >= ours && linked >= count_linked_nodes(best, rival);
+    return (is_greater && !is_matched) || !lacks_much_of(best, rival) ||
+           have_met_again(all, best, rival);
 }
 
 static enum verdict judge_rivals(struct contest all, const struct candidate *best)

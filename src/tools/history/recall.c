@@ -74,7 +74,9 @@ static int recall_spare_shards(struct recall *r, const struct search *s)
         const struct chain *holder = shard->chains;
         shard_for_each_chain (c, shard)
             holder = flushes_find_same(holder, &shard->flush) != NULL ? holder : c;
-        account_command(s, "  ", holder, (struct recall_command){.when = r->when});
+        account_command(
+            s, "  ", holder,
+            (struct recall_command){.when = r->when, .shard = shard->name, .is_additional = true});
     }
     return RECALL_DONE;
 }
@@ -108,14 +110,24 @@ static int recall_choose(struct search *s, struct shard_search *shard)
     return search_choose(s, shard, false);
 }
 
+static bool lacks_consent(const struct search *s, const struct shard_search *shard)
+{
+    return !s->request->inexact &&
+           (shard->inexact || search_ends_early(shard) || search_was_apart(shard));
+}
+
 static int recall_get_consent(struct recall *r, const struct search *s,
                               const struct shard_search *shard)
 {
     const struct recall_request *request = s->request;
     const char *name = s->shard_count > 1 ? shard->name : "";
-    if (request->inexact || (!shard->inexact && !search_ends_early(shard)))
+    if (!lacks_consent(s, shard))
         return RECALL_DONE;
     r->needs_consent = true;
+    if (search_was_apart(shard) && !request->can_consent) {
+        account_of_absence(shard);
+        return recall_refuse(r, name, "this history may lack writes; to lose them, add --inexact");
+    }
     if (shard->inexact) {
         tool_say("No state near that moment is known to have only whole requests, as after the "
                  "loss of a node.");
@@ -125,9 +137,21 @@ static int recall_get_consent(struct recall *r, const struct search *s,
         tool_say("So this takes the data as the applications saw it.");
     } else if (!request->can_consent) {
         account_of_early_end(s, shard);
-        return recall_refuse(r, name, "files are missing; to accept the early end, add --inexact");
+        return recall_refuse(r, name, "%s; to accept the early end, add --inexact",
+                             shard->may_be_idle ? "its files end earlier" : "files are missing");
     }
     return RECALL_DONE;
+}
+
+/* True if -n names another shard, which has a history here. That one needs this shard only if slots have moved, and the
+ * plan notices that. */
+static bool is_bystander(const struct search *s, const struct shard_search *shard)
+{
+    for (const struct shard_search *named = s->shards; named != NULL; named = named->next) {
+        if (s->request->shard != NULL && strcmp(named->name, s->request->shard) == 0)
+            return named != shard;
+    }
+    return false;
 }
 
 /* A shard without a state at a time may not have existed yet. The slots of the others will show that. */
@@ -135,10 +159,14 @@ static int recall_judge(struct recall *r, struct search *s, const struct shard_s
                         struct recall_shard *result)
 {
     char reason[RECALL_REASON_BYTES];
+    if (is_bystander(s, shard) && (shard->verdict != VERDICT_TAKEN || lacks_consent(s, shard))) {
+        result->fate = RECALL_SPARED;
+        return RECALL_DONE;
+    }
     if (shard->verdict == VERDICT_TAKEN)
         return recall_get_consent(r, s, shard);
     if (shard->verdict != VERDICT_NONE) {
-        int error = account_of_fork(s, shard, r->when, reason);
+        int error = account_of_fork(s, shard, reason);
         return error != 0 ? error
                           : recall_refuse(r, s->shard_count > 1 ? shard->name : "", "%s", reason);
     }
@@ -187,14 +215,89 @@ static int recall_load(struct recall *r, struct search *s, const struct shard_se
         return RECALL_DONE;
     }
     r->backup_count++;
-    result->sides_left_out = account_of_choice(s, shard, r->when);
+    result->sides_left_out = account_of_choice(s, shard);
+    return RECALL_DONE;
+}
+
+/* --- the slots ----------------------------------------------------------------------------- */
+
+static bool recall_lacks_slots(const struct recall *r)
+{
+    uint8_t slots[SHARD_SLOTS] = {0};
+    for (const struct recall_shard *s = r->shards; s < r->shards + r->shard_count; s++) {
+        for (uint32_t slot = 0; slot < SHARD_SLOTS && s->fate == RECALL_REWOUND; slot++)
+            slots[slot] |= s->slots[slot];
+    }
+    return memchr(slots, 0, SHARD_SLOTS) != NULL;
+}
+
+/* A node without writes finishes no file. So the copy of an idle shard ends before a moment that other shards have. */
+static int recall_add_idle_shards(struct recall *r, struct search *s)
+{
+    int outcome = RECALL_DONE;
+    if (r->backup_count == 0 || !recall_lacks_slots(r))
+        return outcome;
+    recall_for_each (shard, result, r, s) {
+        if (outcome != RECALL_DONE || result->fate != RECALL_HAD_NO_SLOTS ||
+            shard->verdict != VERDICT_NONE)
+            continue;
+        shard->may_be_idle = true;
+        result->fate = RECALL_REWOUND;
+        outcome = recall_choose(s, shard);
+        if (outcome == RECALL_DONE)
+            outcome = recall_judge(r, s, shard, result);
+        if (outcome == RECALL_DONE && result->fate == RECALL_REWOUND)
+            outcome = recall_load(r, s, shard, result);
+    }
+    return outcome;
+}
+
+/* If a later state of another shard has some slots of this one, then this one has lived on after its files, and has given
+ * them away. Returns that shard, or NULL; also if later states have all its slots, so that nothing is lost. */
+static const struct shard_search *find_heir(const struct recall *r, const struct search *s,
+                                            const struct shard_search *shard,
+                                            const uint8_t slots[SHARD_SLOTS])
+{
+    const struct shard_search *heir = NULL;
+    uint8_t kept[SHARD_SLOTS];
+    memcpy(kept, slots, sizeof kept);
+    recall_for_each (other, result, r, s) {
+        if (result->fate != RECALL_REWOUND || other->best->cut.stamp <= shard->best->cut.stamp)
+            continue;
+        for (uint32_t slot = 0; slot < SHARD_SLOTS; slot++) {
+            heir = slots[slot] && result->slots[slot] ? other : heir;
+            kept[slot] = kept[slot] && !result->slots[slot];
+        }
+    }
+    return memchr(kept, 1, sizeof kept) != NULL ? heir : NULL;
+}
+
+/* For latest. With a time, the end of the files shows the same. */
+static int recall_find_stale_shards(struct recall *r, const struct search *s)
+{
+    char text[WHEN_TEXT_BYTES];
+    recall_for_each (shard, result, r, s) {
+        bool has_ended = result->fate == RECALL_REWOUND && !shard->best->chain->is_running;
+        const struct shard_search *heir = has_ended ? find_heir(r, s, shard, result->slots) : NULL;
+        if (heir == NULL)
+            continue;
+        uint64_t end_ms = stamp_wall_ms(shard->best->cut.stamp);
+        tool_say(
+            "warning    shard %s ends %.3f s early, at %s: its files lack a reshard that those "
+            "of shard %s have, and so its later writes",
+            shard->name, (double)(stamp_wall_ms(heir->best->cut.stamp) - end_ms) / 1000,
+            when_text(end_ms, text), heir->name);
+        r->needs_consent |= !s->request->inexact;
+        if (!s->request->inexact && !s->request->can_consent)
+            return recall_refuse(r, shard->name,
+                                 "files are missing; to accept the early end, add --inexact");
+    }
     return RECALL_DONE;
 }
 
 /* A backup that names no slots stands for all of them. That is right only for a cluster without shards. */
 static int recall_account_for_slots(struct recall *r, const struct search *s)
 {
-    uint8_t slots[SHARD_SLOTS] = {0};
     recall_for_each (shard, result, r, s) {
         if (result->fate != RECALL_REWOUND)
             continue;
@@ -205,13 +308,11 @@ static int recall_account_for_slots(struct recall *r, const struct search *s)
                                  "Write the data of each shard "
                                  "with --output FILE, and restore these files",
                                  result->place->name);
-        for (uint32_t slot = 0; slot < SHARD_SLOTS; slot++)
-            slots[slot] |= result->slots[slot];
     }
     recall_for_each (shard, result, r, s) {
         if (result->fate != RECALL_HAD_NO_SLOTS)
             continue;
-        if (shard->verdict == VERDICT_NONE && memchr(slots, 0, SHARD_SLOTS) != NULL)
+        if (shard->verdict == VERDICT_NONE && recall_lacks_slots(r))
             return recall_refuse_lack(r, s, shard);
         tool_say("%s%s had no slots at that time.", shard->name[0] != 0 ? "Shard " : "",
                  shard->name[0] != 0 ? shard->name : result->place->name);
@@ -262,7 +363,13 @@ static int recall_try(struct recall *r, struct search *s)
         if (outcome == RECALL_DONE && result->fate == RECALL_REWOUND)
             outcome = recall_load(r, s, shard, result);
     }
-    return outcome != RECALL_DONE ? outcome : recall_account_for_slots(r, s);
+    if (outcome == RECALL_DONE)
+        outcome = recall_add_idle_shards(r, s);
+    if (outcome == RECALL_DONE)
+        outcome = recall_account_for_slots(r, s);
+    if (outcome == RECALL_DONE && s->target_ms == REWIND_LATEST && !s->wants_flush)
+        outcome = recall_find_stale_shards(r, s);
+    return outcome;
 }
 
 enum recall_outcome recall_moment(struct recall *r, const struct recall_request *request)
@@ -275,6 +382,7 @@ enum recall_outcome recall_moment(struct recall *r, const struct recall_request 
         return RECALL_MISUSED;
     }
     search_when(&s, r->when);
+    r->undoes_flush = s.wants_flush;
     int outcome = -ENOENT;
     for (int i = 0; i < SEARCH_TRIES && outcome == -ENOENT; i++) {
         recall_close(r);

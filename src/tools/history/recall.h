@@ -19,23 +19,31 @@ struct recall_place {
     const char *name; /* of the node, or the directory as the user has typed it */
     const char *directory;
     const char *shard; /* of the node; NULL or "" = the history says it, if there is one */
+    const char *elsewhere; /* a current node of its shard whose history is not here; NULL = none */
     bool is_node; /* -n picks it; otherwise --from does */
     bool lacks_majority; /* its node runs, but is not current */
 };
 
-/* A rewind that a message suggests. It has the user's --match, --keep-new and --inexact, unless `options` replaces them. */
+/* A rewind that a message suggests. It has the user's options, but for --yes and --force. */
 struct recall_command {
     const char *when;
-    const char *node; /* for -n, in place of the user's -n and --from; NULL = see `from` */
+    const char *node; /* for -n, in place of the user's -n and --from; may be NULL */
     const char *const *
         from; /* in place of the user's --from; ends with NULL. NULL = as the user has given them */
-    const char *options; /* words that need no quotes; NULL = those of the user */
+    const char
+        *shard; /* with `from`: only this one goes back; NULL or "" = as the user has asked */
+    const char
+        *options; /* in place of --match, --keep-new and --inexact; need no quotes. May be NULL */
+    bool
+        is_additional; /* it runs besides another rewind, and must not take the names of its files */
+    bool only_adds; /* it deletes no keys */
 };
 
 struct recall_request {
     const struct recall_place *places; /* borrowed until recall_close(); the running nodes first */
     size_t place_count;
     const char *when; /* "before-flush", "latest", or what when_parse() reads */
+    const char *shard; /* of -n: the others count only if they need no decision. NULL = all count */
     bool inexact; /* --inexact: the user accepts parts of requests, and an early end */
     bool can_consent; /* a question follows, or this is a --try */
     bool is_for_file; /* --output: the backup of a single shard need not name its slots */
@@ -48,7 +56,7 @@ struct recall_request {
 
 enum recall_fate {
     RECALL_REWOUND, /* it has a backup */
-    RECALL_SPARED, /* before-flush does not mean it, so it must stay as it is */
+    RECALL_SPARED, /* before-flush or -n does not mean it, so it must stay as it is */
     RECALL_HAD_NO_SLOTS /* at that time: the keys of its present slots are in the backups of other shards */
 };
 
@@ -75,6 +83,7 @@ struct recall {
     size_t shard_count, backup_count; /* after RECALL_DONE, there is at least one backup */
     bool lacks_room; /* after RECALL_FAILED: a backup has not fitted into TMPDIR */
     char when[WHEN_TEXT_BYTES]; /* means the same moment in a later command, unlike "10m" */
+    bool undoes_flush; /* `when` is before-flush */
     bool needs_consent; /* it is inexact or ends early, so --yes would need --inexact */
     char reason
         [RECALL_REASON_BYTES]; /* unless RECALL_DONE: one sentence, without a prefix or a period */

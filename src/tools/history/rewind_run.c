@@ -66,7 +66,7 @@ static int write_to_stdout(struct search *s, const struct offer *best)
 }
 
 /* Returns REWIND_REFUSED, or an error. */
-static int refuse_rewind(struct search *s, const char *when)
+static int refuse_rewind(struct search *s)
 {
     char reason[RECALL_REASON_BYTES] = "files are missing; to accept the early end, add --inexact";
     const struct shard_search *shard = s->shards;
@@ -79,7 +79,7 @@ static int refuse_rewind(struct search *s, const char *when)
     } else if (shard == NULL || shard->verdict == VERDICT_NONE) {
         account_of_lack(s, shard, reason);
     } else if (shard->verdict != VERDICT_TAKEN) {
-        error = account_of_fork(s, shard, when, reason);
+        error = account_of_fork(s, shard, reason);
     } else {
         account_of_early_end(s, shard);
     }
@@ -91,8 +91,6 @@ static int refuse_rewind(struct search *s, const char *when)
 /* Returns an exit status, or an error. */
 static int try_rewind(struct search *s, bool only_tries)
 {
-    char text[WHEN_TEXT_BYTES];
-    const char *when = search_when(s, text);
     bool inexact = s->request->inexact;
     int error = search_scan(s, inexact);
     struct shard_search *shard = s->shard_count == 1 ? s->shards : NULL;
@@ -101,10 +99,10 @@ static int try_rewind(struct search *s, bool only_tries)
     if (error != 0)
         return error;
     if (shard == NULL || shard->verdict != VERDICT_TAKEN || (search_ends_early(shard) && !inexact))
-        return refuse_rewind(s, when);
+        return refuse_rewind(s);
     if (!only_tries && (error = write_to_stdout(s, shard->best)) != 0)
         return error;
-    account_of_choice(s, shard, when);
+    account_of_choice(s, shard);
     if (only_tries)
         print_sources(shard);
     return REWIND_DONE;

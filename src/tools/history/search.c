@@ -313,6 +313,15 @@ static void search_find_early_end(const struct search *s, struct shard_search *s
     }
 }
 
+bool search_was_apart(const struct shard_search *shard)
+{
+    for (size_t i = 0; i < shard->candidate_count; i++) {
+        if (!shard->offers[i].cut.was_apart)
+            return false;
+    }
+    return shard->candidate_count == 1 || shard->best->chain->all->place->elsewhere != NULL;
+}
+
 static int search_scan_again(struct search *s, struct shard_search *shard, bool inexact)
 {
     shard->inexact = inexact;
@@ -337,7 +346,7 @@ int search_choose(struct search *s, struct shard_search *shard, bool inexact)
     int error = inexact != shard->inexact ? search_scan_again(s, shard, inexact) : 0;
     shard_for_each_chain (c, shard)
         error = error != 0 ? error : search_offer_chain(s, shard, c);
-    bool has_moment = false;
+    bool has_moment = shard->may_be_idle && shard->candidate_count > 0;
     for (size_t i = 0; i < shard->candidate_count; i++)
         has_moment |= !shard->offers[i].is_short && !shard->offers[i].lacks_flush;
     if (error != 0 || !has_moment)

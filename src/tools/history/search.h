@@ -27,6 +27,7 @@ struct shard_search {
     size_t chain_count;
     struct rewind_flush flush; /* before which the rewind stops; its origin is 0 if there is none */
     bool inexact; /* as the chains were scanned */
+    bool may_be_idle; /* the caller may set it: choose even if all files end before the moment */
 
     /* Set by search_choose(): */
     struct offer *offers; /* owned, like the candidates; both have the same indexes */
@@ -66,6 +67,9 @@ const char *search_when(const struct search *s, char text[WHEN_TEXT_BYTES]);
 
 /* Returns the Unix ms of the flush or the target; for latest, the end of the best chain. */
 uint64_t search_wanted_ms(const struct search *s, const struct shard_search *shard);
+
+/* True if a history that is not here may have seconds of writes that the best state lacks. */
+bool search_was_apart(const struct shard_search *shard);
 
 /* True if the best state needs the user's consent, because files are missing. */
 static inline bool search_ends_early(const struct shard_search *shard)
