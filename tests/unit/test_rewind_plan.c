@@ -20,6 +20,7 @@ static const struct changes_summary ALL_NEW = {.keys[FATE_DELETED] = 99, .matche
 static const struct changes_summary ALL_RENEWED = {.keys[FATE_EXPIRES] = 99, .matched = 99};
 static const struct changes_summary ALL_KEPT = {
     .keys[FATE_KEPT] = 9, .keys[FATE_RENEWED] = 9, .matched = 18};
+static const struct changes_summary MOVED = {.keys[FATE_RETURNS] = 9, .keys[FATE_OUTSIDE] = 9};
 static const struct changes_summary OTHER_SHARD = {.missing[SHARD_SLOTS - 1] = 1};
 
 TEST(rewind_plan_follows_its_table)
@@ -51,6 +52,9 @@ TEST(rewind_plan_follows_its_table)
 
         {{.changes = &OTHER_SHARD, .agrees = true, .forces = true}, {REWIND_REFUSES, REWIND_LACKS_SLOTS}},
         {{.changes = &OTHER_SHARD, .only_tries = true}, {REWIND_REFUSES, REWIND_LACKS_SLOTS}},
+        {{.changes = &MOVED, .agrees = true}, {REWIND_WRITES, 0}},
+        {{.changes = &SOME, .agrees = true, .undoes_one_shard = true}, {REWIND_WRITES, 0}},
+        {{.changes = &MOVED, .agrees = true, .undoes_one_shard = true}, {REWIND_REFUSES, REWIND_LEAVES_MOVED_KEYS}},
 
         {{.changes = &SOME, .only_tries = true, .temporary = {1, 599, 1000, false}},
          {REWIND_REFUSES, REWIND_LACKS_TEMPORARY_ROOM}},

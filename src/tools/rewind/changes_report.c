@@ -58,6 +58,16 @@ bool changes_shrink(const struct changes_summary *s)
     return deleted > 0 && steps_shrinks(staying + deleted, staying + s->keys[FATE_RETURNS]);
 }
 
+bool changes_undo_shrinks(const struct changes_summary *s)
+{
+    struct changes_summary back = *s;
+    back.keys[FATE_RETURNS] = changes_deleted(s);
+    back.keys[FATE_DELETED] = s->keys[FATE_RETURNS];
+    back.keys[FATE_EXPIRES] = 0;
+    back.keys[FATE_EQUAL] += s->keys[FATE_KEPT] + s->keys[FATE_RENEWED];
+    return changes_shrink(&back);
+}
+
 static void print_fate(FILE *to, const char *what, const char *fate, const struct fate_count *f)
 {
     char text[EXAMPLE_BYTES];

@@ -120,6 +120,7 @@ static struct rewind_facts gather_facts(const struct rewinding *w)
         .changes = changes_summary(w->comparison),
         .has_patterns = q->filter.pattern_count > 0,
         .brings_users = w->users_count > 0,
+        .undoes_one_shard = !w->was_named && earlier_flushed_shard(w) != NULL,
         .temporary = scratch_room_in(tool_temporary_directory(), &w->nodes),
         .saved = saving_room(w),
         .saved_bytes = ending != NULL && strcmp(ending, ".zst") == 0 ? 0 : w->present.bytes,
@@ -165,6 +166,21 @@ static int prepare_changes(struct rewinding *w, const uint64_t *agreed_lost, enu
     return status != 0 || plan.step == REWIND_HAS_NO_WORK ? status : check_changes(w);
 }
 
+/* The node may have died while the question waited. */
+static int follow_current_node(struct rewinding *w)
+{
+    const struct tool_node *asked = w->tool->node;
+    current_choose_node(w->tool);
+    if (w->tool->node == asked)
+        return 0;
+    int status = open_cluster(w, w->is_for_all_shards ? DELIVERY_TO_ALL : DELIVERY_TO_NODE);
+    if (status == 0 && w->users_count > 0) {
+        w->users_count = 0;
+        users_plan(w);
+    }
+    return status;
+}
+
 /* Clients may write while the question waits. So a yes is followed by another comparison. */
 static int ask_and_prepare_again(struct rewinding *w, enum rewind_step *step)
 {
@@ -173,7 +189,8 @@ static int ask_and_prepare_again(struct rewinding *w, enum rewind_step *step)
         return STATUS_FAILED;
     w->request.agrees = true;
     w->request.forces |= *step == REWIND_ASKS_TO_DELETE;
-    return prepare_changes(w, &lost, step);
+    int status = follow_current_node(w);
+    return status != 0 ? status : prepare_changes(w, &lost, step);
 }
 
 /* The users come last, because they may shut out this program. */
@@ -199,6 +216,7 @@ int cluster_rewind(struct rewinding *w)
     const struct place *answering = places_first_answering(&w->nodes, NULL);
     enum rewind_step step = REWIND_REFUSES;
     tool_last_words(w->tool, "The cluster is unchanged.");
+    w->was_named = w->tool->named != NULL;
     w->tool->node = answering != NULL ? answering->node : w->tool->node;
     int status = open_cluster(w, DELIVERY_TO_NODE);
     if (status == 0 && !w->request.only_tries)

@@ -26,7 +26,7 @@ static const char REWIND_USAGE[] =
     "  --save FILE       save the present data there (default: before-rewind-TIME.backup)\n"
     "  -y, --yes         do not ask\n"
     "  --force           go on even if almost no key would be left\n"
-    "  --inexact         go on even if some keys are incomplete, or the history ends early\n"
+    "  --inexact         go on even if some keys are incomplete, or the history may lack writes\n"
     "  -n NODE           use only the history of this node, and rewind only its shard\n";
 
 /* The matching keys are what an empty cluster lacks. */

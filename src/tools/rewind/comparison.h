@@ -63,6 +63,9 @@ static inline bool changes_lack_slots(const struct changes_summary *s)
 /* True if almost none of the compared keys would be left. */
 bool changes_shrink(const struct changes_summary *s);
 
+/* The same for the way back. */
+bool changes_undo_shrinks(const struct changes_summary *s);
+
 /* Gets the bytes that were read so far, and those of the whole work; about once a second. */
 typedef void changes_progress(FILE *messages, uint64_t done, uint64_t total);
 

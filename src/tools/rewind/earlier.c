@@ -22,11 +22,13 @@ static int add_directories(struct rewinding *w)
 static void add_nodes(struct rewinding *w, bool running)
 {
     for (const struct place *p = w->nodes.all; p < w->nodes.all + w->nodes.count; p++) {
+        const struct place *other = places_first_current(&w->nodes, p->shard, false);
         if (p->answers == running && p->directory[0] != '\0')
             w->sources[w->source_count++] =
                 (struct recall_place){.name = p->node->name,
                                       .directory = p->directory,
                                       .shard = p->shard,
+                                      .elsewhere = other != NULL ? other->node->name : NULL,
                                       .is_node = true,
                                       .lacks_majority = running && !p->is_current};
     }
@@ -48,6 +50,27 @@ static int require_history(const struct rewinding *w, const char *shard)
                      shard[0] != '\0' ? " of shard " : "", shard);
 }
 
+/* A node that is cut off lacks the writes of the majority, and may take an older flush for the last one. */
+static int require_current_history(const struct rewinding *w)
+{
+    for (const struct recall_place *p = w->sources; p < w->sources + w->source_count; p++) {
+        if (!p->lacks_majority || p->elsewhere == NULL ||
+            places_first_current(&w->nodes, p->shard, true) != NULL)
+            continue;
+        tool_say("warning    %s is cut off, or still joins, so its history may lack writes and "
+                 "flushes of the majority",
+                 p->name);
+        tool_say("warning      %s: %s", p->elsewhere,
+                 places_first_current(&w->nodes, p->shard, false)->lack);
+        if (w->request.when[0] != '\0' && !w->request.is_inexact)
+            return tool_fail(w->tool, STATUS_FAILED,
+                             "no history here is current. Run this on the machine of %s; to take "
+                             "that of %s anyway, add --inexact",
+                             p->elsewhere, p->name);
+    }
+    return 0;
+}
+
 int earlier_find(struct rewinding *w)
 {
     const struct rewind_request *q = &w->request;
@@ -65,7 +88,9 @@ int earlier_find(struct rewinding *w)
     add_nodes(w, false);
     for (size_t i = 0; i < w->nodes.count && status == 0; i++)
         status = w->nodes.all[i].answers ? require_history(w, w->nodes.all[i].shard) : 0;
-    return status == 0 && w->source_count == 0 ? require_history(w, "") : status;
+    if (status != 0)
+        return status;
+    return w->source_count == 0 ? require_history(w, "") : require_current_history(w);
 }
 
 /* --- reading them ----------------------------------------------------------------------------- */
@@ -73,7 +98,11 @@ int earlier_find(struct rewinding *w)
 static void print_suggestion(void *rewinding, const struct recall_command *command, FILE *out)
 {
     const struct rewinding *w = rewinding;
-    fputs(request_command(&w->request, w->tool, command, (char[TOOL_COMMAND_BYTES]){0}), out);
+    struct recall_command c = *command;
+    bool is_for_shard = c.node == NULL && c.shard != NULL && c.shard[0] != '\0';
+    const struct place *p = is_for_shard ? places_first_answering(&w->nodes, c.shard) : NULL;
+    c.node = p != NULL ? p->node->name : c.node;
+    fputs(request_command(&w->request, w->tool, &c, (char[TOOL_COMMAND_BYTES]){0}), out);
 }
 
 static uint64_t tell_room(void *rewinding)
@@ -85,9 +114,12 @@ static uint64_t tell_room(void *rewinding)
 static struct recall_request request_of_recall(struct rewinding *w)
 {
     const struct rewind_request *q = &w->request;
+    bool names_shard =
+        w->tool->named != NULL && w->nodes.count == 1 && w->nodes.all->shard[0] != '\0';
     return (struct recall_request){.places = w->sources,
                                    .place_count = w->source_count,
                                    .when = q->when,
+                                   .shard = names_shard ? w->nodes.all->shard : NULL,
                                    .inexact = q->is_inexact,
                                    .can_consent =
                                        q->only_tries || (!q->agrees && q->output == NULL),
@@ -118,14 +150,18 @@ int earlier_list(struct rewinding *w)
 static int join_shards(struct rewinding *w)
 {
     struct parcel parcels[SHARDS_MAX] = {0};
+    char names[SHARDS_MAX][sizeof "the history of shard " + SHARD_NAME_BYTES];
     size_t count = 0;
     for (const struct recall_shard *s = w->recall.shards;
          s < w->recall.shards + w->recall.shard_count; s++) {
-        if (s->fate == RECALL_REWOUND && count == SHARDS_MAX)
+        if (s->fate != RECALL_REWOUND)
+            continue;
+        if (count == SHARDS_MAX)
             return tool_fail(w->tool, STATUS_FAILED, "the histories are of more than %u shards",
                              (unsigned)SHARDS_MAX);
-        if (s->fate == RECALL_REWOUND)
-            parcels[count++] = (struct parcel){.name = s->place->name, .file = s->backup};
+        snprintf(names[count], sizeof *names, "the history of shard %s", s->name);
+        parcels[count] = (struct parcel){.name = names[count], .file = s->backup};
+        count++;
     }
     w->then = parcels[0].file;
     if (count == 1)
@@ -168,6 +204,16 @@ size_t earlier_count(const struct rewinding *w, enum recall_fate fate)
     for (size_t i = 0; i < w->recall.shard_count; i++)
         count += w->recall.shards[i].fate == fate;
     return count;
+}
+
+const struct recall_shard *earlier_flushed_shard(const struct rewinding *w)
+{
+    const struct recall_shard *s = w->recall.shards;
+    if (w->recall.backup_count != 1 || !w->recall.undoes_flush)
+        return NULL;
+    while (s->fate != RECALL_REWOUND)
+        s++;
+    return s;
 }
 
 static void tell_comparing(FILE *messages, uint64_t done, uint64_t total)

@@ -249,6 +249,16 @@ const struct place *places_first_answering(const struct places *nodes, const cha
     return NULL;
 }
 
+const struct place *places_first_current(const struct places *nodes, const char *shard,
+                                         bool is_here)
+{
+    for (const struct place *p = nodes->all; p < nodes->all + nodes->count; p++) {
+        if (p->is_current && strcmp(p->shard, shard) == 0 && (p->directory[0] != '\0') == is_here)
+            return p;
+    }
+    return NULL;
+}
+
 void places_close(struct places *p)
 {
     free(p->all);

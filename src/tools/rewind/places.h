@@ -35,6 +35,10 @@ void places_close(struct places *p);
 /* Returns the first node of the shard that answers, or NULL. shard: NULL = any. */
 const struct place *places_first_answering(const struct places *nodes, const char *shard);
 
+/* Returns the first current node of the shard whose history is on this machine, or is not; NULL = none. */
+const struct place *places_first_current(const struct places *nodes, const char *shard,
+                                         bool is_here);
+
 /* True if this user may not read the directory, or its journal. */
 bool places_are_forbidden(const char *directory);
 

@@ -38,8 +38,9 @@ static unsigned lacks_of_consent(const struct rewind_facts *f, bool has_work)
 struct rewind_plan plan_rewind(const struct rewind_facts *f)
 {
     bool has_work = changes_count(f->changes) > 0 || f->brings_users;
-    unsigned obstacles = changes_lack_slots(f->changes)
-                             ? REWIND_LACKS_SLOTS
+    unsigned obstacles = changes_lack_slots(f->changes) ? REWIND_LACKS_SLOTS
+                         : f->undoes_one_shard && f->changes->keys[FATE_OUTSIDE] > 0
+                             ? REWIND_LEAVES_MOVED_KEYS
                              : lacks_of_consent(f, has_work) | (has_work ? lacks_of_room(f) : 0);
     enum rewind_step step = obstacles != 0                                ? REWIND_REFUSES
                             : f->has_patterns && f->changes->matched == 0 ? REWIND_FINDS_NO_MATCH

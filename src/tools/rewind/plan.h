@@ -14,6 +14,7 @@ struct rewind_facts {
     const struct changes_summary *changes;
     bool has_patterns;
     bool brings_users;
+    bool undoes_one_shard; /* before-flush, with the history of one shard that -n has not named */
     struct room temporary, saved;
     uint64_t saved_bytes; /* 0 = unknown */
     bool only_tries, agrees, forces; /* --try, --yes, --force */
@@ -25,7 +26,8 @@ enum rewind_obstacle {
     REWIND_NEEDS_YES = 1 << 1,
     REWIND_NEEDS_FORCE = 1 << 2,
     REWIND_LACKS_TEMPORARY_ROOM = 1 << 3,
-    REWIND_LACKS_SAVED_ROOM = 1 << 4
+    REWIND_LACKS_SAVED_ROOM = 1 << 4,
+    REWIND_LEAVES_MOVED_KEYS = 1 << 5
 };
 
 enum rewind_step {

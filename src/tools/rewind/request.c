@@ -5,7 +5,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define REQUEST_WORDS_MAX (2 * (CHANGES_PATTERNS_MAX + SHARDS_MAX) + 5)
+#define REQUEST_WORDS_MAX (2 * (CHANGES_PATTERNS_MAX + SHARDS_MAX) + 10)
 
 static int take_value(const struct tool *t, const char *option, const char *value, const char **to)
 {
@@ -119,14 +119,24 @@ static const char **add_option(const char **at, const char *option, const char *
     return at;
 }
 
+/* Without these, a command that only looks would change the cluster. */
+static const char **add_effect(const char **at, const struct rewind_request *q,
+                               const struct recall_command *c)
+{
+    const char *output = c->is_additional ? "ANOTHER_FILE" : q->output;
+    if (q->only_tries)
+        *at++ = "--try";
+    at = add_option(at, "--output", &output, q->output != NULL);
+    return add_option(at, "--save", &q->save, q->save != NULL && !c->is_additional);
+}
+
 const char *request_command(const struct rewind_request *q, const struct tool *t,
                             const struct recall_command *c, char out[TOOL_COMMAND_BYTES])
 {
     const char *words[REQUEST_WORDS_MAX] = {"rewind", c->when};
     const char **at = words + 2;
     size_t from_count = c->node != NULL || c->from != NULL ? 0 : q->from_count;
-    while (c->node == NULL && c->from != NULL && from_count < SHARDS_MAX &&
-           c->from[from_count] != NULL)
+    while (c->from != NULL && from_count < SHARDS_MAX && c->from[from_count] != NULL)
         from_count++;
     if (c->options == NULL) {
         at = add_option(at, "--match", q->filter.patterns, q->filter.pattern_count);
@@ -135,7 +145,10 @@ const char *request_command(const struct rewind_request *q, const struct tool *t
         if (q->is_inexact)
             *at++ = "--inexact";
     }
-    add_option(at, "--from", c->from != NULL ? c->from : q->from, from_count);
+    at = add_option(at, "--from", c->from != NULL ? c->from : q->from, from_count);
+    at = add_effect(at, q, c);
+    if (c->only_adds && q->output == NULL)
+        *at = "--keep-new";
     size_t size = strlen(
         tool_command(t, c->node != NULL ? tool_find_node(t, c->node) : t->named, words, out));
     if (c->options != NULL)

@@ -33,6 +33,7 @@ struct rewinding {
     struct delivery *delivery;
     struct current_shard shard; /* of tool->node */
     bool is_for_all_shards;
+    bool was_named; /* by the user's -n */
     struct scratch present, changes;
     struct changes *comparison;
     char saved[PATH_MAX];
@@ -53,6 +54,9 @@ int earlier_make(struct rewinding *w, uint32_t databases);
 
 /* Returns how many recalled shards have this fate. */
 size_t earlier_count(const struct rewinding *w, enum recall_fate fate);
+
+/* Returns the shard if before-flush has recalled exactly one; else NULL. */
+const struct recall_shard *earlier_flushed_shard(const struct rewinding *w);
 
 /* Sets `comparison`. present: as for changes_compare(). */
 int earlier_compare(struct rewinding *w, FILE *present);

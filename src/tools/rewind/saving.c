@@ -8,6 +8,8 @@
 #include <time.h>
 #include <unistd.h>
 
+#define SAVING_BLOCK_BYTES (64u << 10)
+
 static bool name_is_taken(const char *path)
 {
     struct stat status;
@@ -64,6 +66,47 @@ struct room saving_room(const struct rewinding *w)
     return scratch_room_in(saved_directory(w, (char[PATH_MAX]){0}), &w->nodes);
 }
 
+/* Compares these bytes, at most SAVING_BLOCK_BYTES, with the next ones of the file. */
+static bool file_continues_with(FILE *file, const void *bytes, size_t size)
+{
+    char block[SAVING_BLOCK_BYTES];
+    return fread(block, 1, size, file) == size && memcmp(block, bytes, size) == 0;
+}
+
+static bool file_continues_with_packed(FILE *file, ZSTD_DCtx *zstd, ZSTD_inBuffer in)
+{
+    char block[SAVING_BLOCK_BYTES];
+    ZSTD_outBuffer out;
+    do {
+        out = (ZSTD_outBuffer){block, sizeof block, 0};
+        if (ZSTD_isError(ZSTD_decompressStream(zstd, &out, &in)) ||
+            !file_continues_with(file, block, out.pos))
+            return false;
+    } while (in.pos < in.size || out.pos == out.size);
+    return true;
+}
+
+/* The saved file is the only way back. */
+static bool reads_back(const struct output *o, FILE *present)
+{
+    char block[SAVING_BLOCK_BYTES];
+    FILE *saved = fopen(o->path, "re");
+    if (saved == NULL)
+        return false;
+    ZSTD_DCtx *zstd = o->zstd != NULL ? ZSTD_createDCtx() : NULL;
+    bool is_equal = fseeko(present, 0, SEEK_SET) == 0;
+    while (is_equal && !feof(saved)) {
+        size_t size = fread(block, 1, sizeof block, saved);
+        is_equal = !ferror(saved) &&
+                   (zstd != NULL
+                        ? file_continues_with_packed(present, zstd, (ZSTD_inBuffer){block, size, 0})
+                        : file_continues_with(present, block, size));
+    }
+    ZSTD_freeDCtx(zstd);
+    fclose(saved);
+    return is_equal && fgetc(present) == EOF;
+}
+
 int saving_write(struct rewinding *w)
 {
     struct output o;
@@ -73,6 +116,8 @@ int saving_write(struct rewinding *w)
         status = scratch_copy(w->present.file, o.file, w->tool);
     if (status == 0)
         status = output_finish(&o);
+    if (status == 0 && !reads_back(&o, w->present.file))
+        status = tool_fail(w->tool, STATUS_FAILED, "%s does not have what was written", w->saved);
     output_close(&o);
     return status == 0 ? 0
                        : tool_fail(w->tool, STATUS_FAILED,

@@ -18,7 +18,8 @@ static void object_to_some_shards(struct rewinding *w)
     tool_fail(w->tool, STATUS_FAILED, "only some shards have this flush. Rewind them one by one:");
     for (const struct recall_shard *s = w->recall.shards;
          s < w->recall.shards + w->recall.shard_count; s++) {
-        struct recall_command one = {.when = w->request.when, .node = s->place->name};
+        struct recall_command one = {
+            .when = w->request.when, .node = s->place->name, .is_additional = true};
         if (s->fate == RECALL_REWOUND)
             tool_say("  %s", request_command(&w->request, w->tool, &one, command));
     }
@@ -39,6 +40,25 @@ static int object_to_slots(struct rewinding *w, const uint8_t missing[SHARD_SLOT
             : "Use the data of all shards, and name their nodes in KV_NODES, without -n");
 }
 
+/* The shards that have got the slots were not flushed, so they must not go back. A restore only adds to them. */
+static void advise_on_moved_keys(const struct rewinding *w, const struct recall_shard *flushed)
+{
+    char file[TOOL_NAME_BYTES], command[TOOL_COMMAND_BYTES];
+    struct rewind_request q = w->request;
+    snprintf(file, sizeof file, "before-flush-%" PRIu64 ".backup", flushed->reached_ms);
+    q.output = file;
+    q.save = NULL;
+    q.only_tries = q.filter.keeps_new = false;
+    const char *restore[] = {"restore", "--partial", file, w->request.only_tries ? "--try" : NULL,
+                             NULL};
+    struct recall_command c = {.when = q.when,
+                               .node = flushed->place->is_node ? flushed->place->name : NULL};
+    tool_say("Slots of shard %s have moved since the flush. To bring all its keys to their present "
+             "shards, and delete none:\n  %s",
+             flushed->name, request_command(&q, w->tool, &c, command));
+    tool_say("  %s", tool_command(w->tool, NULL, restore, command));
+}
+
 /* way: what names another place. */
 static void object_to_room(struct tool *t, const char *place, uint64_t needed, const struct room *r,
                            const char *way)
@@ -57,6 +77,13 @@ int show_plan(struct rewinding *w, const struct rewind_facts *f, struct rewind_p
     if (plan.obstacles & REWIND_LACKS_SLOTS)
         return object_to_slots(w, f->changes->missing);
     changes_print(w->comparison, stderr);
+    if (f->changes->keys[FATE_OUTSIDE] > 0 && earlier_flushed_shard(w) != NULL)
+        advise_on_moved_keys(w, earlier_flushed_shard(w));
+    if (plan.obstacles & REWIND_LEAVES_MOVED_KEYS)
+        steps_object(&t->steps, STATUS_FAILED, NULL,
+                     "this would bring back only a part of the keys; use the commands above, or -n "
+                     "%s for that part",
+                     t->node->name);
     if (plan.obstacles & REWIND_NEEDS_YES)
         steps_object(&t->steps, STATUS_USAGE, NULL,
                      "rewind writes over what the cluster holds now; --yes says that it may");
@@ -102,7 +129,9 @@ void show_writing(struct rewinding *w)
         tool_last_words(
             w->tool,
             "The rewind may be incomplete. To complete it, run:\n  %s\nTo undo the rewind: %s",
-            request_command(q, w->tool, &(struct recall_command){.when = q->when}, again),
+            request_command(q, w->tool,
+                            &(struct recall_command){.when = q->when, .is_additional = true},
+                            again),
             request_undo_command(q, w->tool, w->saved, undo));
     }
     tool_say("==> Writing the changes");
@@ -111,6 +140,9 @@ void show_writing(struct rewinding *w)
 void show_complete(struct rewinding *w)
 {
     char undo[TOOL_COMMAND_BYTES];
+    if (w->job == NULL && changes_undo_shrinks(changes_summary(w->comparison)))
+        tool_say(
+            "An undo would leave almost no keys. So it asks first, or needs --yes and --force.");
     if (w->job != NULL)
         tool_last_words(w->tool, "%s", "");
     else

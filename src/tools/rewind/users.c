@@ -1,5 +1,5 @@
 /* A backup has no stored users, but a history has. A recovery with --from brings them into a cluster that has never had
- * any. Any other cluster may have deleted a user on purpose, so there the plan only names the missing ones. */
+ * any. Any other cluster may have deleted a user on purpose, so there the plan only names those that differ. */
 #include "../shared/info_text.h"
 #include "../shared/node_users.h"
 #include "rewinding.h"
@@ -8,28 +8,46 @@
 
 #define USER_NAMES_BYTES 400u
 
-static bool has_user(struct bytes list, struct bytes name)
+/* Returns the user's line; empty if there is none. */
+static struct bytes find_user(struct bytes list, struct bytes name)
 {
     while (list.size > 0) {
-        struct bytes line = bytes_take_until(&list, '\n');
-        if (bytes_equal(bytes_take_until(&line, ' '), name))
-            return true;
+        struct bytes line = bytes_take_until(&list, '\n'), rest = line;
+        if (bytes_equal(bytes_take_until(&rest, ' '), name))
+            return line;
     }
-    return false;
+    return list;
 }
 
-/* Writes the names that `now` lacks, each after a space. False if there are none. */
-static bool name_missing(struct bytes then, const struct node_users *now,
-                         char names[USER_NAMES_BYTES])
+enum user_difference { USER_IS_ABSENT, USER_HAS_OTHER_RULES };
+
+/* Writes the names in `list` that differ so in `other`, each after a space. False if there are none. */
+static bool name_users(struct bytes list, struct bytes other, enum user_difference difference,
+                       char names[USER_NAMES_BYTES])
 {
     names[0] = '\0';
-    while (then.size > 0) {
-        struct bytes line = bytes_take_until(&then, '\n'), name = bytes_take_until(&line, ' ');
+    while (list.size > 0) {
+        struct bytes line = bytes_take_until(&list, '\n'), rest = line;
+        struct bytes name = bytes_take_until(&rest, ' '), theirs = find_user(other, name);
         size_t used = strlen(names);
-        if (!has_user(buffer_bytes(&now->stored), name))
+        if (!bytes_equal(line, theirs) && (theirs.size == 0) == (difference == USER_IS_ABSENT))
             snprintf(names + used, USER_NAMES_BYTES - used, " %.*s", (int)name.size, name.data);
     }
     return names[0] != '\0';
+}
+
+static void tell_staying_users(struct bytes then, struct bytes now, const char *shard)
+{
+    const char *of = shard[0] != '\0' ? " of shard " : "";
+    char names[USER_NAMES_BYTES];
+    if (name_users(now, then, USER_IS_ABSENT, names))
+        tool_say(
+            "Stored users%s%s that did not exist then, and stay:%s\n  ACL DELUSER removes them.",
+            of, shard, names);
+    if (name_users(now, then, USER_HAS_OTHER_RULES, names))
+        tool_say("Stored users%s%s that had other passwords or rights then, and stay as they "
+                 "are:%s\n  ACL SETUSER changes them.",
+                 of, shard, names);
 }
 
 /* Only a leader port changes the users of a cluster. In a container, it may be published under another number. */
@@ -77,22 +95,22 @@ static void plan_users_of(struct rewinding *w, const struct tool_node *node, con
     char names[USER_NAMES_BYTES];
     struct node_users now;
     struct remote r;
-    if (u.list.size == 0)
-        return;
     tool_look(w->tool, node, &r);
     node_users_read(&now, &r);
     if (now.version != 0)
         remote_fail(&r, STATUS_FAILED, "its stored users have been set since");
-    if (r.status == 0)
+    bool are_missing = name_users(u.list, buffer_bytes(&now.stored), USER_IS_ABSENT, names);
+    if (are_missing && r.status == 0)
         try_door(w->tool, &r, &u);
-    if (name_missing(u.list, &now, names) && r.status != 0) {
+    if (are_missing && r.status != 0) {
         tool_say("Stored users%s%s that are missing, and cannot log in:%s\n  They do not come back "
                  "(%s: %s). Add them with ACL SETUSER.",
                  of, shard, names, node->name, r.io.reason);
-    } else if (r.status == 0 && w->users_count < SHARDS_MAX) {
+    } else if (are_missing && w->users_count < SHARDS_MAX) {
         tool_say("Stored users%s%s that come back, and stay after an undo:%s", of, shard, names);
         w->users[w->users_count++] = u;
     }
+    tell_staying_users(u.list, buffer_bytes(&now.stored), shard);
     node_users_close(&now);
     remote_close(&r);
 }
