@@ -6,7 +6,7 @@
 # shellcheck disable=SC2153,SC2034
 
 readonly PATIENCE=12 # times KV_TIMEOUT that the node may be silent, as DOWNLOAD_PATIENCE in the program
-PART='' TALKER='' FILE='' ALL_SHARDS='' STALE=''
+PART='' TALKER='' FILE='' ALL_SHARDS='' STALE='' LEFT=''
 
 parse_backup() { # COMMAND [ARGUMENT…]: sets FILE and ALL_SHARDS
     local word
@@ -52,7 +52,8 @@ keep_old_file() { # renames FILE if PART is clearly a worse copy
     local old new n=1
     [[ -s $FILE ]] || return 0
     old=$(stat -c %s "$FILE") new=$(stat -c %s "$PART")
-    ((new < old / 10 || (new < old && ${INFO[keys]:-1} == 0))) || [[ -n $STALE && ! -e $FILE.1.kept ]] || return 0
+    ((new < old / 10 || (new < old && ${INFO[keys]:-1} == 0))) ||
+        [[ -n $LEFT || (-n $STALE && ! -e $FILE.1.kept) ]] || return 0
     while [[ -e $FILE.$n.kept ]]; do ((++n)); done
     ln "$FILE" "$FILE.$n.kept" 2>/dev/null || mv "$FILE" "$FILE.$n.kept" || return
     say "kv-cli.sh: warning: the new file may be a worse copy, so the old $FILE is kept as $FILE.$n.kept"
@@ -88,6 +89,27 @@ choose_current_node() { # sets NODE, if it is down or may lack writes
     done
 }
 
+catches_up() { # NODE with the writes of its peers; true also if it is too old, or this user may not ask
+    local TIMEOUT=$((10#${TIMEOUT%.*} * PATIENCE + PATIENCE))
+    [[ ${INFO[peers_linked]} != 0 ]] || return 0
+    ask "$NODE" 'TRANSFER CONFIRM' && [[ ! ${ANSWER[0]} =~ ^ERROR\ (no\ majority|the\ leader) ]]
+}
+
+look_at_move() { # as in src/tools/backup/command.c; sets LEFT
+    ask "$NODE" 'TRANSFER STATUS' || return 0
+    case " ${ANSWER[*]:0:2} " in
+        *' state:filling '*)
+            [[ $FILE != - && ! -e $FILE ]] || die 1 "$NODE has only the incomplete copy of a move into its cluster." \
+                "Finish or cancel that move. To save this copy, name a file that does not exist yet"
+            say "kv-cli.sh: warning: this is only the incomplete copy of a move into the cluster"
+            ;;
+        *' state:left '*)
+            LEFT=yes
+            say "kv-cli.sh: warning: this cluster has moved to another server, and lacks the writes since then"
+            ;;
+    esac
+}
+
 look_at_node() { # COMMAND: sets INFO and STALE; ends the script unless the node can give what was asked for
     await_joined
     [[ -n $NODE_NAMED ]] || choose_current_node
@@ -95,7 +117,7 @@ look_at_node() { # COMMAND: sets INFO and STALE; ends the script unless the node
     node_info "$NODE" || { [[ -z $ALL_SHARDS ]] || complain "$NODE" "$EXIT_SERVER"; return; }
     [[ -z $ALL_SHARDS || -z ${INFO[shard]-} ]] ||
         die 1 "--all-shards needs the program simple-kv 0.6.0 or later; without it, run $1 with -n NODE for each shard"
-    ! is_current || return 0
+    ! { is_current && catches_up; } || return 0
     STALE=yes
     say "kv-cli.sh: warning: $NODE does not reach a majority of the nodes, so it may lack their writes" \
         "(./kv-cli.sh status shows which nodes are up; -n NODE asks another one)"
@@ -159,6 +181,7 @@ plain_copy() { # backup|export [ARGUMENT…]
     parse_backup "$@"
     [[ $1 == backup ]] || find_old_program || require_subcommands export
     look_at_node "$1"
+    look_at_move
     case $1:${FILE%.zst} in
         export:*.[Rr][Dd][Bb]) pull "${OLD_PROGRAM[@]}" --export-rdb ;;
         export:*) pull "${OLD_PROGRAM[@]}" --export ;;

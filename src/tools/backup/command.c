@@ -10,6 +10,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 struct copy {
     struct tool *tool;
@@ -17,7 +18,37 @@ struct copy {
     struct pull pull;
     struct old_file old;
     struct output output;
+    bool is_incomplete, has_left; /* a move into the cluster has not switched; one out of it has */
 };
+
+/* --- moves ------------------------------------------------------------------------------------ */
+
+/* An incomplete copy may be all that is left of a Redis, so a new file can take it. Returns the exit status. */
+static int look_at_move(struct copy *c)
+{
+    struct tool *t = c->tool;
+    struct remote r;
+    tool_connect(t, t->node, &r);
+    remote_query(&r, "TRANSFER STATUS");
+    c->is_incomplete |= remote_field_is(&r, "state", "filling");
+    c->has_left |= remote_field_is(&r, "state", "left");
+    remote_close(&r);
+    if (!c->is_incomplete || (!c->output.is_stdout && access(c->output.path, F_OK) != 0))
+        return 0;
+    return tool_fail(t, STATUS_FAILED,
+                     "%s has only the incomplete copy of a move into its cluster. Finish or cancel "
+                     "that move. To save this copy, name a file that does not exist yet",
+                     t->node->name);
+}
+
+static void tell_move(const struct copy *c)
+{
+    if (c->is_incomplete)
+        tool_warn(c->tool, "this is only the incomplete copy of a move into the cluster");
+    else if (c->has_left)
+        tool_warn(c->tool,
+                  "this cluster has moved to another server, and lacks the writes since then");
+}
 
 /* --- writing ---------------------------------------------------------------------------------- */
 
@@ -69,21 +100,35 @@ static int write_copy(struct copy *c)
     return status;
 }
 
+/* Reads the old file only if its keys can matter. */
+static int look_at_old_file(struct copy *c)
+{
+    memset(c->old.new_slots, 1, SHARD_SLOTS);
+    bool lacks_slots = !c->pull.of_all_shards && current_find_slots(c->tool, c->old.new_slots);
+    return lacks_slots || c->pull.of_all_shards || c->pull.current.is_empty
+               ? old_file_count(c->tool, &c->old, c->output.path)
+               : 0;
+}
+
 static int write_and_replace(struct copy *c)
 {
     struct tool *t = c->tool;
     struct output *o = &c->output;
     int status = output_open(o, t, c->request.path, OUTPUT_REPLACES);
-    if (status == 0 && !o->is_stdout && (c->pull.of_all_shards || c->pull.current.is_empty))
-        status = old_file_count(t, &c->old, o->path);
+    status = status != 0 ? status : look_at_move(c);
+    if (status == 0 && !o->is_stdout)
+        status = look_at_old_file(c);
     if (status != 0)
         return status;
     c->pull.keys_before = c->old.keys;
     if ((status = write_copy(c)) != 0)
         return o->error != 0 ? output_complain(o) : status;
-    status = output_sync(o);
+    status = look_at_move(c); /* one may have begun meanwhile */
+    status = status != 0 ? status : output_sync(o);
+    if (status == 0)
+        tell_move(c);
     if (status == 0 && !o->is_stdout)
-        status = old_file_keep(t, &c->old, &c->pull, o);
+        status = old_file_keep(t, &c->old, &c->pull, o, c->has_left);
     return status != 0 ? status : output_finish(o);
 }
 

@@ -4,6 +4,10 @@ enum keep_reason keep_rule_decide(const struct keep_facts *f)
 {
     if (f->old_bytes == 0)
         return KEEP_NOTHING;
+    if (f->cluster_has_left)
+        return KEEP_CLUSTER_LEFT;
+    if (f->old_has_other_shards)
+        return KEEP_OTHER_SHARDS;
     if (f->shrunk_shards > 0)
         return KEEP_SHARD_SHRUNK;
     if (f->node_is_empty && f->old_has_keys)

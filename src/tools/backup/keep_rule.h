@@ -12,11 +12,15 @@ struct keep_facts {
     uint64_t old_bytes, new_bytes; /* old_bytes: 0 = there is no old file */
     uint32_t shrunk_shards; /* have less than a tenth of their keys in the old file */
     bool old_has_keys, node_is_empty, node_is_stale;
+    bool old_has_other_shards; /* than the one of the new file */
+    bool cluster_has_left; /* a move has given its keys to another server */
     bool has_kept_before;
 };
 
 enum keep_reason {
     KEEP_NOTHING,
+    KEEP_CLUSTER_LEFT,
+    KEEP_OTHER_SHARDS,
     KEEP_SHARD_SHRUNK,
     KEEP_NODE_EMPTY,
     KEEP_FILE_SHRUNK,

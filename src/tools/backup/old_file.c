@@ -15,6 +15,17 @@
 
 /* --- its keys --------------------------------------------------------------------------------- */
 
+/* An export names no slots, and that of one shard can have a few keys of others. */
+static bool has_other_shards(const struct source *s, const uint8_t slots[SHARD_SLOTS])
+{
+    uint64_t all = 0, others = 0;
+    for (uint32_t slot = 0; slot < SHARD_SLOTS; slot++) {
+        all += s->keys[slot];
+        others += s->gives[slot] != 0 && slots[slot] == 0 ? s->keys[slot] : 0;
+    }
+    return others > (s->slots.are_named ? 0 : all / 10);
+}
+
 /* Returns 0 or -ENOMEM. */
 static int count_in_backup(struct tool *t, struct old_file *old, FILE *backup)
 {
@@ -25,6 +36,7 @@ static int count_in_backup(struct tool *t, struct old_file *old, FILE *backup)
     s->file = backup;
     int error = pour_survey(s, &t->allocator);
     memcpy(old->keys, s->keys, sizeof old->keys);
+    old->has_other_shards = has_other_shards(s, old->new_slots);
     old->has_keys = s->database != 0;
     for (uint32_t slot = 0; slot < SHARD_SLOTS; slot++)
         old->has_keys |= s->keys[slot] > 0;
@@ -94,6 +106,8 @@ static void tell_kept(const struct tool *t, enum keep_reason reason, const char 
                       const char *name)
 {
     static const char *const REASONS[] = {
+        [KEEP_CLUSTER_LEFT] = "the cluster has moved out",
+        [KEEP_OTHER_SHARDS] = "the new file lacks the keys of other shards",
         [KEEP_SHARD_SHRUNK] = "a shard has lost almost all its keys",
         [KEEP_NODE_EMPTY] = " has no keys",
         [KEEP_FILE_SHRUNK] = "the new file has less than a tenth of the size of the old one",
@@ -103,7 +117,7 @@ static void tell_kept(const struct tool *t, enum keep_reason reason, const char 
 }
 
 int old_file_keep(struct tool *t, const struct old_file *old, const struct pull *p,
-                  const struct output *new)
+                  const struct output *new, bool cluster_has_left)
 {
     char name[KEPT_NAME_BYTES];
     struct stat file;
@@ -112,6 +126,8 @@ int old_file_keep(struct tool *t, const struct old_file *old, const struct pull 
                                      .new_bytes = new->bytes,
                                      .shrunk_shards = p->shrunk_shards,
                                      .old_has_keys = old->has_keys,
+                                     .old_has_other_shards = old->has_other_shards,
+                                     .cluster_has_left = cluster_has_left,
                                      .node_is_empty = p->current.is_empty,
                                      .node_is_stale = p->current.is_stale,
                                      .has_kept_before = kept_name_is_taken(new->path, 1, name)};

@@ -87,14 +87,14 @@ static int verify_file_report(const struct verification *v)
 static int verify_file_refuse(struct verification *v)
 {
     struct bytes in = buffer_bytes(&v->flat.file.in);
-    if (v->flat.file.damage == NULL && in.size >= SEGMENT_MAGIC_BYTES &&
-        memcmp(in.data, SEGMENT_MAGIC, SEGMENT_MAGIC_BYTES) == 0) {
-        v->flat.file.reader.header.kind = SEGMENT_BACKUP;
+    v->damage = v->flat.file.damage; /* of the compression */
+    if (v->damage == NULL && in.size >= SEGMENT_MAGIC_BYTES &&
+        memcmp(in.data, SEGMENT_MAGIC, SEGMENT_MAGIC_BYTES) == 0)
         v->damage = "a damaged header";
-        return verify_file_report(v);
-    }
-    return say(v,
-               v->flat.file.damage != NULL ? v->flat.file.damage : "this is no file of simple-kv");
+    if (v->damage == NULL)
+        return say(v, "this is no file of simple-kv");
+    v->flat.file.reader.header.kind = SEGMENT_BACKUP;
+    return verify_file_report(v);
 }
 
 static int verify_file_fail(struct verification *v, int error)

@@ -106,6 +106,21 @@ static void note_obstacle(struct steps *steps, const struct plan *p, const struc
     }
 }
 
+/* The files may be meant for one shard, but the user may also take them for a backup of all. */
+static void tell_other_slots(const struct cargo *c)
+{
+    const struct plan *p = &c->plan;
+    uint8_t others[SHARD_SLOTS];
+    bool is_asked_for = p->wishes.shards != NULL && p->wishes.shards[0] != NULL;
+    for (uint32_t slot = 0; slot < SHARD_SLOTS; slot++)
+        others[slot] = p->wanted[slot] == 0;
+    if (p->is_for_some_shards && !is_asked_for && !c->sources->has_deletes &&
+        memchr(others, 1, SHARD_SLOTS) != NULL)
+        tool_warn(c->tool, "this restores only shard %s: no file has the slots %s",
+                  p->map->shards[p->map->own].name,
+                  backup_slots_text(others, (char[BACKUP_SLOTS_TEXT_BYTES]){0}));
+}
+
 void cargo_plan(struct cargo *c, const struct shard_map *map, bool has_shards,
                 const struct delivery_wishes *wishes)
 {
@@ -122,6 +137,7 @@ void cargo_plan(struct cargo *c, const struct shard_map *map, bool has_shards,
         if (plan_uses(s) && s->database != 0 && s->home == NULL && wishes->skips_unsupported)
             tool_say("%s: skipping all databases but 0", s->name);
     }
+    tell_other_slots(c);
     for (size_t i = 0; i < p->obstacle_count; i++)
         note_obstacle(&c->tool->steps, p, &p->obstacles[i]);
 }

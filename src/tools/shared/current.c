@@ -1,6 +1,9 @@
 #include "current.h"
 
+#include "download.h"
+
 #include <inttypes.h>
+#include <stdlib.h>
 
 bool current_reaches_majority(const struct remote *node)
 {
@@ -15,6 +18,26 @@ bool current_has_all_writes(const struct remote *node)
     bool joins = remote_field(node, "state").size > 0 ? remote_field_is(node, "state", "joining")
                                                       : remote_field_is(node, "loading", "1");
     return node->status == 0 && !joins && current_reaches_majority(node);
+}
+
+/* A node that was frozen or cut off has its links back long before it has the writes that it has missed. TRANSFER CONFIRM
+ * waits for those that its peers have now, so later writes cannot hold it up.
+ * node: after tool_look(). Afterwards, it has newer fields, or has failed. */
+static bool catches_up(struct remote *node)
+{
+    if (!current_has_all_writes(node))
+        return false;
+    if (remote_number(node, "peers_linked") == 0)
+        return true;
+    node->io.timeout_s *= DOWNLOAD_PATIENCE;
+    remote_run(node, "TRANSFER CONFIRM");
+    /* Before 0.5.0, or without the right to ask, only the links can tell. */
+    bool is_current = node->status == 0 || remote_refused_with(node, "ERR unknown") ||
+                      remote_refused_with(node, "NOPERM");
+    if (remote_refused_with(node, ""))
+        node->status = 0;
+    remote_query(node, "INFO everything");
+    return is_current;
 }
 
 /* --- another node ----------------------------------------------------------------------------- */
@@ -63,7 +86,7 @@ static void choose_stand_in(struct tool *t, const struct kin *k, struct current 
         struct remote r;
         if (node == first)
             continue;
-        if (tool_look(t, node, &r) == 0 && can_stand_in(k, node, &r)) {
+        if (tool_look(t, node, &r) == 0 && can_stand_in(k, node, &r) && catches_up(&r)) {
             tool_say("%s %s; reading from %s", first->name,
                      c->is_stale ? "is cut off, or still joins" : "does not answer", node->name);
             *c = (struct current){.is_empty = remote_field_is(&r, "keys", "0")};
@@ -78,10 +101,12 @@ struct current current_choose_node(struct tool *t)
     struct remote r;
     struct kin k = {0};
     bool answers = tool_look(t, t->node, &r) == 0;
-    struct current c = {.is_stale = answers && !current_has_all_writes(&r),
-                        .is_empty = answers && remote_field_is(&r, "keys", "0")};
+    copy_shard_name(&r, k.shard);
+    struct current c = {.is_stale = answers && !catches_up(&r)};
+    c.is_empty = answers && remote_field_is(&r, "keys", "0");
     if (c.is_stale) {
-        copy_shard_name(&r, k.shard);
+        remote_close(&r); /* it may still be waiting */
+        tool_connect(t, t->node, &r);
         remote_query(&r, "PEERS");
         k.peers = &r.info;
     }
@@ -169,6 +194,20 @@ struct current_shard current_find_shard(struct tool *t)
     struct current_shard s = ask_for_shard(t, &r);
     remote_close(&r);
     return s;
+}
+
+bool current_find_slots(struct tool *t, uint8_t slots[SHARD_SLOTS])
+{
+    struct remote r;
+    struct current_shard s = ask_for_shard(t, &r);
+    struct shard_map *map = s.shows_map ? calloc(1, sizeof *map) : NULL;
+    bool is_known = map != NULL && remote_read_map(&r, map);
+    uint32_t own = is_known ? shard_map_index(map, bytes_text(s.name)) : 0;
+    for (uint32_t slot = 0; slot < SHARD_SLOTS; slot++)
+        slots[slot] = !is_known || map->owners[slot] == own;
+    free(map);
+    remote_close(&r);
+    return memchr(slots, 0, SHARD_SLOTS) != NULL;
 }
 
 int current_require_shard(struct tool *t, const char *what, bool insists, struct current_shard *s)

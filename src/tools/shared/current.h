@@ -14,7 +14,8 @@ struct current {
     bool is_empty; /* it has no keys */
 };
 
-/* If t->node is down or stale, and -n has not named it, sets t->node to a current node of the same cluster, and says so. */
+/* Waits until t->node has the writes that its peers have now. If it is down or stays stale, and -n has not named it, sets
+ * t->node to a current node of the same cluster, and says so. */
 struct current current_choose_node(struct tool *t);
 
 struct current_shard {
@@ -26,7 +27,10 @@ struct current_shard {
 /* Asks t->node, and says nothing. If the node does not tell, the result has what is known. */
 struct current_shard current_find_shard(struct tool *t);
 
-/* The same, but fails unless there are no shards, or the node shows its map. Returns the exit status.
+/* Sets the slots of t->node to 1, and the others to 0. Returns true if it is known to lack some. */
+bool current_find_slots(struct tool *t, uint8_t slots[SHARD_SLOTS]);
+
+/* Like current_find_shard(), but fails unless there are no shards, or the node shows its map. Returns the exit status.
  *
  * what       needs to know, such as "restore"
  * insists    also fail if the node refuses INFO. Otherwise it then counts as a node without shards, so that the tool's

@@ -1,0 +1,84 @@
+"""No backup with old or partial data silently takes the place of a good one."""
+
+import shutil
+
+import pytest
+
+from clitest import CLI, Cli, fails
+from kvtest import BINARY, REPOSITORY, SLOWNESS
+from shardbackuptest import HALVES, OF_A, Installation
+
+
+@pytest.fixture(params=["program", "script"])
+def machine(request, tmp_path):
+    """The arguments for a Cli with the program, and for one without."""
+    if request.param == "program":
+        return {"KV_BINARY": BINARY}
+    shutil.copy(CLI, tmp_path)
+    shutil.copytree(REPOSITORY / "src/cli", tmp_path / "src/cli")
+    return {"script": tmp_path / "kv-cli.sh", "KV_BINARY": "/bin/false"}
+
+
+def test_a_node_that_wakes_gets_the_writes_of_its_peers_first(kv, machine):
+    cluster = kv.cluster(3, max_value="2MiB")
+    late, writer, _ = (node.wait_ready() for node in cluster)
+    late.pause()
+    for letter in "abcdefghijklmnopqrstuvwxyz":  # more than the sockets hold
+        assert writer.cmd("SET", "filler", letter * 1_000_000) == "OK"
+    assert writer.cmd("SET", "last", "acknowledged") == "OK"
+    with Cli(cluster, KV_TIMEOUT="60", **machine).start("backup", "-") as process:
+        late.resume()
+        backup, said = process.communicate(timeout=120 * SLOWNESS)
+    assert process.returncode == 0, said
+    assert b"acknowledged" in backup or b"may lack" in said, said
+
+
+def test_a_node_whose_peers_have_just_fallen_silent_is_not_trusted(kv, machine, tmp_path):
+    node, peer = (one.wait_ready() for one in kv.cluster(2))
+    (tmp_path / "nightly").write_text("old")
+    peer.pause()
+    fails(Cli([node], **machine)("backup", tmp_path / "nightly"), 0, "may lack", "nightly.1.kept")
+    peer.resume()
+
+
+def test_the_incomplete_copy_of_a_move_goes_only_into_a_new_file(kv, machine, tmp_path):
+    node = kv.node()
+    cli = Cli([node], **machine)
+    (tmp_path / "nightly").write_text("old")
+    assert node.cmd("TRANSFER", "FILL", 1, "redis://localhost:1") == "OK"
+    for target in tmp_path / "nightly", "-":
+        fails(cli("backup", target), 1, "incomplete copy")
+    assert (tmp_path / "nightly").read_text() == "old"
+    fails(cli("backup", tmp_path / "new"), 0, "warning", "incomplete copy")
+
+
+def test_a_cluster_that_has_moved_out_keeps_the_old_file(kv, machine, tmp_path):
+    node = kv.node()
+    (tmp_path / "nightly").write_text("old")
+    assert node.cmd("SET", "key", "value") == "OK"
+    assert node.cmd("TRANSFER", "FENCE", 1, "redis://localhost:1") == node.cmd("TRANSFER", "SWITCH") == "OK"
+    fails(Cli([node], **machine)("backup", tmp_path / "nightly"), 0, "has moved to another server")
+    assert (tmp_path / "nightly.1.kept").read_text() == "old"
+
+
+def test_one_shard_does_not_pass_for_all(kv):
+    shards = Installation(kv, HALVES)
+    shards.fill("v")
+    for command in "export", "backup":
+        path = kv.directory / command
+        shards.must(command, "--all-shards", path)
+        whole = path.read_bytes()
+        assert b"other shards" in shards.must(command, path).stderr
+        assert b"kept" not in shards.must(command, path).stderr
+        assert (kv.directory / f"{command}.1.kept").read_bytes() == whole
+    shards.flush()
+    done = shards.must("restore", "--yes", path)
+    assert done.stdout == f"OK {len(OF_A)} keys\n".encode() and b"no file has the slots 8192-16383" in done.stderr
+
+
+def test_a_packed_backup_that_is_cut_off_is_damaged(kv, tmp_path):
+    path = tmp_path / "all.zst"
+    assert Cli([kv.node()], KV_BINARY=BINARY)("backup", path).returncode == 0
+    path.write_bytes(path.read_bytes()[:20])
+    done = kv.run("check", str(path))
+    assert done.returncode == 1 and "ends too early" in done.stdout, done
