@@ -26,6 +26,11 @@ uint64_t fence_run(struct remote *redis)
     return fence_read(redis, &settings) && settings.replicas == FENCE_REPLICAS ? settings.lag : 0;
 }
 
+uint64_t fence_run_if_any(struct remote *redis)
+{
+    return remote_field(redis, "min_slaves_good_slaves").size > 0 ? fence_run(redis) : 0;
+}
+
 bool fence_write(struct remote *redis, struct fence settings)
 {
     return remote_try(redis, FENCE_REQUEST, settings.replicas, settings.lag).kind == '+';

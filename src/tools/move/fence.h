@@ -37,6 +37,9 @@ bool fence_read(struct remote *redis, struct fence *settings);
 /* Returns the run that has fenced Redis, or 0. */
 uint64_t fence_run(struct remote *redis);
 
+/* The same, but asks only if Redis demands replicas. redis: its `info` must have its INFO. */
+uint64_t fence_run_if_any(struct remote *redis);
+
 /* Changes both settings at once. False if Redis forbids that, or is older than version 7: there, scripts would pass
  * the fence. */
 bool fence_write(struct remote *redis, struct fence settings);

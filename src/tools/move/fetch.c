@@ -202,7 +202,8 @@ static bool lists_keys(struct bytes info)
     return info_text_take_database(&info, &database, &keys);
 }
 
-/* An empty target has no writes to undo. A cluster that has become a shard may have given all its keys to others. */
+/* An empty target has no writes to undo. A cluster that has become a shard may have given all its keys to others.
+ * One that was restored from a backup has forgotten its move, but Redis may still have the fence. */
 static bool has_moved_into_target(struct fetch *f)
 {
     const char *told = f->is_for_script ? getenv("KV_MOVE_RECORD") : NULL;
@@ -214,7 +215,7 @@ static bool has_moved_into_target(struct fetch *f)
         has_moved |= move_sources_have(remote_try(node, "TRANSFER STATUS").text, &f->redis);
         steps_take_failure(&f->steps, node, NULL);
     }
-    return has_keys && has_moved;
+    return has_keys && (has_moved || fence_run_if_any(&f->redis) >= FENCE_RUN_MIN);
 }
 
 static void object_to_moves(struct fetch *f)
@@ -229,7 +230,7 @@ static void object_to_moves(struct fetch *f)
                      ", and run the import again");
     else if (!f->request->forces && has_moved_into_target(f))
         steps_object(&f->steps, STATUS_SERVER, r->address.url,
-                     "it has moved into this cluster, so its data is stale, and would undo the "
+                     "a move has taken over its keys, so its data is stale, and would undo the "
                      "writes since then. "
                      "If you want that, add --force. If the move was a rehearsal, end it with "
                      "./kv-cli.sh move --cancel FROM TO");

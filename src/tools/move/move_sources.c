@@ -125,7 +125,7 @@ bool move_sources_is_other(struct bytes record, struct remote *redis)
     if (is_same_server(other_server(record), source_of(redis)))
         return true;
     /* A replica has only the fence in common with its primary. */
-    uint64_t run = remote_field(redis, "min_slaves_good_slaves").size > 0 ? fence_run(redis) : 0;
+    uint64_t run = fence_run_if_any(redis);
     return run != 0 && run == info_text_number(record, "run");
 }
 
@@ -137,6 +137,12 @@ bool move_sources_have(struct bytes record, struct remote *redis)
             return true;
     }
     return info_text_is(record, "state", "switched") && move_sources_is_other(record, redis);
+}
+
+bool move_sources_exist(struct bytes record)
+{
+    char list[LIST_BYTES];
+    return list_sources(record, list).size > 0;
 }
 
 void move_sources_save(struct remote *node)

@@ -15,6 +15,9 @@ bool move_sources_have(struct bytes record, struct remote *redis);
 /* The same for the server that the state names, whether or not it is a source. */
 bool move_sources_is_other(struct bytes record, struct remote *redis);
 
+/* True if the cluster has moved from any server. */
+bool move_sources_exist(struct bytes record);
+
 /* node: its `info` must have the record. Before 0.6.0, a node saves nothing. */
 void move_sources_save(struct remote *node);
 

@@ -1,5 +1,6 @@
 /* `restore` and `import`: their arguments, the question, and what they report. */
 #include "../move/fetch.h"
+#include "../move/move_sources.h"
 #include "delivery.h"
 
 #include <errno.h>
@@ -14,6 +15,7 @@ struct order {
     bool is_import;
     bool asks; /* restore without --yes */
     bool only_tries, forces;
+    bool may_be_stale; /* it overwrites keys of a cluster that has moved from a Redis */
     struct delivery_wishes wishes;
     const char **shards; /* owned; up to a NULL */
     const char **paths; /* owned; up to a NULL. An import may have an address here */
@@ -148,13 +150,34 @@ static int make_parcels(struct tool *t, struct order *o, struct delivery *d)
     return status;
 }
 
+/* Nothing identifies that Redis after a restart at another address, or its dump. Like `move`, this distrusts each server.
+ * A file may as well be a dump of the cluster itself, so it is only reported. Returns the exit status. */
+static int check_staleness(struct tool *t, struct order *o, const struct delivery_facts *f)
+{
+    struct remote node;
+    if (f->overwritten_keys == 0 || o->forces)
+        return 0;
+    tool_connect(t, t->node, &node);
+    o->may_be_stale = move_sources_exist(remote_try(&node, "TRANSFER STATUS").text);
+    remote_close(&node);
+    if (!o->may_be_stale || o->redis.url[0] == '\0')
+        return 0;
+    return tool_fail(t, STATUS_SERVER,
+                     "this cluster has moved from a Redis. If %s has the data of that one, it is "
+                     "stale, and would undo newer writes (keys that it overwrites: %" PRIu64
+                     "). If you want these keys, add --force; nothing was written",
+                     o->redis.url, f->overwritten_keys);
+}
+
 /* --- show ------------------------------------------------------------------------------------- */
 
-/* Scripts around kv-cli.sh take any message for a failure, except where it has always printed some. */
+/* Scripts around kv-cli.sh take any message for a failure, except where it has always printed some. So it stays
+ * silent unless the source is suspect, or there is a rewind to offer. */
 static bool may_talk(const struct order *o, const struct delivery_facts *f)
 {
     return getenv("SIMPLE_KV_CLI") == NULL || tool_is_terminal(STDERR_FILENO) || o->asks ||
-           o->only_tries || o->forces || f->has_shards;
+           o->only_tries || o->forces || f->has_shards || o->may_be_stale ||
+           (f->undo_ms != 0 && f->overwritten_keys > 0);
 }
 
 static void tell_overwrites(const struct delivery_facts *f)
@@ -240,6 +263,9 @@ static int write_keys(struct tool *t, const struct order *o, struct delivery *d)
                f->written_keys == 1 ? "key" : "keys", o->redis.url, o->redis.keys);
     else if (status == 0)
         printf("OK %" PRIu64 " keys\n", f->written_keys);
+    if (status == 0 && (fflush(stdout) != 0 || ferror(stdout)))
+        return tool_fail(t, STATUS_FAILED, "the keys were written, but stdout fails: %s",
+                         strerror(errno));
     return status;
 }
 
@@ -253,6 +279,7 @@ static int carry_out(struct tool *t, struct order *o)
     }
     status = status != 0 ? status : make_parcels(t, o, d);
     status = status != 0 ? status : delivery_check(d, o->parcels, o->path_count, &o->wishes);
+    status = status != 0 ? status : check_staleness(t, o, delivery_facts(d));
     status = status != 0 ? status : show_plan(t, o, delivery_facts(d));
     if (status == 0 && !o->only_tries)
         status = write_keys(t, o, d);
@@ -316,7 +343,7 @@ const struct subcommand import_subcommand = {
         "REDIS_CA, REDIS_CERT and REDIS_CERT_KEY are like the variables below.\n"
         "\n"
         "  --try               only check, and show what would be overwritten\n"
-        "  --force             copy a Redis although the cluster has moved from it\n"
+        "  --force             copy a Redis although the cluster may have moved from it\n"
         "  --skip-unsupported  leave out what simple-kv lacks, instead of writing nothing\n"
         "  -n, --node NODE     use this node of KV_NODES (default: the first)\n",
     .run = run_import};

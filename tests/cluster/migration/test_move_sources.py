@@ -153,3 +153,24 @@ def test_without_a_history_no_rewind_is_offered(kv, world):
     for side in redis, node:
         tell(side, "SET key 1")
     assert "rewind" not in world.move(redis, node, "--flush", *AT_ONCE).ends().path.read_text()
+
+
+def test_a_cluster_that_has_forgotten_its_move_still_sees_the_fence(kv, world, node):
+    redis, restored = move_in(world, node), kv.node("restored")
+    assert import_from(url(redis), restored).returncode == 0  # it is empty
+    assert tell(restored, "SET key new") == "+OK"
+    fails(import_from(url(redis), restored), SERVER, "stale", "--force")
+    assert tell(restored, "GET key").endswith("new")
+
+
+def test_after_a_move_another_address_needs_force_to_overwrite_and_a_file_is_reported(kv, world):
+    node, other = kv.node("node1"), world.redis()
+    move_in(world, node)
+    tell(other, "SET unrelated 1")
+    assert import_from(url(other), node).returncode == 0
+    tell(other, "SET key old")
+    fails(import_from(url(other), node), SERVER, "stale", "--force", "nothing was written")
+    assert tell(node, "GET key").endswith("new")
+    assert import_from(url(other), node, "--force").returncode == 0
+    done = Cli([node], KV_BINARY=BINARY)("import", stdin=b'{"key":"key","value":"older"}\n')
+    assert done.returncode == 0 and b"values were replaced: 1" in done.stderr, done
