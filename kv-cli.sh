@@ -18,6 +18,17 @@ fi
 set -u
 export LC_ALL=C # keys and values are bytes, not characters of somebody's locale
 
+# If a signal arrives while bash 5.2 parses a $(…), bash runs the trap only if its text ends with a parenthesis.
+# shellcheck disable=SC2064
+exit_on() { trap "$2"$'\n)' "$1"; } # SIGNAL COMMANDS, the last of which is exit
+
+# Without a trap, bash ignores a Ctrl-C if the program that it waits for ends normally.
+# shellcheck disable=SC2016
+exit_on INT 'trap - INT; kill -INT $BASHPID; exit 130'
+
+# Even with the trap, it loses one that comes while it waits for the end of a $(…). So no $(…) runs before a subcommand.
+capture() { IFS= read -r "$1" < <("${@:2}"); } # VARIABLE COMMAND…: sets it to the first line; false if there is none
+
 readonly EXIT_MISSING=1 EXIT_USAGE=2 EXIT_CONNECT=3 EXIT_SERVER=4
 readonly DATA=(set get del exists ttl expire persist incr keys call subscribe backup restore export import)
 readonly COLLECTIONS=(hset hget hgetall hdel sadd srem smembers rpush lpush lpop rpop lrange zadd zrem zrange)
@@ -42,9 +53,11 @@ readonly START=${SIMPLE_KV_START:-./kv-cli.sh up or $COMPOSE_NAME up -d} # start
 readonly PARTS=src/cli
 readonly VERSION='' # that of CMakeLists.txt
 
-ROOT=$(readlink -f "${BASH_SOURCE[0]}") ROOT=${ROOT%/*}
+capture ROOT readlink -f "${BASH_SOURCE[0]}"
+ROOT=${ROOT%/*}
 TIMEOUT=        # seconds that a node may take to answer
 WORK=           # directory for requests and replies, removed at the end
+WORK_BEGINS=    # like this: a signal can come before mktemp has told the whole name
 NAMES=()        # the nodes of KV_NODES, in its order
 declare -A ADDR # host:port of each
 declare -A HOST PORT
@@ -121,7 +134,7 @@ All data (from node1 unless -n names another node; of the whole cluster, since a
   import [FILE|-]     write the keys of JSON lines
   import ADDRESS      write all keys of a running Redis: redis://[USER:PASSWORD@]HOST[:PORT], or
                       rediss://… for TLS. With /NUMBER at the end, only the keys of this database
-    --force             copy it although the cluster has moved from it
+    --force             copy it although the cluster may have moved from it
   restore and import also take a dump.rdb of Redis, and files packed by gzip or zstd. If a dump
   holds something that simple-kv lacks, they name it and write nothing; with --skip-unsupported,
   they write the rest. With --try, they only check, and show what they would overwrite
@@ -215,10 +228,6 @@ TEXT
 say() { printf '%s\n' "$*" >&2; }
 step() { say "==> $*"; }
 
-# If a signal arrives while bash 5.2 parses a $(…), bash runs the trap only if its text ends with a parenthesis.
-# shellcheck disable=SC2064
-exit_on() { trap "$2"$'\n)' "$1"; } # SIGNAL COMMANDS, the last of which is exit
-
 die() { # STATUS MESSAGE…
     local status=$1
     shift
@@ -284,7 +293,8 @@ make_work_directory() {
     trap '' XFSZ # a file that may not grow is an error with a reason, not the end of the program
     # On a full disk it must still be possible to ask what is wrong: /dev/shm is in memory.
     for parent in "${TMPDIR:-/tmp}" /dev/shm; do
-        WORK=$(mktemp -d -p "$parent" 2>/dev/null) || continue
+        WORK_BEGINS=$parent/tmp.$$.$RANDOM$RANDOM.
+        capture WORK mktemp -d -- "${WORK_BEGINS}XXXXXXXXXX" 2>/dev/null || continue
         can_grow "$WORK/room" && return
         rm -rf "$WORK"
     done
@@ -1305,9 +1315,9 @@ eventually() { # SECONDS COMMAND…: until it succeeds; false if the time runs o
 # The script prefers a build in this tree to an installed package, so that developers run their own changes.
 # shellcheck disable=SC2034
 find_binary() { # sets BINARY to the program simple-kv; false if this machine has none
-    BINARY=$(type -P "${KV_BINARY:-$ROOT/build/simple-kv}") && return
+    capture BINARY type -P "${KV_BINARY:-$ROOT/build/simple-kv}" && return
     [[ -z ${KV_BINARY-} ]] || die 1 "KV_BINARY=$KV_BINARY should be the path of the program simple-kv"
-    BINARY=$(type -P simple-kv)
+    capture BINARY type -P simple-kv
 }
 
 part() { # FILE: reads it from PARTS
@@ -1394,7 +1404,7 @@ finish() {
     # A child that a signal meets before it has left this script's traps behind comes here, too.
     [[ $BASHPID == "$$" ]] || return
     "$AT_END"
-    [[ -z $WORK ]] || rm -rf "$WORK"
+    [[ -z $WORK_BEGINS ]] || rm -rf -- "$WORK_BEGINS"*
 }
 
 take_option() { # OPTION VALUE
@@ -1440,6 +1450,8 @@ main() {
     shift
     [[ ! $command =~ ^(backup|restore|export|import|move)$ ]] || hide_password "${given[@]}"
     if [[ " ${COMMANDS[*]} " != *" $command "* ]]; then
+        [[ ! $command =~ ^(check|gateway|healthcheck)$ ]] ||
+            misused "unknown command \"$command\"; the program has it: simple-kv $command"
         guess=$(nearest_command "$command")
         misused "unknown command \"${command/:\/\/*@/://}\"${guess:+; did you mean \"$guess\"?}"
     fi

@@ -59,7 +59,7 @@ static int run(int argc, char **argv)
         return sync_answer_save(stdin, stdout, argv[1], argv[2]);
     const struct subcommand *command = argc > 1 ? subcommands_find(argv[1]) : NULL;
     if (command != NULL)
-        return subcommands_run(command, argv + 2);
+        return subcommands_run(command, argv[0], argv + 2);
     if (argc > 1 && strcmp(argv[1], "--move") == 0)
         return move_run(argv + 2);
     if (argc > 1 && strcmp(argv[1], "--route") == 0)

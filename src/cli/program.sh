@@ -123,6 +123,7 @@ describe_script() { # for the program's advice; see src/tools/shared/tool.h
     SIMPLE_KV_CLI=./kv-cli.sh SIMPLE_KV_SCRIPT=./kv-cli.sh SIMPLE_KV_NODES=$NODES_DEFAULT SIMPLE_KV_START=$START
     SIMPLE_KV_IMPLIED=" ${FROM_FILE[*]-} "
     [[ -n $VERSION || $ROOT -ef . ]] || SIMPLE_KV_SCRIPT=$ROOT/${SIMPLE_KV_SCRIPT#./}
+    [[ ${WORK%/*} -ef ${TMPDIR:-/tmp} ]] || TMPDIR=${WORK%/*} # the script has found no room there
     export "${PASSED[@]}"
 }
 
@@ -139,6 +140,7 @@ hand_over() { # COMMAND [ARGUMENT…]: ends the script
     if [[ -z $IMAGE ]]; then
         describe_script
         rm -rf "$WORK"
+        trap - INT EXIT # a signal that bash has only noted would get lost
         exec "$PROGRAM" "$1" ${NODE_NAMED:+-n "$NODE_NAMED"} ${ONLY_DATA:+--} "${@:2}"
     fi
     run_subcommand "$@"

@@ -14,7 +14,8 @@ parse_restore() { # ARGUMENT…: sets FILE, YES and SKIP
         case $word in
             --yes | -y) YES=yes ;;
             --skip-unsupported) SKIP=$word ;;
-            --shard* | --partial | --try) require_subcommands "restore $word" ;;
+            --partial) ;; # one file needs no other
+            --shard* | --try) require_subcommands "restore $word" ;;
             - | /dev/stdin) files+=(-) ;;
             -*) misused "restore does not know ${word/:\/\/*@/://}" ;;
             *) files+=("$word") ;;

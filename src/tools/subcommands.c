@@ -32,7 +32,7 @@ void subcommands_print(FILE *out)
         fprintf(out, "  %-12s %s\n", (*at)->name, (*at)->summary);
 }
 
-int subcommands_run(const struct subcommand *command, char **arguments)
+int subcommands_run(const struct subcommand *command, const char *program, char **arguments)
 {
-    return tool_run(command, arguments);
+    return tool_run(command, program, arguments);
 }

@@ -428,6 +428,12 @@ static bool is_utf16(struct bytes line)
            (memcmp(line.data, "\xff\xfe", 2) == 0 || memcmp(line.data, "\xfe\xff", 2) == 0);
 }
 
+static bool begins_backup(struct bytes line)
+{
+    return line.size >= SEGMENT_MAGIC_BYTES &&
+           memcmp(line.data, SEGMENT_MAGIC, SEGMENT_MAGIC_BYTES) == 0;
+}
+
 static int import_lines(struct exchange *x)
 {
     char *text = NULL;
@@ -441,6 +447,8 @@ static int import_lines(struct exchange *x)
         if (x->line_number == 1 && is_utf16(line))
             result = wrong(x, "this is UTF-16; save the file as UTF-8, or convert it with: iconv "
                               "-f UTF-16 -t UTF-8");
+        else if (x->line_number == 1 && begins_backup(line))
+            result = wrong(x, "this is a backup; use restore, not import");
         else if (!exchange_is_blank(line))
             result = import_line(x, line);
     }

@@ -52,7 +52,13 @@ int unpack_run(FILE *in, FILE *out, FILE *messages, const struct options *o)
     struct plain plain;
     FILE *unpacked = NULL;
     int status = 1;
-    if (plain_open_with_gzip(&plain, in, &allocator) == 0)
+    int error = plain_open_with_gzip(&plain, in, &allocator);
+    if (ferror(in)) {
+        fprintf(messages, "simple-kv: cannot read: %s\n", strerror(errno));
+        plain_close(&plain);
+        return status;
+    }
+    if (error == 0)
         unpacked = fopencookie(&plain, "r", (cookie_io_functions_t){.read = read_unpacked});
     if (unpacked != NULL) {
         status = convert_unpacked(unpacked, out, messages, o);

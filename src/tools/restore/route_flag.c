@@ -119,5 +119,5 @@ static int route_choose_task(struct tool *t)
 int route_run(char **arguments)
 {
     static const struct subcommand ROUTE = {.name = "restore", .run = route_choose_task};
-    return tool_run(&ROUTE, arguments);
+    return tool_run(&ROUTE, "simple-kv", arguments);
 }

@@ -33,8 +33,8 @@ static const char HEALTHCHECK_USAGE[] =
     "\n"
     "Exit status: 0 ready, 1 not ready, 2 usage\n";
 
-/* Reads the tool's words as options, after `flag` unless that is NULL. Returns the exit status. */
-static int read_service_options(struct tool *t, char *flag, struct options *o)
+/* Reads the tool's words as options, with `flag` before the word of this number. Returns the exit status. */
+static int read_service_options(struct tool *t, char *flag, size_t place, struct options *o)
 {
     char error[OPTIONS_ERROR_BYTES];
     size_t count = 0;
@@ -47,22 +47,37 @@ static int read_service_options(struct tool *t, char *flag, struct options *o)
     char **argv = (char **)calloc(count + 3, sizeof *argv);
     if (argv == NULL)
         return tool_fail(t, STATUS_FAILED, "out of memory");
-    size_t first = flag != NULL ? 2 : 1;
-    argv[0] = (char[]){"simple-kv"};
-    argv[1] = flag;
-    memcpy((void *)(argv + first), (void *)t->words, count * sizeof *argv);
-    int result = options_parse(o, (int)(first + count), argv, environ, error, sizeof error);
+    int argc = 0;
+    argv[argc++] = (char[]){"simple-kv"};
+    for (size_t i = 0; i <= count; i++) {
+        if (i == place)
+            argv[argc++] = flag;
+        if (i < count)
+            argv[argc++] = t->words[i];
+    }
+    int result = options_parse(o, argc, argv, environ, error, sizeof error);
     free((void *)argv);
     if (result != 0)
         return tool_fail(t, STATUS_USAGE, "%s", error);
     return o->show_version ? tool_unknown_word(t, "--version") : 0;
 }
 
+/* Returns the number of the first word that is neither an option nor its value; SIZE_MAX if there is none. */
+static size_t find_gateway_nodes(char *const *words)
+{
+    bool is_value = false;
+    for (size_t i = 0; words[i] != NULL; i++) {
+        if (words[i][0] != '-' && !is_value)
+            return i;
+        is_value = words[i][0] == '-' && strchr(words[i], '=') == NULL;
+    }
+    return SIZE_MAX;
+}
+
 static int run_gateway(struct tool *t)
 {
     struct options o = {0};
-    bool names_nodes = t->words[0] != NULL && t->words[0][0] != '-';
-    int status = read_service_options(t, names_nodes ? (char[]){"--gateway"} : NULL, &o);
+    int status = read_service_options(t, (char[]){"--gateway"}, find_gateway_nodes(t->words), &o);
     if (status != 0)
         return status;
     if (o.show_help) {
@@ -80,7 +95,7 @@ static int run_gateway(struct tool *t)
 static int run_healthcheck(struct tool *t)
 {
     struct options o = {0};
-    int status = read_service_options(t, (char[]){"--healthcheck"}, &o);
+    int status = read_service_options(t, (char[]){"--healthcheck"}, 0, &o);
     if (status != 0 || !o.show_help)
         return status != 0 ? status : healthcheck_run(&o);
     fputs(HEALTHCHECK_USAGE, stdout);

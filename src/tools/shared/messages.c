@@ -168,7 +168,7 @@ const char *tool_command(const struct tool *t, const struct tool_node *node,
         return out;
     fputs(sudo != NULL && sudo[0] != '\0' ? "sudo " : "", text);
     put_variables(text);
-    put_quoted(text, script != NULL ? script : t->speaker);
+    put_quoted(text, script != NULL ? script : t->program);
     if (script == NULL)
         fprintf(text, " %s", *words++);
     if (node != NULL)

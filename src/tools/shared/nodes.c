@@ -7,6 +7,8 @@
 #define JOIN_QUIET_MS 3000u /* every start takes a moment, which needs no explanation */
 #define JOIN_POLL_MS  100u
 
+#define NO_NODE "what answers there is not simple-kv"
+
 static void prepare_remote(struct tool *t, const struct tool_node *node, struct remote *r)
 {
     remote_init(r, node->name, &t->allocator);
@@ -24,13 +26,33 @@ int tool_connect(struct tool *t, const struct tool_node *node, struct remote *r)
     return r->status;
 }
 
+static bool lacks_fields_of_node(struct remote *r)
+{
+    remote_query(r, "INFO everything");
+    return r->status == 0 && remote_field(r, "peers_linked").size == 0;
+}
+
 int tool_look(struct tool *t, const struct tool_node *node, struct remote *r)
 {
     tool_connect(t, node, r);
-    remote_query(r, "INFO everything");
-    if (remote_field(r, "peers_linked").size == 0)
-        remote_fail(r, STATUS_SERVER, "what answers there is not simple-kv");
+    if (lacks_fields_of_node(r))
+        remote_fail(r, STATUS_SERVER, NO_NODE);
     return r->status;
+}
+
+/* Redis knows no COUNT, and has another RESTORE. */
+static bool is_other_server(const struct remote *refused)
+{
+    struct remote r;
+    if (!remote_refused_with(refused, "ERR unknown command") &&
+        !remote_refused_with(refused, "ERR wrong number"))
+        return false;
+    remote_init(&r, refused->name, refused->io.requests.allocator);
+    r.address = refused->address;
+    remote_connect(&r);
+    bool is_other = lacks_fields_of_node(&r);
+    remote_close(&r);
+    return is_other;
 }
 
 static int tell_refusal(const struct tool *t, const struct tool_node *node, const struct remote *r)
@@ -57,6 +79,9 @@ int tool_complain(const struct tool *t, const struct tool_node *node, const stru
 {
     const char *reason = r->io.reason, *start = getenv("SIMPLE_KV_START");
     char help[2 * UPSTREAM_TEXT_BYTES];
+    if (is_other_server(r))
+        return tool_fail(t, r->status, "%s (%s): " NO_NODE " (KV_NODES says where the nodes are)",
+                         node->name, node->address);
     if (remote_refused_with(r, ""))
         return tell_refusal(t, node, r);
     if (r->status != STATUS_CONNECT)

@@ -26,7 +26,7 @@ static bool asks_for_help(char **arguments)
     return false;
 }
 
-int tool_run(const struct subcommand *command, char **arguments)
+int tool_run(const struct subcommand *command, const char *program, char **arguments)
 {
     const char *cli = getenv("SIMPLE_KV_CLI");
     if (command->usage != NULL && asks_for_help(arguments)) {
@@ -39,6 +39,7 @@ int tool_run(const struct subcommand *command, char **arguments)
         return STATUS_FAILED;
     }
     t->command = command;
+    t->program = program;
     t->words = arguments;
     t->allocator = allocator_of_c_library();
     t->cli = cli != NULL ? cli : "kv-cli";

@@ -24,6 +24,7 @@ struct tool {
     const struct tool_node *named; /* by -n; NULL = none */
     const struct tool_node
         *node; /* the one to ask: `named`, or the first. A tool may choose another */
+    const char *program; /* the name by which it was started */
     const char *speaker; /* begins an error: "kv-cli.sh", "kv-cli" or "simple-kv" */
     const char *cli; /* for advice such as "./kv-cli.sh status" */
     struct allocator allocator;
@@ -47,7 +48,7 @@ struct subcommand {
 };
 
 /* arguments: those after the name, up to a NULL; the array is changed. Returns the exit status. */
-int tool_run(const struct subcommand *command, char **arguments);
+int tool_run(const struct subcommand *command, const char *program, char **arguments);
 
 /* --- messages (messages.c). Each is one text, to which a newline is added ---------------------- */
 

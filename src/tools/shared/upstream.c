@@ -191,6 +191,7 @@ int upstream_read_more(struct upstream *c)
 /* Puts TLS before the socket. */
 static int add_tls(struct upstream *c, const struct upstream_address *a)
 {
+    const char *prefix = a->is_node ? "KV" : "REDIS";
     SSL *ssl = NULL;
     SSL_CTX *context = SSL_CTX_new(TLS_client_method());
     bool is_loaded = context != NULL && SSL_CTX_load_verify_file(context, a->ca) == 1 &&
@@ -201,8 +202,9 @@ static int add_tls(struct upstream *c, const struct upstream_address *a)
     SSL_CTX_free(context);
     if (tls == NULL)
         return upstream_fail(c,
-                             "REDIS_CA must name certificates, and REDIS_CERT a certificate with "
-                             "its key, unless REDIS_CERT_KEY names the key; all in PEM");
+                             "%s_CA must name certificates, and %s_CERT a certificate with "
+                             "its key, unless %s_CERT_KEY names the key; all in PEM",
+                             prefix, prefix, prefix);
     c->in = c->out = BIO_push(tls, c->in);
     BIO_get_ssl(tls, &ssl);
     SSL_set_verify(ssl, SSL_VERIFY_PEER, NULL);

@@ -26,6 +26,7 @@ struct upstream_address {
     char host[UPSTREAM_TEXT_BYTES], port[8];
     char user[UPSTREAM_TEXT_BYTES]; /* "" = the default user */
     const char *password; /* "" = none. This and the files are borrowed from the environment */
+    bool is_node; /* the files below are those of KV_…, not of REDIS_… */
     const char *ca; /* NULL = no TLS */
     const char *certificate; /* of the client; "" = none */
     const char *key; /* of the certificate; can be the same file */

@@ -132,6 +132,7 @@ int upstream_parse_node_address(struct upstream *c, const char *text, struct ups
         return -1;
     snprintf(a->user, sizeof a->user, "%s", password[0] == '\0' ? "" : variable("KV_USER", ""));
     a->password = password;
+    a->is_node = true;
     a->ca = variable("KV_CA", NULL);
     a->certificate = variable("KV_CERT", "");
     a->key = variable("KV_CERT_KEY", a->certificate);

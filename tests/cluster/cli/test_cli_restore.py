@@ -152,7 +152,7 @@ def test_without_the_program_the_node_checks_first_and_a_missing_majority_gets_a
     fails(Cli([kv.node("small", max_value="1KiB")], KV_BINARY=older)(*restore), SERVER, "--max-value",
           "nothing was written")
     cli = Cli([node], KV_BINARY=older)
-    fails(cli(*restore, "--partial"), 1, "needs the program")
+    fails(cli(*restore, "--try"), 1, "needs the program")
     assert cli.out(*restore) == b"OK 1 keys\n"
     peer.kill()
     node.wait_let_go(peer.name)

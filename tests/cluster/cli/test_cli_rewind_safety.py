@@ -34,7 +34,7 @@ def test_the_program_needs_no_script(kv, tmp_path):
                               env=clean_environment({"KV_NODES": node.address, "KV_TIMEOUT": "60"}),
                               stdin=subprocess.DEVNULL, stdout=subprocess.PIPE).stdout
     assert "--keep-new" in run("--help")
-    assert run().endswith(" simple-kv rewind before-flush\n")
+    assert run().endswith(f" {os.path.abspath(BINARY)} rewind before-flush\n")
     assert run("before-flush", "--yes") == "OK 1 keys\n" and node.cmd("GET", "k") == "v"
 
 
