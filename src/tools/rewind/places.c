@@ -242,7 +242,8 @@ int places_survey(struct places *p, struct tool *t)
 
 const struct place *places_first_answering(const struct places *nodes, const char *shard)
 {
-    for (const struct place *p = nodes->all; p < nodes->all + nodes->count; p++) {
+    for (size_t i = 0; i < nodes->count; i++) {
+        const struct place *p = &nodes->all[i];
         if (p->answers && (shard == NULL || strcmp(p->shard, shard) == 0))
             return p;
     }
@@ -252,7 +253,8 @@ const struct place *places_first_answering(const struct places *nodes, const cha
 const struct place *places_first_current(const struct places *nodes, const char *shard,
                                          bool is_here)
 {
-    for (const struct place *p = nodes->all; p < nodes->all + nodes->count; p++) {
+    for (size_t i = 0; i < nodes->count; i++) {
+        const struct place *p = &nodes->all[i];
         if (p->is_current && strcmp(p->shard, shard) == 0 && (p->directory[0] != '\0') == is_here)
             return p;
     }

@@ -14,8 +14,10 @@ struct room scratch_room_in(const char *directory, const struct places *nodes)
     struct room r = {.device = own.st_dev,
                      .free_bytes = (uint64_t)disk.f_bavail * disk.f_frsize,
                      .total_bytes = (uint64_t)disk.f_blocks * disk.f_frsize};
-    for (const struct place *p = nodes->all; p < nodes->all + nodes->count; p++)
+    for (size_t i = 0; i < nodes->count; i++) {
+        const struct place *p = &nodes->all[i];
         r.has_node |= p->answers && stat(p->directory, &other) == 0 && other.st_dev == own.st_dev;
+    }
     return r;
 }
 
