@@ -150,8 +150,8 @@ static int make_parcels(struct tool *t, struct order *o, struct delivery *d)
     return status;
 }
 
-/* Nothing identifies that Redis after a restart at another address, or its dump. Like `move`, this distrusts each server.
- * A file may as well be a dump of the cluster itself, so it is only reported. Returns the exit status. */
+/* Nothing identifies that Redis after a restart at another address, or its dump. So each server that has loaded keys is
+ * distrusted. A file may as well be a dump of the cluster itself, so it is only reported. Returns the exit status. */
 static int check_staleness(struct tool *t, struct order *o, const struct delivery_facts *f)
 {
     struct remote node;
@@ -160,7 +160,7 @@ static int check_staleness(struct tool *t, struct order *o, const struct deliver
     tool_connect(t, t->node, &node);
     o->may_be_stale = move_sources_exist(remote_try(&node, "TRANSFER STATUS").text);
     remote_close(&node);
-    if (!o->may_be_stale || o->redis.url[0] == '\0')
+    if (!o->may_be_stale || !o->redis.has_loaded_keys)
         return 0;
     return tool_fail(t, STATUS_SERVER,
                      "this cluster has moved from a Redis. If %s has the data of that one, it is "

@@ -5,7 +5,7 @@ import shutil
 import pytest
 
 from clitest import CLI, Cli, fails
-from kvtest import BINARY, REPOSITORY, SLOWNESS
+from kvtest import BINARY, REPOSITORY
 from shardbackuptest import HALVES, OF_A, Installation
 
 
@@ -19,21 +19,8 @@ def machine(request, tmp_path):
     return {"script": tmp_path / "kv-cli.sh", "KV_BINARY": "/bin/false"}
 
 
-def test_a_node_that_wakes_gets_the_writes_of_its_peers_first(kv, machine):
-    cluster = kv.cluster(3, max_value="2MiB")
-    late, writer, _ = (node.wait_ready() for node in cluster)
-    late.pause()
-    for letter in "abcdefghijklmnopqrstuvwxyz":  # more than the sockets hold
-        assert writer.cmd("SET", "filler", letter * 1_000_000) == "OK"
-    assert writer.cmd("SET", "last", "acknowledged") == "OK"
-    with Cli(cluster, KV_TIMEOUT="60", **machine).start("backup", "-") as process:
-        late.resume()
-        backup, said = process.communicate(timeout=120 * SLOWNESS)
-    assert process.returncode == 0, said
-    assert b"acknowledged" in backup or b"may lack" in said, said
-
-
 def test_a_node_whose_peers_have_just_fallen_silent_is_not_trusted(kv, machine, tmp_path):
+    """Like a node that has just woken, it has its links, but cannot know what it has missed."""
     node, peer = (one.wait_ready() for one in kv.cluster(2))
     (tmp_path / "nightly").write_text("old")
     peer.pause()

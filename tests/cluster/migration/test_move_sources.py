@@ -163,10 +163,11 @@ def test_a_cluster_that_has_forgotten_its_move_still_sees_the_fence(kv, world, n
     assert tell(restored, "GET key").endswith("new")
 
 
-def test_after_a_move_another_address_needs_force_to_overwrite_and_a_file_is_reported(kv, world):
+def test_after_a_move_a_restarted_stranger_needs_force_to_overwrite_and_a_file_is_reported(kv, world):
     node, other = kv.node("node1"), world.redis()
     move_in(world, node)
-    tell(other, "SET unrelated 1")
+    tell(other, "SET unrelated 1", "SAVE")
+    restart(other)
     assert import_from(url(other), node).returncode == 0
     tell(other, "SET key old")
     fails(import_from(url(other), node), SERVER, "stale", "--force", "nothing was written")
