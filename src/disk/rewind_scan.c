@@ -17,6 +17,9 @@
 /* A record that arrives later has not come by the stream. */
 #define LATE_MS 1000u
 
+/* A node that only lags gets a record sooner. Its journal has no other trace of a standstill. */
+#define STALL_MS 2000u
+
 /* An idle node writes no marks, so such a silence of its peers counts only if a late record ends it. */
 #define APART_MS 5000u
 
@@ -42,6 +45,7 @@ struct stretch {
     bool was_apart; /* as in a cut, for `at` */
     uint64_t heard; /* the greatest entry of another node at the last mark */
     uint64_t missed; /* the oldest record since that mark that may show was_apart; 0 = none */
+    uint64_t wanted; /* the oldest one of another node that `at` should reflect; 0 = none */
     bool is_of_shard; /* as in a cut */
     uint64_t newest_ms; /* the node is known to have run until then */
     uint64_t restored; /* older records come from a backup, whose vector need not cover them */
@@ -268,17 +272,31 @@ static bool is_long_before(uint64_t stamp, uint64_t later)
     return stamp_wall_ms(stamp) + APART_MS < stamp_wall_ms(later);
 }
 
+static bool scan_is_before_run(const struct scan *c, uint64_t stamp)
+{
+    return stamp_wall_ms(stamp) < vector_get(&c->runs, c->s.origin);
+}
+
+/* For a record of another node, at the mark that follows it. */
+static bool scan_was_held_up(const struct scan *c, uint64_t stamp)
+{
+    return scan_is_before_run(c, stamp) ||
+           stamp_wall_ms(stamp) + STALL_MS < stamp_wall_ms(c->s.stamp);
+}
+
 /* A catch-up has only the last record of each key. So one from after the target can hide a write from before it. The log
  * has all writes. */
 static void scan_note_missed(struct scan *c, const struct record *rec, uint64_t stamp)
 {
     struct stretch *s = &c->s;
-    if (c->target == UINT64_MAX || (c->reads_note && stamp > c->target))
+    if (c->target == UINT64_MAX || (c->reads_note && stamp > c->target) ||
+        rec->origin == s->origin || vector_covers(&c->r->vector, rec->origin, rec->stamp))
         return;
-    if ((s->missed == 0 || stamp < s->missed) &&
-        (is_long_before(s->heard, c->target) || is_long_before(stamp, c->target)) &&
-        rec->origin != s->origin && !vector_covers(&c->r->vector, rec->origin, rec->stamp))
+    if ((s->missed == 0 || stamp < s->missed) && is_long_before(s->heard, c->target))
         s->missed = stamp;
+    bool may_hide_write = s->was_down && s->heard <= c->target && scan_is_before_run(c, stamp);
+    if ((s->wanted == 0 || stamp < s->wanted) && (stamp <= c->target || may_hide_write))
+        s->wanted = stamp;
 }
 
 /* FLUSHALL writes a record for each database, in their order and at once. */
@@ -394,10 +412,11 @@ static void scan_mark_flushes(struct scan *c, uint64_t own_origin)
     struct buffer *all = &c->r->flushes;
     for (; c->marked_flushes < buffer_size(all); c->marked_flushes += sizeof(struct rewind_flush)) {
         struct rewind_flush *f = (void *)(all->data + all->start + c->marked_flushes);
-        uint64_t ms = stamp_wall_ms(f->stamp);
-        bool is_late =
-            ms + LATE_MS < stamp_wall_ms(c->s.stamp) || ms < vector_get(&c->runs, own_origin);
+        bool is_late = stamp_wall_ms(f->stamp) + LATE_MS < stamp_wall_ms(c->s.stamp) ||
+                       scan_is_before_run(c, f->stamp);
+        bool may_lack_writes = !f->is_committed || f->before.left_out > 0;
         f->before.was_away = f->origin != own_origin && (is_late || !scan_covers(c, &c->pending));
+        f->before.was_apart |= may_lack_writes && scan_was_held_up(c, f->stamp);
         f->before.was_apart &= f->origin != own_origin && is_late;
     }
 }
@@ -406,7 +425,8 @@ static void scan_mark_peers(struct scan *c)
 {
     struct stretch *s = &c->s;
     s->was_apart |= s->missed != 0 && stamp_wall_ms(s->missed) + LATE_MS < stamp_wall_ms(s->stamp);
-    s->missed = 0;
+    s->was_apart |= s->wanted != 0 && scan_was_held_up(c, s->wanted);
+    s->missed = s->wanted = 0;
     for (uint32_t i = 0; i < c->mark_vector.count; i++) {
         const struct vector_entry *e = &c->mark_vector.entries[i];
         if (vector_get(&c->runs, e->origin) == 0)

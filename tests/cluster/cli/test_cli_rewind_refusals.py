@@ -77,6 +77,45 @@ def test_the_history_of_a_node_that_was_away_needs_consent(kv, tmp_path, acciden
     assert here.cmd("GET", "k") == "stale"
 
 
+@pytest.mark.parametrize("accident", [["SET", "k", "wrong"], ["FLUSHALL"]], ids=["time", "flush"])
+def test_a_restart_needs_consent_however_short_it_was(kv, tmp_path, accident):
+    here = kv.node("here", data_dir=tmp_path / "here")
+    far = kv.node("far", peers=here.address)
+    both = Cluster([here, far]).wait_linked()
+    far.cmd("SET", "k", "stale")
+    both.wait_equal()
+    here.stop()
+    far.cmd("SET", "k", "good")
+    when = "before-flush" if accident == ["FLUSHALL"] else moment()
+    far.cmd(*accident)
+    moment()  # the next run begins in a later millisecond
+    here.start().wait_ready()
+    both.wait_linked().wait_equal()
+    here.stop().start().wait_ready()  # so the journal has the catch-up
+    both.wait_linked()
+    assert "on the machine of far" in Rewinder(both, tmp_path).rewind(when, "--yes", status=1)
+
+
+def test_a_node_that_was_frozen_deletes_no_earlier_write(kv, tmp_path):
+    here = kv.node("here", data_dir=tmp_path / "here")
+    far = kv.node("far", peers=here.address)
+    both = Cluster([here, far]).wait_linked()
+    far.cmd("SET", "k", "stale")
+    both.wait_equal()
+    here.pause()
+    far.cmd("SET", "k", "good")
+    when = moment()
+    wait_over_a_second()
+    wait_over_a_second()
+    here.resume()
+    both.wait_linked().wait_equal()
+    here.stop().start().wait_ready()  # so the journal has the write
+    both.wait_linked()
+    done = Rewinder(both, tmp_path)("rewind", when, "--yes", "--save", tmp_path / "saved.backup")
+    assert done.returncode == 0 or b"on the machine of far" in done.stderr, done
+    assert here.cmd("GET", "k") == "good", done
+
+
 def test_keys_whose_slots_have_moved_since_the_flush_are_not_left_out(kv, tmp_path):
     shards = Installation(kv, UNEVEN)
     shards.fill("good")
