@@ -89,7 +89,7 @@ static int run(int argc, char **argv)
     if (options.export_rdb)
         return exchange_export_rdb(stdin, stdout, stderr, NULL, (char[EXPORT_RDB_CLASH_BYTES]){0});
     if (options.import_json || options.unpack)
-        return unpack_run(stdin, stdout, stderr, &options);
+        return unpack_run(stdin, stdout, stderr, &options, NULL);
     if (options.fetch[0] != '\0')
         return fetch_run(options.fetch, stdin, stdout, stderr);
     if (options.reshard[0] != '\0')

@@ -7,7 +7,8 @@
 
 #include <stdio.h>
 
-/* Returns the exit status. With 1, the output must not be used, and the last message says why. */
-int unpack_run(FILE *in, FILE *out, FILE *messages, const struct options *o);
+/* Returns the exit status. With 1, the output must not be used, and the last message says why.
+ * is_dump: is set if the input is a dump.rdb; may be NULL. */
+int unpack_run(FILE *in, FILE *out, FILE *messages, const struct options *o, bool *is_dump);
 
 #endif

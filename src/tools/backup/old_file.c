@@ -56,7 +56,7 @@ static int convert_old_export(void *file, FILE *out)
     if (error == 0) {
         o->import_json = o->skip_unsupported = true;
         o->databases = UINT8_MAX + 1;
-        unpack_run(file, out, messages, o);
+        unpack_run(file, out, messages, o, NULL);
     }
     if (messages != NULL)
         fclose(messages);

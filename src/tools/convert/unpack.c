@@ -46,7 +46,7 @@ static int convert_unpacked(FILE *in, FILE *out, FILE *messages, const struct op
     return exchange_end(&x, result);
 }
 
-int unpack_run(FILE *in, FILE *out, FILE *messages, const struct options *o)
+int unpack_run(FILE *in, FILE *out, FILE *messages, const struct options *o, bool *is_dump)
 {
     struct allocator allocator = allocator_of_c_library();
     struct plain plain;
@@ -61,6 +61,8 @@ int unpack_run(FILE *in, FILE *out, FILE *messages, const struct options *o)
     if (error == 0)
         unpacked = fopencookie(&plain, "r", (cookie_io_functions_t){.read = read_unpacked});
     if (unpacked != NULL) {
+        if (is_dump != NULL)
+            *is_dump = import_rdb_is_meant(unpacked);
         status = convert_unpacked(unpacked, out, messages, o);
         while (status == 0 && getc(unpacked) != EOF)
             continue; /* a compressed file has its checksum at the end */

@@ -48,7 +48,6 @@ struct fetch {
     bool is_piped; /* by the script of 0.2.0, which knows a failure by the words of its reason */
     bool begun; /* the dump has its header */
     uint64_t database_written, total, crc;
-    bool has_loaded_keys;
     uint64_t flushes; /* before the copy; see count_flushes() */
 };
 
@@ -264,7 +263,6 @@ static bool look_at_server(struct fetch *f)
     for (size_t i = 0; i < f->request->node_count && f->redis.status == 0; i++)
         protection_check(&f->steps, &f->redis.address, &f->request->nodes[i]->address,
                          f->request->nodes[i]->name);
-    f->has_loaded_keys = info_text_number(info, "rdb_last_load_keys_loaded") > 0;
     f->flushes = count_flushes(f);
     f->copier.room_bytes = info_text_reply_room(info);
     f->copier.has_expiretime = remote_try(&f->redis, "PEXPIRETIME key").kind == ':';
@@ -447,10 +445,8 @@ int fetch_copy(const struct fetch_request *request, FILE *dump, struct steps *st
     fetch_init(&f, request, dump, stderr);
     copy_and_close(&f, upstream_parse_login_address(&f.redis.io, request->address, &f.redis.address,
                                                     password) == 0);
-    *result = (struct fetch_result){.copied = f.copier.copied,
-                                    .keys = f.total,
-                                    .has_loaded_keys = f.has_loaded_keys,
-                                    .write_error = f.write_error};
+    *result = (struct fetch_result){
+        .copied = f.copier.copied, .keys = f.total, .write_error = f.write_error};
     memcpy(result->url, f.redis.address.url, sizeof result->url);
     if (f.write_error != 0)
         return STATUS_FAILED;

@@ -19,7 +19,6 @@ struct fetch_result {
     char url[UPSTREAM_TEXT_BYTES]; /* with the port, and without the login: for messages */
     uint64_t copied; /* keys in the dump */
     uint64_t keys; /* that Redis has after the copy */
-    bool has_loaded_keys; /* Redis has begun with the keys of a file, or of a primary */
     int write_error; /* errno, if the dump could not be written; else 0 */
 };
 

@@ -1,6 +1,7 @@
 /* `restore` and `import`: their arguments, the question, and what they report. */
 #include "../move/fetch.h"
 #include "../move/move_sources.h"
+#include "../shared/info_text.h"
 #include "delivery.h"
 
 #include <errno.h>
@@ -15,7 +16,8 @@ struct order {
     bool is_import;
     bool asks; /* restore without --yes */
     bool only_tries, forces;
-    bool may_be_stale; /* it overwrites keys of a cluster that has moved from a Redis */
+    bool follows_move; /* the cluster has keys, and has moved from a Redis */
+    bool may_be_stale; /* and the source may be that one */
     struct delivery_wishes wishes;
     const char **shards; /* owned; up to a NULL */
     const char **paths; /* owned; up to a NULL. An import may have an address here */
@@ -150,23 +152,29 @@ static int make_parcels(struct tool *t, struct order *o, struct delivery *d)
     return status;
 }
 
-/* Nothing identifies that Redis after a restart at another address, or its dump. So each server that has loaded keys is
- * distrusted. A file may as well be a dump of the cluster itself, so it is only reported. Returns the exit status. */
-static int check_staleness(struct tool *t, struct order *o, const struct delivery_facts *f)
+/* Nothing identifies the abandoned Redis after a restart at another address, or its dump. It also does harm if it overwrites
+ * nothing: it brings deleted keys back. */
+static void warn_of_staleness(struct tool *t, struct order *o, const struct delivery_facts *f)
 {
     struct remote node;
-    if (f->overwritten_keys == 0 || o->forces)
-        return 0;
+    uint64_t database, keys;
+    if (o->forces)
+        return;
     tool_connect(t, t->node, &node);
-    o->may_be_stale = move_sources_exist(remote_try(&node, "TRANSFER STATUS").text);
+    struct bytes keyspace = remote_try(&node, "INFO keyspace").text;
+    /* Other shards may have the keys. */
+    bool has_keys = f->has_shards || info_text_take_database(&keyspace, &database, &keys);
+    o->follows_move = has_keys && move_sources_exist(remote_try(&node, "TRANSFER STATUS").text);
     remote_close(&node);
-    if (!o->may_be_stale || !o->redis.has_loaded_keys)
-        return 0;
-    return tool_fail(t, STATUS_SERVER,
-                     "this cluster has moved from a Redis. If %s has the data of that one, it is "
-                     "stale, and would undo newer writes (keys that it overwrites: %" PRIu64
-                     "). If you want these keys, add --force; nothing was written",
-                     o->redis.url, f->overwritten_keys);
+    for (size_t i = 0; i < o->path_count && o->follows_move; i++) {
+        if (!o->parcels[i].is_of_redis)
+            continue;
+        o->may_be_stale = true;
+        tool_warn(t,
+                  "this cluster has moved from a Redis. If %s has the data of that abandoned one, "
+                  "it brings back old values and deleted keys",
+                  o->parcels[i].name);
+    }
 }
 
 /* --- show ------------------------------------------------------------------------------------- */
@@ -177,7 +185,7 @@ static bool may_talk(const struct order *o, const struct delivery_facts *f)
 {
     return getenv("SIMPLE_KV_CLI") == NULL || tool_is_terminal(STDERR_FILENO) || o->asks ||
            o->only_tries || o->forces || f->has_shards || o->may_be_stale ||
-           (f->undo_ms != 0 && f->overwritten_keys > 0);
+           ((f->undo_ms != 0 || o->follows_move) && f->overwritten_keys > 0);
 }
 
 static void tell_overwrites(const struct delivery_facts *f)
@@ -255,7 +263,7 @@ static int write_keys(struct tool *t, const struct order *o, struct delivery *d)
     tool_last_words(t, "Some keys may have been written. To complete them, run the command again.");
     int status = delivery_write(d);
     tool_last_words(t, "%s", "");
-    if (f->has_begun && f->overwritten_keys + f->overwritten_libraries > 0 &&
+    if (f->has_begun && (o->may_be_stale || f->overwritten_keys + f->overwritten_libraries > 0) &&
         (status != 0 || may_talk(o, f)))
         tell_undo(t, f, status == 0);
     if (status == 0 && o->redis.url[0] != '\0')
@@ -279,7 +287,8 @@ static int carry_out(struct tool *t, struct order *o)
     }
     status = status != 0 ? status : make_parcels(t, o, d);
     status = status != 0 ? status : delivery_check(d, o->parcels, o->path_count, &o->wishes);
-    status = status != 0 ? status : check_staleness(t, o, delivery_facts(d));
+    if (status == 0)
+        warn_of_staleness(t, o, delivery_facts(d));
     status = status != 0 ? status : show_plan(t, o, delivery_facts(d));
     if (status == 0 && !o->only_tries)
         status = write_keys(t, o, d);

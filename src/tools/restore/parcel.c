@@ -43,7 +43,7 @@ static int pass_on_messages(const struct tool *t, const char *name, struct bytes
                      line.data);
 }
 
-static int unpack_to_spool(struct tool *t, const char *name, FILE *in, const struct unpacking *how,
+static int unpack_to_spool(struct tool *t, struct parcel *p, FILE *in, const struct unpacking *how,
                            struct spool *spool)
 {
     char *text = NULL;
@@ -56,7 +56,7 @@ static int unpack_to_spool(struct tool *t, const char *name, FILE *in, const str
         o->import_json = how->takes_json;
         o->skip_unsupported = how->skips_unsupported;
         o->databases = how->databases;
-        status = unpack_run(in, out, messages, o);
+        status = unpack_run(in, out, messages, o, &p->is_of_redis);
     }
     if (out != NULL)
         fclose(out);
@@ -65,9 +65,9 @@ static int unpack_to_spool(struct tool *t, const char *name, FILE *in, const str
     if (status < 0 || text == NULL)
         status = tool_fail(t, STATUS_FAILED, "out of memory");
     else if (spool->error != 0)
-        status = tool_cannot_copy(t, name, spool->error, "; nothing was written");
+        status = tool_cannot_copy(t, p->name, spool->error, "; nothing was written");
     else
-        status = pass_on_messages(t, name, bytes_of(text, size), status);
+        status = pass_on_messages(t, p->name, bytes_of(text, size), status);
     free(text);
     free(o);
     return status;
@@ -78,7 +78,7 @@ int parcel_convert(struct tool *t, FILE *in, const struct unpacking *how, struct
     p->file = tool_temporary_file();
     if (p->file == NULL)
         return tool_cannot_copy(t, p->name, errno, "; nothing was written");
-    return unpack_to_spool(t, p->name, in, how,
+    return unpack_to_spool(t, p, in, how,
                            &(struct spool){.file = p->file, .most_bytes = how->most_bytes});
 }
 
@@ -112,7 +112,7 @@ int parcel_open(struct tool *t, const char *path, const struct unpacking *how, s
                          strerror(error != 0 ? error : errno));
     if (!how->takes_json && begins_as_backup(in)) { /* it needs no room for a copy */
         p->file = in;
-        return unpack_to_spool(t, path, in, how, &(struct spool){0});
+        return unpack_to_spool(t, p, in, how, &(struct spool){0});
     }
     int status = parcel_convert(t, in, how, p);
     fclose(in);

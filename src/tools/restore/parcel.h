@@ -9,6 +9,7 @@
 struct parcel {
     const char *name; /* borrowed, for messages */
     FILE *file; /* can seek, and is flushed; its position does not matter. NULL = none */
+    bool is_of_redis; /* it was made of a dump.rdb */
 };
 
 struct unpacking {

@@ -163,15 +163,19 @@ def test_a_cluster_that_has_forgotten_its_move_still_sees_the_fence(kv, world, n
     assert tell(restored, "GET key").endswith("new")
 
 
-def test_after_a_move_a_restarted_stranger_needs_force_to_overwrite_and_a_file_is_reported(kv, world):
-    node, other = kv.node("node1"), world.redis()
+def warns(done, *words):
+    assert done.returncode == 0 and all(word in done.stderr for word in (b"abandoned", *words)), done
+
+
+def test_after_a_move_any_other_redis_or_dump_gets_a_warning_and_a_way_back(kv, world, node, tmp_path):
+    other, cli = world.redis(), Cli([node], KV_BINARY=BINARY)
     move_in(world, node)
-    tell(other, "SET unrelated 1", "SAVE")
+    tell(other, "SET deleted old", "SAVE")
     restart(other)
-    assert import_from(url(other), node).returncode == 0
-    tell(other, "SET key old")
-    fails(import_from(url(other), node), SERVER, "stale", "--force", "nothing was written")
-    assert tell(node, "GET key").endswith("new")
-    assert import_from(url(other), node, "--force").returncode == 0
-    done = Cli([node], KV_BINARY=BINARY)("import", stdin=b'{"key":"key","value":"older"}\n')
-    assert done.returncode == 0 and b"values were replaced: 1" in done.stderr, done
+    warns(import_from(url(other), node), b"rewind @")
+    warns(import_from(url(other), node), b"values were replaced: 1")
+    assert cli("export", tmp_path / "dump.rdb").returncode == 0
+    warns(cli("restore", "--yes", tmp_path / "dump.rdb"), b"rewind @")
+    assert cli.out("import", stdin=b'{"key":"fresh","value":"v"}\n')
+    tell(node, "FLUSHALL")
+    assert b"abandoned" not in import_from(url(other), node).stderr
