@@ -53,7 +53,7 @@ keep_old_file() { # renames FILE if PART is clearly a worse copy
     [[ -s $FILE ]] || return 0
     old=$(stat -c %s "$FILE") new=$(stat -c %s "$PART")
     ((new < old / 10 || (new < old && ${INFO[keys]:-1} == 0))) ||
-        [[ -n $LEFT || (-n $STALE && ! -e $FILE.1.kept) ]] || return 0
+        [[ -n $LEFT$STALE && ! -e $FILE.1.kept ]] || return 0
     while [[ -e $FILE.$n.kept ]]; do ((++n)); done
     ln "$FILE" "$FILE.$n.kept" 2>/dev/null || mv "$FILE" "$FILE.$n.kept" || return
     say "kv-cli.sh: warning: the new file may be a worse copy, so the old $FILE is kept as $FILE.$n.kept"
@@ -89,10 +89,50 @@ choose_current_node() { # sets NODE, if it is down or may lack writes
     done
 }
 
-catches_up() { # NODE with the writes of its peers; true also if it is too old, or this user may not ask
-    local TIMEOUT=$((10#${TIMEOUT%.*} * PATIENCE + PATIENCE))
+disk_fails() { [[ ${INFO[disk_error]:-none} != none ]]; } # of the node whose fields are in INFO
+
+# As src/tools/shared/witnesses.c.
+sees_lag() { # PEER NAME DIGEST LINKS TRIES: true if the node with these fields lacks writes of PEER, whose fields are in INFO
+    local try lag
+    for ((try = 0; try < $5; ++try)); do
+        ((try == 0)) || { sleep 0.25 && node_info "$1"; } || return 0
+        [[ ${INFO[digest]-} != "$3" ]] || return 1
+        lag=$((INFO[peers_linked] < $4 ? 1 << 62 : ${INFO[lag_ms]:-0}))
+        if ask "$1" PEERS && [[ ${ANSWER[0]-} != ERROR* ]]; then
+            lag=$(printf '%s\n' "${ANSWER[@]}" | grep -F "name=$2 " | grep -om 1 ' lag_ms=[0-9]*')
+            lag=${lag#*=}
+        fi
+        ((lag > try * 250)) || return 1
+    done
+}
+
+peers_vouch() ( # none|any|failing: true if NODE has the writes of the others in KV_NODES, and such a one has answered
+    local node kin=${INFO[cluster]-}/${INFO[shard]-} seen=none tries=13
+    local -a own=("${INFO[name]}" "${INFO[digest]-}" "${INFO[peers_linked]}")
+    ! disk_fails || tries=1
+    for node in "${NAMES[@]}"; do
+        if ! node_info "$node" || [[ ${INFO[name]} == "${own[0]}" ]]; then continue; fi
+        [[ ${INFO[cluster]-}/${INFO[shard]-} == "$kin" ]] || continue
+        seen+=' any'
+        ! disk_fails || seen+=' failing'
+        ! sees_lag "$node" "${own[@]}" "$tries" || return 1
+    done
+    [[ $seen == *"$1"* ]]
+)
+
+catches_up() { # NODE with the writes of its peers; true also if it is too old to tell. Sets STALE to what else may be wrong
     [[ ${INFO[peers_linked]} != 0 ]] || return 0
-    ask "$NODE" 'TRANSFER CONFIRM' && [[ ! ${ANSWER[0]} =~ ^ERROR\ (no\ majority|the\ leader) ]]
+    if disk_fails; then
+        STALE='has a failing disk, so it may lack writes of other nodes'
+        peers_vouch any
+        return
+    fi
+    TIMEOUT=$((10#${TIMEOUT%.*} * PATIENCE + PATIENCE)) ask "$NODE" 'TRANSFER CONFIRM' || return
+    case ${ANSWER[0]} in
+        'ERROR no majority'* | 'ERROR the leader'*) peers_vouch failing ;;
+        'ERROR unknown'*) ;;
+        ERROR*) STALE='lags, so it may lack writes of other nodes' && peers_vouch none ;; # this user may not ask
+    esac
 }
 
 look_at_move() { # as in src/tools/backup/command.c; sets LEFT
@@ -117,10 +157,9 @@ look_at_node() { # COMMAND: sets INFO and STALE; ends the script unless the node
     node_info "$NODE" || { [[ -z $ALL_SHARDS ]] || complain "$NODE" "$EXIT_SERVER"; return; }
     [[ -z $ALL_SHARDS || -z ${INFO[shard]-} ]] ||
         die 1 "--all-shards needs the program simple-kv 0.6.0 or later; without it, run $1 with -n NODE for each shard"
-    ! { is_current && catches_up; } || return 0
-    STALE=yes
-    say "kv-cli.sh: warning: $NODE does not reach a majority of the nodes, so it may lack their writes" \
-        "(./kv-cli.sh status shows which nodes are up; -n NODE asks another one)"
+    STALE='does not reach a majority of the nodes, so it may lack their writes'
+    ! { is_current && catches_up; } || { STALE='' && return; }
+    say "kv-cli.sh: warning: $NODE $STALE (./kv-cli.sh status shows which nodes are up; -n NODE asks another one)"
 }
 
 # dd reports each second in which it copies. If it does not, but input waits for it, the reader is slow, and not the node.

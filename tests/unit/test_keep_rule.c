@@ -13,6 +13,8 @@ TEST(keep_rule_decide_keeps_the_old_file_if_the_new_one_is_clearly_worse)
         {{.old_bytes = 1000, .new_bytes = 2000, .old_has_keys = true}, KEEP_NOTHING},
         {{.old_bytes = 1000, .new_bytes = 100}, KEEP_NOTHING},
         {{.old_bytes = 100, .new_bytes = 200, .cluster_has_left = true}, KEEP_CLUSTER_LEFT},
+        {{.old_bytes = 100, .new_bytes = 200, .cluster_has_left = true, .has_kept_before = true},
+         KEEP_NOTHING},
         {{.old_bytes = 100, .new_bytes = 200, .old_has_other_shards = true}, KEEP_OTHER_SHARDS},
         {{.old_bytes = 1000, .new_bytes = 99}, KEEP_FILE_SHRUNK},
         {{.old_bytes = 1000, .new_bytes = 99, .has_kept_before = true}, KEEP_FILE_SHRUNK},

@@ -4,8 +4,6 @@ enum keep_reason keep_rule_decide(const struct keep_facts *f)
 {
     if (f->old_bytes == 0)
         return KEEP_NOTHING;
-    if (f->cluster_has_left)
-        return KEEP_CLUSTER_LEFT;
     if (f->old_has_other_shards)
         return KEEP_OTHER_SHARDS;
     if (f->shrunk_shards > 0)
@@ -14,6 +12,9 @@ enum keep_reason keep_rule_decide(const struct keep_facts *f)
         return KEEP_NODE_EMPTY;
     if (f->new_bytes < f->old_bytes / 10)
         return KEEP_FILE_SHRUNK;
-    /* Only once, because a node can be alone for long. */
-    return f->node_is_stale && !f->has_kept_before ? KEEP_NODE_STALE : KEEP_NOTHING;
+    if (f->has_kept_before) /* the other reasons can last for many backups */
+        return KEEP_NOTHING;
+    if (f->cluster_has_left)
+        return KEEP_CLUSTER_LEFT;
+    return f->node_is_stale ? KEEP_NODE_STALE : KEEP_NOTHING;
 }

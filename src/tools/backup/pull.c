@@ -15,7 +15,12 @@ int pull_prepare(struct tool *t, struct pull *p)
     /* A node answers this also while it refuses writes. */
     int status = remote_run(&r, "COUNT") ? 0 : tool_complain(t, t->node, &r);
     remote_close(&r);
-    if (status == 0 && p->current.is_stale)
+    if (status == 0 && p->current.is_behind)
+        tool_warn(t,
+                  "%s lags, or its disk fails, so it may lack writes of other nodes (%s status "
+                  "shows more)",
+                  t->node->name, t->cli);
+    else if (status == 0 && p->current.is_stale)
         tool_warn(t,
                   "%s does not reach a majority of the nodes, so it may lack their writes (%s "
                   "status shows which nodes are up)",

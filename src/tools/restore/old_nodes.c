@@ -1,6 +1,7 @@
 #include "old_nodes.h"
 
 #include "../shared/current.h"
+#include "../shared/info_text.h"
 
 #include "kv/formats/segment_file.h"
 
@@ -69,19 +70,9 @@ void old_nodes_check_majority(struct tool *t, const struct tool_node *node)
     remote_close(&r);
 }
 
-/* Returns the value of a word such as "state=live" in a line of PEERS; empty if there is none. */
-static struct bytes peer_field(struct bytes line, const char *name)
-{
-    for (struct bytes word; (word = bytes_take_word(&line)).size > 0;) {
-        if (bytes_equal(bytes_take_until(&word, '='), bytes_text(name)))
-            return word;
-    }
-    return bytes_text("");
-}
-
 static bool peer_field_is(struct bytes line, const char *name, const char *value)
 {
-    return bytes_equal(peer_field(line, name), bytes_text(value));
+    return bytes_equal(info_text_word(line, name), bytes_text(value));
 }
 
 struct copies {
@@ -95,10 +86,10 @@ static struct copies count_copies(struct bytes peers, uint64_t waited_ms)
     while (peers.size > 0) {
         struct bytes line = bytes_take_until(&peers, '\n');
         uint64_t lag_ms;
-        if (peer_field(line, "state").size == 0 || peer_field_is(line, "state", "forgotten"))
+        if (info_text_word(line, "state").size == 0 || peer_field_is(line, "state", "forgotten"))
             continue;
         c.members++;
-        if (!bytes_parse_u64(peer_field(line, "lag_ms"), &lag_ms))
+        if (!bytes_parse_u64(info_text_word(line, "lag_ms"), &lag_ms))
             continue;
         if (peer_field_is(line, "lag_records", "0") || lag_ms + CLOCK_DRIFT_MS < waited_ms)
             c.present++;

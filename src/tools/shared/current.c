@@ -1,6 +1,7 @@
 #include "current.h"
 
 #include "download.h"
+#include "witnesses.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -20,24 +21,35 @@ bool current_has_all_writes(const struct remote *node)
     return node->status == 0 && !joins && current_reaches_majority(node);
 }
 
+enum currency { IS_CURRENT, IS_CUT_OFF, IS_BEHIND };
+
 /* A node that was frozen or cut off has its links back long before it has the writes that it has missed. TRANSFER CONFIRM
- * waits for those that its peers have now, so later writes cannot hold it up.
+ * waits for those that its peers have now, so later writes cannot hold it up. But it needs a right, and working disks.
  * node: after tool_look(). Afterwards, it has newer fields, or has failed. */
-static bool catches_up(struct remote *node)
+static enum currency catch_up(struct tool *t, struct remote *node)
 {
     if (!current_has_all_writes(node))
-        return false;
+        return IS_CUT_OFF;
     if (remote_number(node, "peers_linked") == 0)
-        return true;
+        return IS_CURRENT;
+    if (witnesses_disk_fails(node)) {
+        struct testimony said = witnesses_ask(t, node);
+        return said.count > 0 && !said.shows_lag ? IS_CURRENT : IS_BEHIND;
+    }
     node->io.timeout_s *= DOWNLOAD_PATIENCE;
     remote_run(node, "TRANSFER CONFIRM");
-    /* Before 0.5.0, or without the right to ask, only the links can tell. */
-    bool is_current = node->status == 0 || remote_refused_with(node, "ERR unknown") ||
-                      remote_refused_with(node, "NOPERM");
+    /* Before 0.5.0, only the links can tell. */
+    bool is_current = node->status == 0 || remote_refused_with(node, "ERR unknown");
+    bool lacks_right = remote_refused_with(node, "NOPERM");
     if (remote_refused_with(node, ""))
         node->status = 0;
     remote_query(node, "INFO everything");
-    return is_current;
+    if (is_current || node->status != 0)
+        return is_current ? IS_CURRENT : IS_CUT_OFF;
+    struct testimony said = witnesses_ask(t, node);
+    if (!lacks_right && !said.has_failing_disk)
+        return IS_CUT_OFF;
+    return said.shows_lag ? IS_BEHIND : IS_CURRENT;
 }
 
 /* --- another node ----------------------------------------------------------------------------- */
@@ -86,9 +98,13 @@ static void choose_stand_in(struct tool *t, const struct kin *k, struct current 
         struct remote r;
         if (node == first)
             continue;
-        if (tool_look(t, node, &r) == 0 && can_stand_in(k, node, &r) && catches_up(&r)) {
+        if (tool_look(t, node, &r) == 0 && can_stand_in(k, node, &r) &&
+            catch_up(t, &r) == IS_CURRENT) {
             tool_say("%s %s; reading from %s", first->name,
-                     c->is_stale ? "is cut off, or still joins" : "does not answer", node->name);
+                     c->is_behind  ? "may lack writes"
+                     : c->is_stale ? "is cut off, or still joins"
+                                   : "does not answer",
+                     node->name);
             *c = (struct current){.is_empty = remote_field_is(&r, "keys", "0")};
             t->node = node;
         }
@@ -102,7 +118,8 @@ struct current current_choose_node(struct tool *t)
     struct kin k = {0};
     bool answers = tool_look(t, t->node, &r) == 0;
     copy_shard_name(&r, k.shard);
-    struct current c = {.is_stale = answers && !catches_up(&r)};
+    enum currency currency = answers ? catch_up(t, &r) : IS_CURRENT;
+    struct current c = {.is_stale = currency != IS_CURRENT, .is_behind = currency == IS_BEHIND};
     c.is_empty = answers && remote_field_is(&r, "keys", "0");
     if (c.is_stale) {
         remote_close(&r); /* it may still be waiting */

@@ -8,9 +8,10 @@
 bool current_reaches_majority(const struct remote *node);
 bool current_has_all_writes(const struct remote *node);
 
-/* What is known of the chosen node; both are false if it does not tell. */
+/* What is known of the chosen node; all are false if it does not tell. */
 struct current {
     bool is_stale; /* it may lack writes */
+    bool is_behind; /* and that although it reaches a majority */
     bool is_empty; /* it has no keys */
 };
 

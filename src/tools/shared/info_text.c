@@ -52,6 +52,15 @@ uint64_t info_text_pair(struct bytes pairs, const char *name)
     return first_number(pairs);
 }
 
+struct bytes info_text_word(struct bytes line, const char *name)
+{
+    for (struct bytes word; (word = bytes_take_word(&line)).size > 0;) {
+        if (bytes_equal(bytes_take_until(&word, '='), bytes_text(name)))
+            return word;
+    }
+    return bytes_text("");
+}
+
 bool info_text_has_mode(struct bytes info, const char *mode)
 {
     return info_text_is(info, "redis_mode", mode) || info_text_is(info, "server_mode", mode) ||

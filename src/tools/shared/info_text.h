@@ -15,6 +15,9 @@ uint64_t info_text_count(struct bytes info, const char *field);
 /* Returns a number of a value such as "keys=12,expires=3"; 0 if there is none. */
 uint64_t info_text_pair(struct bytes pairs, const char *name);
 
+/* Returns the value of a word such as "state=live" in a line of PEERS; empty if there is none. */
+struct bytes info_text_word(struct bytes line, const char *name);
+
 /* mode: "standalone", "cluster" or "sentinel". */
 bool info_text_has_mode(struct bytes info, const char *mode);
 

@@ -1,11 +1,13 @@
 """No backup with old or partial data silently takes the place of a good one."""
 
 import shutil
+from hashlib import sha256
 
 import pytest
 
 from clitest import CLI, Cli, fails
-from kvtest import BINARY, REPOSITORY
+from disktest import fill
+from kvtest import BINARY, REPOSITORY, Cluster, eventually
 from shardbackuptest import HALVES, OF_A, Installation
 
 
@@ -28,6 +30,46 @@ def test_a_node_whose_peers_have_just_fallen_silent_is_not_trusted(kv, machine, 
     peer.resume()
 
 
+def fill_disk(disk, nodes):
+    def is_full(node):
+        node.cmd("SET", "ballast", "x" * 20_000)
+        return "No space" in node.info()["disk_error"]
+    for name in "ballast", "rest":  # a node takes a failed write back
+        fill(disk / name)
+        eventually(lambda: all([is_full(node) for node in nodes]), 20, "the disks are full")
+
+
+def test_full_disks_are_no_reason_to_distrust_a_node(small_disk, kv, machine, tmp_path):
+    first = kv.node("first", data_dir=small_disk / "first", segment_size="64KiB")
+    second = kv.node("second", data_dir=small_disk / "second", segment_size="64KiB", peers=first.address)
+    both = Cluster([first, second]).wait_linked()
+    fill_disk(small_disk, both)
+    both.wait_equal()
+    (tmp_path / "nightly").write_text("old")
+    done = Cli(both, **machine)("backup", tmp_path / "nightly")
+    assert done.returncode == 0 and b"warning" not in done.stderr, done
+
+
+@pytest.mark.parametrize("rights", ["", "+peers"], ids=["info", "peers"])
+def test_a_user_who_may_not_wait_for_the_node_hears_of_its_lag(kv, machine, tmp_path, rights):
+    """For a lag that lasts, the writer has a frozen peer with the name of the node."""
+    acl = tmp_path / "acl"
+    acl.write_text(f"user job on #{sha256(b'secret').hexdigest()} ~* +@read +@connection +backup +info {rights}\n")
+    late, writer = kv.node("late", acl_file=acl), kv.node("writer", acl_file=acl)
+    twin = kv.prepare("twin", peers=writer.address)
+    twin.name = twin.options["name"] = late.name
+    Cluster([writer, twin.start().wait_ready()]).wait_linked()
+    healthy = Cluster([late, kv.node("peer", peers=late.address, acl_file=acl)]).wait_linked()
+    (tmp_path / "secret").write_text("secret")
+    job = {"KV_USER": "job", "KV_PASSWORD_FILE": tmp_path / "secret", **machine}
+    done = Cli(healthy, **job)("backup", tmp_path / "nightly")
+    assert done.returncode == 0 and b"warning" not in done.stderr, done
+    twin.pause()
+    assert writer.cmd("SET", "missed", "v") == "OK"
+    fails(Cli([late, writer], **job)("-n", "late", "backup", tmp_path / "nightly"), 0, "lags", "nightly.1.kept")
+    twin.resume()
+
+
 def test_the_incomplete_copy_of_a_move_goes_only_into_a_new_file(kv, machine, tmp_path):
     node = kv.node()
     cli = Cli([node], **machine)
@@ -45,7 +87,8 @@ def test_a_cluster_that_has_moved_out_keeps_the_old_file(kv, machine, tmp_path):
     assert node.cmd("SET", "key", "value") == "OK"
     assert node.cmd("TRANSFER", "FENCE", 1, "redis://localhost:1") == node.cmd("TRANSFER", "SWITCH") == "OK"
     fails(Cli([node], **machine)("backup", tmp_path / "nightly"), 0, "has moved to another server")
-    assert (tmp_path / "nightly.1.kept").read_text() == "old"
+    fails(Cli([node], **machine)("backup", tmp_path / "nightly"), 0, "has moved to another server")
+    assert [path.read_bytes() for path in tmp_path.glob("*.kept")] == [b"old"]
 
 
 def test_one_shard_does_not_pass_for_all(kv):
