@@ -114,10 +114,10 @@ static int rewind_compare_files(const void *a, const void *b)
     return x->is_base ? x->is_snapshot - y->is_snapshot : y->is_live - x->is_live;
 }
 
-/* Returns 1, 0 for a segment that was created ahead, or an error. */
+/* Returns 1, 0 for a segment that was created ahead, or an error. A failed write can leave a part of a header in such a segment. */
 static int rewind_read_header(struct rewind *r, struct rewind_file *f)
 {
-    uint8_t at[SEGMENT_HEADER_BYTES];
+    uint8_t at[SEGMENT_HEADER_BYTES + SEGMENT_PREFIX_BYTES] = {0};
     size_t size = 0;
     int64_t got = rewind_open_file(r, f);
     if (got != 0)
@@ -133,7 +133,8 @@ static int rewind_read_header(struct rewind *r, struct rewind_file *f)
                 (f->header.number == f->number || f->header.kind == SEGMENT_BACKUP);
     if (!fits)
         f->header = (struct segment_header){0};
-    return f->is_base || !f->is_live || !bytes_are_zero(bytes_of(at, size));
+    bool has_entries = !bytes_are_zero(bytes_of(at + SEGMENT_HEADER_BYTES, SEGMENT_PREFIX_BYTES));
+    return f->is_base || !f->is_live || outcome > 0 || has_entries;
 }
 
 /* A data directory that was emptied repeats the numbers of the chain. copy: has the number and the kind of `f`. */

@@ -287,3 +287,15 @@ FIXTURE_TEST(rewind_ends_at_damage_and_asks_for_a_new_scan_if_a_file_goes)
     memory_disk_lose(&p->t.disk, "journal-0000000000000001");
     assert_int_equal(try_load(p, &p->rewind.at, &keys), -ENOENT);
 }
+
+FIXTURE_TEST(rewind_takes_a_torn_header_for_damage_only_if_entries_follow)
+{
+    struct past *p = *state;
+    uint64_t written = set(p, 0);
+    static const uint8_t torn[512] = "SIMPLEKV";
+    memory_disk_add(&p->t.disk, "journal-0000000000000002", bytes_of(torn, sizeof torn));
+    assert_int_equal(keys_at(p, written + 3600000), 1);
+    assert_int_equal(buffer_size(&p->rewind.faults), 0);
+    memory_file_put(stored_file(&p->t, "journal", 2), SEGMENT_HEADER_BYTES, bytes_text("entry"));
+    assert_int_equal(keys_at(p, written + 3600000), -1);
+}
