@@ -177,7 +177,7 @@ static enum refusal handshake_judge(const struct link *l, const struct hello *h,
     }
     if (h->origin == l->replica->origin)
         return REFUSED_SELF;
-    if (strangers_has_misdialled(mesh, h->known_names)) {
+    if (strangers_has_misdialled(mesh, h->name, h->known_names)) {
         snprintf(reason, size,
                  "%.*s is of another cluster, whose member once had this node's address",
                  (int)h->name.size, (const char *)h->name.data);

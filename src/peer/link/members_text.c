@@ -1,7 +1,7 @@
 /* What the mesh keeps for the next start, as text. After the members (members.h) and the settings (settings.h) come:
  *
  *     =self 1 HASH               of this node's name
- *     =familiar 1 HASH           of each familiar address
+ *     =familiar 1 HASH           of each familiar address, and of forgotten names: strangers.h
  *     =write-off VERSION HASH    see forced_removals.h
  *     =alone PAST 0              see wiped.h
  *     =forgotten COUNT HASH      see expect.h; with the hash of this node's name, because a copy has not seen them go

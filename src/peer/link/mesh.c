@@ -5,6 +5,7 @@
 #include "kv/base/hash.h"
 #include "kv/data/replica.h"
 #include "kv/peer/link.h"
+#include "strangers.h"
 
 #include <stdio.h>
 
@@ -246,6 +247,7 @@ void mesh_forget(struct mesh *mesh, struct member *m, uint64_t wall_ms)
 {
     CHECK(!mesh_hears(m));
     m->forgotten_ms = wall_ms;
+    strangers_keep_name(mesh, m);
     m->still_counts = m->is_dismissed = false;
     mesh->members.generation++;
     notice_add(&mesh->replica->notices, NOTICE_WARN,

@@ -30,7 +30,28 @@ void strangers_put_names(struct link *l)
         frame_put_u64(&l->out, known_name(l->mesh, i));
 }
 
-bool strangers_has_misdialled(const struct mesh *mesh, struct bytes names)
+/* No address has this hash, so FORGET of an address never removes it. */
+static uint64_t familiar_of_name(uint64_t name_hash)
+{
+    return hash_mix(name_hash, 1);
+}
+
+void strangers_keep_name(struct mesh *mesh, const struct member *m)
+{
+    members_restore_familiar(&mesh->members, familiar_of_name(hash_key(bytes_text(m->name))));
+}
+
+static bool has_kept_name(const struct members *members, struct bytes name)
+{
+    uint64_t wanted = familiar_of_name(hash_key(name));
+    for (uint32_t i = 0; i < members->familiar_count; i++) {
+        if (members->familiar[i] == wanted)
+            return true;
+    }
+    return false;
+}
+
+bool strangers_has_misdialled(const struct mesh *mesh, struct bytes name, struct bytes names)
 {
     for (uint32_t i = 0; i < OWN_NAMES + mesh->members.count; i++) {
         uint64_t known = known_name(mesh, i);
@@ -39,7 +60,7 @@ bool strangers_has_misdialled(const struct mesh *mesh, struct bytes names)
                 return false;
         }
     }
-    return names.size > 0;
+    return names.size > 0 && !has_kept_name(&mesh->members, name);
 }
 
 bool strangers_has_answered(const struct link *l, struct bytes name)

@@ -9,8 +9,11 @@
 /* Appends the names for a HELLO, as hashes of 8 bytes. Appends nothing if any node may answer. */
 void strangers_put_names(struct link *l);
 
-/* True if the HELLO of a node that has dialled lists names, and this node knows none of them. */
-bool strangers_has_misdialled(const struct mesh *mesh, struct bytes names);
+/* A restart drops a forgotten member. This keeps its name among the familiar addresses, so that the member can still return. */
+void strangers_keep_name(struct mesh *mesh, const struct member *m);
+
+/* True if the HELLO of a node that has dialled lists names, and this node knows none of them. name: of that node. */
+bool strangers_has_misdialled(const struct mesh *mesh, struct bytes name, struct bytes names);
 
 /* True if this node has dialled a familiar address, and does not know the name that answers. Versions before 0.4.0 do not
  * refuse such a link by themselves. */

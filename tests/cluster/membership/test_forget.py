@@ -3,7 +3,7 @@
 A node that was cut off still runs and has all its data: deleted keys, and writes that nobody else has
 seen. Needs root for network namespaces."""
 
-from kvtest import always, eventually
+from kvtest import Cluster, always, eventually, free_ports
 
 FORGET_AFTER_S = 7  # a link is given up after 5 s, the count begins then
 FORGOTTEN_WITHIN_S = 25
@@ -87,3 +87,25 @@ def test_forget_by_hand_spreads_frees_the_tombstones_and_bars_nobody_from_return
     for node in cluster:
         assert node.cmd("GET", "own") == "of c" and node.cmd("EXISTS", "k7") == "0"
         assert node.number("members_forgotten") == 0
+
+
+def test_nodes_that_have_forgotten_each_other_link_again_after_both_have_restarted(kv):
+    ports = free_ports(2)
+    peers = ",".join(f"127.0.0.1:{port}" for port in ports)
+    a, b = cluster = Cluster([kv.prepare(name, port=port, peers=peers, data_dir=kv.directory / name).start()
+                              for name, port in zip("ab", ports)]).wait_linked()
+    eventually(lambda: all((node.options["data_dir"] / "members").exists() and
+                           "=familiar" in (node.options["data_dir"] / "members").read_text() for node in cluster),
+               10, "the addresses are on disk")
+    for node, other in (a, b), (b, a):
+        other.stop()
+        if not node.running:
+            node.start()
+        eventually(lambda node=node, other=other: node.cmd("FORGET", other.name) == "OK", 10, "it forgets its peer")
+        assert node.wait_ready().cmd("SET", node.name, "v") == "OK"
+        members = node.options["data_dir"] / "members"
+        eventually(lambda members=members, other=other: members.exists() and
+                   f"{other.name} 127.0.0.1" not in members.read_text(), 10, "the disk lacks the peer")
+    b.stop()
+    a.start(), b.start()
+    assert cluster.wait_equal() == 2
