@@ -391,6 +391,18 @@ static int scan_take_vectors(struct scan *c, const struct vector *vector,
     return error != 0 ? error : vector_merge(&c->dropped, dropped);
 }
 
+/* Call it before the vector is lowered. A record that keeps its stamp, and was not covered, stays so. */
+static void scan_shift_pending(const struct scan *c, struct vector *records,
+                               const struct stamp_shift *shift)
+{
+    for (uint32_t i = 0; i < records->count; i++) {
+        struct vector_entry *e = &records->entries[i];
+        if (e->stamp > shift->floor &&
+            (e->stamp > shift->after || vector_covers(&c->r->vector, e->origin, e->stamp)))
+            e->stamp = shift->floor;
+    }
+}
+
 static int scan_take_shift(struct scan *c, const struct mark *m)
 {
     if (!mark_ends(m->type))
@@ -398,9 +410,9 @@ static int scan_take_shift(struct scan *c, const struct mark *m)
     if (m->shift.origin == 0)
         return 0;
     scan_learn_shift(c, m->position, &m->shift);
+    scan_shift_pending(c, &c->pending, &m->shift);
+    scan_shift_pending(c, &c->first_pending, &m->shift);
     shift_vector(&c->r->vector, &m->shift);
-    shift_vector(&c->pending, &m->shift);
-    shift_vector(&c->first_pending, &m->shift);
     shift_vector(&c->base_records, &m->shift);
     int error = shift_dropped(&c->base_dropped, &m->shift);
     return error != 0 ? error : shift_dropped(&c->dropped, &m->shift);

@@ -217,7 +217,17 @@ void pasts_shifted(struct sim *s, struct sim_node *n)
         uint64_t stamp = e->stamp < shift->after ? e->stamp : shift->after;
         CHECK(stamp == 0 || vector_advance(&n->history.unshifted, e->origin, stamp) == 0);
     }
+    /* Only a record that keeps its stamp, and was not covered, still waits for the vector. */
+    struct vector before;
+    vector_init(&before, &s->plain);
+    CHECK(vector_copy(&before, &n->history.merged) == 0);
     shift_vector(&n->history.merged, shift);
+    for (uint32_t i = 0; i < before.count; i++) {
+        const struct vector_entry *e = &before.entries[i];
+        if (e->stamp <= shift->after && !vector_covers(&n->history.vector, e->origin, e->stamp))
+            CHECK(vector_advance(&n->history.merged, e->origin, e->stamp) == 0);
+    }
+    vector_close(&before);
     note_state(
         s, n, (struct past){.position = last_position(&n->disk.storage->current), .shift = *shift});
 }

@@ -299,3 +299,16 @@ FIXTURE_TEST(rewind_takes_a_torn_header_for_damage_only_if_entries_follow)
     memory_file_put(stored_file(&p->t, "journal", 2), SEGMENT_HEADER_BYTES, bytes_text("entry"));
     assert_int_equal(keys_at(p, written + 3600000), -1);
 }
+
+FIXTURE_TEST(rewind_takes_no_shift_for_the_end_of_a_catch_up)
+{
+    struct past *p = *state;
+    uint64_t first = set(p, 0);
+    receive(p, "half", first);
+    end_batch(p);
+    struct stamp_shift shift = {.after = stamp_of_wall(p->t.now.wall_ms + 5000),
+                                .by = stamp_of_wall(3600000),
+                                .origin = PEER + 1};
+    assert_int_equal(storage_shift(p->t.storage, p->t.now, &shift), 0);
+    assert_int_equal(keys_at(p, REWIND_LATEST), 1);
+}
