@@ -100,6 +100,10 @@ static bool stays_calm(struct sim *s)
             return false;
     }
     callers_pass(s, plan_has(&s->plan, FAULT_HALF_OPEN) ? LINK_SILENCE_MS + 1000 : 1000);
+    for (uint32_t i = 0; i < s->size; i++) {
+        if (s->nodes[i].failing_until_ms > s->now_ms) /* users.c does this by itself */
+            return false;
+    }
     return is_settled(s) && s->leader->timeout_ms >= 2000 && !plan_has(&s->plan, FAULT_BUSY) &&
            !plan_has(&s->plan, FAULT_CLOCK);
 }

@@ -206,7 +206,7 @@ void users_step(struct sim *s, struct sim_node *n)
     un->sent_ms = s->now_ms;
     /* Chance rarely lets memory run out just when a node merges the change of its own client. */
     if (plan_has(&s->plan, FAULT_ALLOCATION) && n->failing_until_ms <= s->now_ms &&
-        leader_draw(s, 2) == 0) {
+        leader_draw(s, 2) == 0 && !s->leader->owes_all) {
         sim_tell(s, "%s: allocations fail", n->name);
         n->failing_until_ms = s->now_ms + SCARCE_MS;
     }
