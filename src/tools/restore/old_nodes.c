@@ -1,7 +1,7 @@
 #include "old_nodes.h"
 
-#include "../shared/current.h"
 #include "../shared/info_text.h"
+#include "../shared/tool.h"
 
 #include "kv/formats/segment_file.h"
 
@@ -54,7 +54,7 @@ void old_nodes_check_majority(struct tool *t, const struct tool_node *node)
     struct remote r;
     uint64_t end_ms = upstream_clock_ms() + LINKS_WAIT_MS;
     tool_look(t, node, &r);
-    while (r.status == 0 && may_have_leader_ports(&r) && !current_reaches_majority(&r)) {
+    while (r.status == 0 && may_have_leader_ports(&r) && !tool_reaches_majority(&r)) {
         if (upstream_clock_ms() >= end_ms) {
             steps_object(&t->steps, STATUS_SERVER, node->name,
                          "no majority: only %" PRIu64 " of the %" PRIu64
@@ -148,7 +148,7 @@ int old_nodes_await_majority(struct tool *t, const struct tool_node *node, bool 
     struct remote r;
     tool_look(t, node, &r);
     bool has_leader_ports = may_have_leader_ports(&r);
-    bool has_waited = !is_old && (has_leader_ports || current_reaches_majority(&r));
+    bool has_waited = !is_old && (has_leader_ports || tool_reaches_majority(&r));
     struct copies c = has_waited ? (struct copies){0} : await_copies(&r);
     remote_close(&r);
     return has_waited || 2 * c.present > c.members

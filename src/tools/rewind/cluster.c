@@ -16,14 +16,14 @@ static int require_majority(struct tool *t)
     uint64_t begun_ms = upstream_clock_ms();
     struct remote r;
     int status = 0;
-    while (tool_look(t, t->node, &r) == 0 && !current_reaches_majority(&r) &&
+    while (tool_look(t, t->node, &r) == 0 && !tool_reaches_majority(&r) &&
            upstream_clock_ms() - begun_ms < LINKING_WAIT_MS) {
         remote_close(&r);
         uv_sleep(LINKING_POLL_MS);
     }
     if (r.status != 0)
         status = tool_complain(t, t->node, &r);
-    else if (!current_reaches_majority(&r))
+    else if (!tool_reaches_majority(&r))
         status = tool_fail(t, STATUS_SERVER,
                            "%s: no majority: only %" PRIu64 " of the %" PRIu64
                            " nodes are linked, so nothing was written. Start the others. If they "

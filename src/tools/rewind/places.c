@@ -1,8 +1,8 @@
 #define _GNU_SOURCE /* realpath */
 #include "places.h"
 
-#include "../shared/current.h"
 #include "../shared/info_text.h"
+#include "../shared/tool.h"
 #include "kv/disk/segment.h"
 
 #include <dirent.h>
@@ -210,7 +210,7 @@ static int survey_node(struct place *p, struct tool *t)
     if (tool_look(t, p->node, &r) == 0) {
         struct bytes shard = remote_field(&r, "shard");
         p->answers = true;
-        p->is_current = current_has_all_writes(&r);
+        p->is_current = tool_has_all_writes(&r);
         snprintf(p->shard, sizeof p->shard, "%.*s", (int)shard.size,
                  shard.size > 0 ? (const char *)shard.data : "");
         find_running(p, &r);

@@ -6,21 +6,6 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-bool current_reaches_majority(const struct remote *node)
-{
-    if (remote_field(node, "reaches_majority").size > 0)
-        return remote_field_is(node, "reaches_majority", "1");
-    /* Before 0.5.0, a node does not say so itself. */
-    return 2 * remote_number(node, "peers_linked") >= remote_number(node, "peers_expected");
-}
-
-bool current_has_all_writes(const struct remote *node)
-{
-    bool joins = remote_field(node, "state").size > 0 ? remote_field_is(node, "state", "joining")
-                                                      : remote_field_is(node, "loading", "1");
-    return node->status == 0 && !joins && current_reaches_majority(node);
-}
-
 enum currency { IS_CURRENT, IS_CUT_OFF, IS_BEHIND };
 
 /* A node that was frozen or cut off has its links back long before it has the writes that it has missed. TRANSFER CONFIRM
@@ -28,7 +13,7 @@ enum currency { IS_CURRENT, IS_CUT_OFF, IS_BEHIND };
  * node: after tool_look(). Afterwards, it has newer fields, or has failed. */
 static enum currency catch_up(struct tool *t, struct remote *node)
 {
-    if (!current_has_all_writes(node))
+    if (!tool_has_all_writes(node))
         return IS_CUT_OFF;
     if (remote_number(node, "peers_linked") == 0)
         return IS_CURRENT;
@@ -84,7 +69,7 @@ static void copy_shard_name(const struct remote *node, char name[SHARD_NAME_BYTE
 
 static bool can_stand_in(const struct kin *k, const struct tool_node *node, const struct remote *r)
 {
-    return current_has_all_writes(r) && remote_number(r, "peers_linked") > 0 &&
+    return tool_has_all_writes(r) && remote_number(r, "peers_linked") > 0 &&
            bytes_equal(remote_field(r, "shard"), bytes_text(k->shard)) &&
            (k->peers == NULL ||
             lists_peer(buffer_bytes(k->peers), remote_field(r, "name"), node->address));

@@ -4,10 +4,6 @@
 
 #include "tool.h"
 
-/* These two take a node after tool_look(). The second also demands that it has finished joining. */
-bool current_reaches_majority(const struct remote *node);
-bool current_has_all_writes(const struct remote *node);
-
 /* What is known of the chosen node; all are false if it does not tell. */
 struct current {
     bool is_stale; /* it may lack writes */

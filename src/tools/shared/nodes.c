@@ -55,6 +55,21 @@ static bool is_other_server(const struct remote *refused)
     return is_other;
 }
 
+bool tool_reaches_majority(const struct remote *node)
+{
+    if (remote_field(node, "reaches_majority").size > 0)
+        return remote_field_is(node, "reaches_majority", "1");
+    /* Before 0.5.0, a node does not say so itself. */
+    return 2 * remote_number(node, "peers_linked") >= remote_number(node, "peers_expected");
+}
+
+bool tool_has_all_writes(const struct remote *node)
+{
+    bool joins = remote_field(node, "state").size > 0 ? remote_field_is(node, "state", "joining")
+                                                      : remote_field_is(node, "loading", "1");
+    return node->status == 0 && !joins && tool_reaches_majority(node);
+}
+
 static int tell_refusal(const struct tool *t, const struct tool_node *node, const struct remote *r)
 {
     const char *error = r->io.reason + strlen(REMOTE_REFUSAL), *file = getenv("KV_PASSWORD_FILE");

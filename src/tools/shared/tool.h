@@ -120,6 +120,10 @@ int tool_connect(struct tool *t, const struct tool_node *node, struct remote *r)
 /* The same, and then r->info has the fields that kv-cli.sh calls INFO, such as "state" and "peers_linked". */
 int tool_look(struct tool *t, const struct tool_node *node, struct remote *r);
 
+/* These two take a node after tool_look(). The second also demands that it has finished joining. */
+bool tool_reaches_majority(const struct remote *node);
+bool tool_has_all_writes(const struct remote *node);
+
 /* Says why a connection has failed, and what may help. Returns r->status. */
 int tool_complain(const struct tool *t, const struct tool_node *node, const struct remote *r);
 

@@ -1,6 +1,5 @@
 #include "witnesses.h"
 
-#include "current.h"
 #include "info_text.h"
 
 #define WITNESS_PATIENCE_MS 3000u
@@ -26,7 +25,7 @@ static uint64_t witness_lag_ms(struct remote *peer, const struct remote *node)
     struct upstream_reply peers = remote_try(peer, "PEERS");
     /* INFO has only the greatest lag of the linked nodes. */
     if (peers.kind != '$')
-        return current_has_all_writes(node) &&
+        return tool_has_all_writes(node) &&
                        remote_number(peer, "peers_linked") >= remote_number(node, "peers_linked")
                    ? remote_number(peer, "lag_ms")
                    : UINT64_MAX;
