@@ -275,8 +275,8 @@ static void copy_and_switch(struct follower *f)
         move_say(m, "Keys that the source has evicted during the move: %" PRIu64, evicted);
 }
 
-/* Whoever gives up the way back stays with the cluster, so the move into it still counts. Only the cancel of that move itself,
- * as after a rehearsal, declares that Redis is in use again. */
+/* After a cancelled way back, the applications still use the cluster, so the cluster keeps Redis in its list of sources.
+ * Only a cancel of the move into the cluster, as after a rehearsal, allows a new copy of that Redis. */
 static bool open_cluster(struct move *m)
 {
     if (!move_state_is(m, "switched"))
