@@ -12,7 +12,7 @@
 #include "kv/tools/move.h"
 #include "kv/tools/reshard.h"
 #include "kv/tools/rewind_run.h"
-#include "kv/tools/route.h"
+#include "kv/tools/route_flag.h"
 #include "kv/tools/subcommands.h"
 #include "kv/tools/sync_answer.h"
 #include "kv/tools/unpack.h"
@@ -63,7 +63,7 @@ static int run(int argc, char **argv)
     if (argc > 1 && strcmp(argv[1], "--move") == 0)
         return move_run(argv + 2);
     if (argc > 1 && strcmp(argv[1], "--route") == 0)
-        return route_run(argv + 2);
+        return route_flag_run(argv + 2);
     if (argc > 1 && strcmp(argv[1], "--changes") == 0)
         return changes_run(argv + 2, stdin, stdout, stderr);
     struct options options;

@@ -6,9 +6,9 @@
 #include "kv/client/carriers.h"
 #include "kv/client/events.h"
 #include "kv/client/evict.h"
+#include "kv/client/guests.h"
 #include "kv/client/idle.h"
 #include "kv/client/invalidations.h"
-#include "kv/client/proxied.h"
 #include "kv/client/pubsub.h"
 #include "kv/client/tuning.h"
 #include "kv/commands/orders.h"
@@ -67,7 +67,7 @@ struct node *node_new(const struct node_config *config, struct allocator *alloca
 void node_free(struct node *n)
 {
     struct allocator *allocator = n->replica.allocator;
-    proxied_close_all(&n->clients);
+    guests_close_all(&n->clients);
     node_close_storage(n);
     scripts_close(&n->clients);
     clients_close(&n->clients);
@@ -157,13 +157,13 @@ static void reply_to_guests(struct node *n, struct moment now)
 {
     struct list ready;
     list_init(&ready);
-    list_take_all(&ready, &n->clients.proxied_ready);
+    list_take_all(&ready, &n->clients.guests_ready);
     while (!list_is_empty(&ready)) {
         struct session *s = container_of(ready.next, struct session, ready);
         list_remove(&s->ready);
-        struct buffer *out = proxied_has_room(s) ? node_reply(n, s, now) : NULL;
+        struct buffer *out = guest_has_room(s) ? node_reply(n, s, now) : NULL;
         sentinel_mark(s, out);
-        proxied_send(s, out);
+        guest_send(s, out);
     }
 }
 
@@ -243,7 +243,7 @@ void node_turn(struct node *n, struct moment now)
     if (n->clients.shards != NULL)
         migration_turn(&n->clients, now);
     if (!list_is_empty(&n->mesh.tunnels_changed))
-        proxied_read_all(&n->clients, now);
+        guests_read_all(&n->clients, now);
     if (awaited_has_ready(&n->clients.awaited))
         blocking_serve(&n->clients, now);
     release_acknowledged(n, now);
@@ -258,7 +258,7 @@ void node_turn(struct node *n, struct moment now)
         command_orders_turn(&n->clients);
         serve_after_commit(n, now);
     }
-    if (!list_is_empty(&n->clients.proxied_ready))
+    if (!list_is_empty(&n->clients.guests_ready))
         reply_to_guests(n, now);
     if (!list_is_empty(&n->clients.carriers))
         carriers_turn(&n->clients, now);
@@ -351,7 +351,7 @@ static void tick(struct node *n, struct moment now)
         link_tick(container_of(item, struct link, all), now);
     }
     election_tick(&n->mesh, now);
-    proxied_tick(&n->clients, now);
+    guests_tick(&n->clients, now);
     resume_report_tick(&n->resume_report, &n->clients.resumes, &n->replica.notices, now.mono_ms);
     if (replica_is_paused(&n->replica))
         return;
@@ -411,7 +411,7 @@ void node_begin_stop(struct node *n, struct moment now)
 
 bool node_has_handed_over(const struct node *n, struct moment now)
 {
-    return election_is_handed_over(&n->mesh, now) && !proxied_have_tunnels(&n->clients);
+    return election_is_handed_over(&n->mesh, now) && !guests_have_tunnels(&n->clients);
 }
 
 void node_abandon_script(struct node *n)
@@ -430,7 +430,7 @@ bool node_is_busy(const struct node *n)
         if (link_is_busy(container_of(item, struct link, all)))
             return true;
     }
-    if (!list_is_empty(&n->clients.proxied_ready) || !list_is_empty(&n->mesh.tunnels_changed) ||
+    if (!list_is_empty(&n->clients.guests_ready) || !list_is_empty(&n->mesh.tunnels_changed) ||
         election_is_busy(&n->mesh) || carriers_are_busy(&n->clients))
         return true;
     return n->clients.script_session != NULL || awaited_has_ready(&n->clients.awaited) ||

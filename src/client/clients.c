@@ -45,7 +45,7 @@ bool clients_init(struct clients *clients, struct replica *r, struct mesh *mesh,
     list_init(&clients->monitors);
     list_init(&clients->blocked);
     list_init(&clients->ready);
-    list_init(&clients->proxied_ready);
+    list_init(&clients->guests_ready);
     list_init(&clients->carriers);
     list_init(&clients->routes);
     list_init(&clients->routes_waiting);

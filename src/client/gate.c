@@ -298,7 +298,7 @@ static inline bool is_refused_by_closing(struct command_call *call)
 static inline void hide_secret_reply(const struct command_call *call)
 {
     const struct command *c = call->command;
-    if (!call->session->is_proxied)
+    if (!call->session->is_guest)
         return;
     if (c == NULL || (c->flags & COMMAND_ADMIN) != 0 ||
         (c->subcommands != NULL && strcmp(c->name, "ACL") == 0))

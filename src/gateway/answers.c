@@ -1,4 +1,4 @@
-/* Reads what nodes send: the replies to AUTH and GATEWAY, greetings, and the frames of a carrier. */
+/* Reads what nodes send: the replies to AUTH and GATEWAY, greetings, and frames. */
 #include "gateway_internal.h"
 
 #include <errno.h>
@@ -39,7 +39,7 @@ static bool begins_with(struct bytes text, const char *prefix)
     return text.size >= strlen(prefix) && memcmp(text.data, prefix, strlen(prefix)) == 0;
 }
 
-static void read_error(struct gateway_line *l, struct moment now, struct bytes answer)
+static void read_error(struct gateway_carrier *c, struct moment now, struct bytes answer)
 {
     char text[GATEWAY_TEXT_BYTES] = "";
     size_t i = 0;
@@ -48,32 +48,33 @@ static void read_error(struct gateway_line *l, struct moment now, struct bytes a
     struct bytes rest = bytes_after(answer, strlen(ANSWERS[i].prefix));
     for (size_t at = 0; at < rest.size && at + 1 < sizeof text; at++)
         text[at] = rest.data[at] < ' ' || rest.data[at] > '~' ? '?' : (char)rest.data[at];
-    const struct gateway_line *carrier = l->gateway->carrier;
+    const struct gateway_carrier *leader = c->gateway->leader;
     /* A node that has waited in vain for the leader, or the leader itself. */
-    if ((ANSWERS[i].trouble == GATEWAY_TOLD && !lines_may_know_better(l, now)) ||
-        (carrier != NULL && carrier->port == l->port && strcmp(carrier->host, l->host) == 0))
-        lines_doubt_carrier(l->gateway, now);
-    line_finish(l, now, ANSWERS[i].trouble, ANSWERS[i].problem != NULL ? ANSWERS[i].problem : text);
+    if ((ANSWERS[i].trouble == GATEWAY_TOLD && !carriers_may_know_better(c, now)) ||
+        (leader != NULL && leader->port == c->port && strcmp(leader->host, c->host) == 0))
+        carriers_doubt_leader(c->gateway, now);
+    carrier_finish(c, now, ANSWERS[i].trouble,
+                   ANSWERS[i].problem != NULL ? ANSWERS[i].problem : text);
 }
 
 /* Returns false if the reply is not complete. */
-static bool read_answer(struct gateway_line *l, struct moment now, struct bytes *from)
+static bool read_answer(struct gateway_carrier *c, struct moment now, struct bytes *from)
 {
     const uint8_t *end = from->size == 0 ? NULL : memchr(from->data, '\n', from->size);
     if (end == NULL) {
         if (from->size > ANSWER_BYTES_MAX)
-            read_error(l, now, *from);
+            read_error(c, now, *from);
         return false;
     }
     struct bytes answer = bytes_of(from->data, (size_t)(end - from->data));
     *from = bytes_after(*from, answer.size + 1);
     answer.size -= answer.size > 0 && answer.data[answer.size - 1] == '\r';
     if (bytes_equal(answer, bytes_text("+OK")))
-        l->awaits = l->awaits == GATEWAY_LOGIN ? GATEWAY_ANSWER : GATEWAY_WELCOME;
+        c->awaits = c->awaits == GATEWAY_LOGIN ? GATEWAY_ANSWER : GATEWAY_WELCOME;
     else if (begins_with(answer, "-" GREETING_ELSEWHERE " "))
-        l->awaits = GATEWAY_HINT;
+        c->awaits = GATEWAY_HINT;
     else
-        read_error(l, now, answer);
+        read_error(c, now, answer);
     return true;
 }
 
@@ -93,9 +94,9 @@ static bool shares_mark(const struct gateway *g, const struct greeting *news)
 /* The nodes have all lost their disks or their power. Their log may be another one, so no connection goes on. */
 static void begin_anew(struct gateway *g, struct moment now)
 {
-    for (uint32_t i = 0; i < g->line_count; i++) {
-        if (line_has_tunnels(&g->lines[i]))
-            line_finish(&g->lines[i], now, GATEWAY_FOLLOWS, "the cluster has begun anew");
+    for (uint32_t i = 0; i < g->carrier_count; i++) {
+        if (carrier_has_tunnels(&g->carriers[i]))
+            carrier_finish(&g->carriers[i], now, GATEWAY_FOLLOWS, "the cluster has begun anew");
     }
     gateway_clients_give_up(g, now);
     g->term = 0;
@@ -103,17 +104,17 @@ static void begin_anew(struct gateway *g, struct moment now)
                "all nodes have started anew; closed the connections from before");
 }
 
-/* Returns false after ending a line to another cluster. Only an address that has led to the gateway's cluster can say that
+/* Returns false after ending a carrier to another cluster. Only an address that has led to the gateway's cluster can say that
  * this has begun anew, and only while it has no leader. */
-static bool is_of_our_cluster(struct gateway_line *l, struct moment now,
+static bool is_of_our_cluster(struct gateway_carrier *c, struct moment now,
                               const struct greeting *news)
 {
-    struct gateway *g = l->gateway;
+    struct gateway *g = c->gateway;
     char problem[GATEWAY_TEXT_BYTES];
     bool has_name = bytes_equal(news->cluster, bytes_text(g->cluster));
     if (g->cluster[0] == 0 || (has_name && shares_mark(g, news)))
         return true;
-    if (has_name && l->vouches && !gateway_has_leader(g)) {
+    if (has_name && c->vouches && !gateway_has_leader(g)) {
         begin_anew(g, now);
         return true;
     }
@@ -121,31 +122,31 @@ static bool is_of_our_cluster(struct gateway_line *l, struct moment now,
              "it is of another cluster, '%.*s'; give the gateway only addresses of one cluster, "
              "and restart it",
              (int)news->cluster.size, (const char *)news->cluster.data);
-    l->vouches = false;
-    line_finish(l, now, GATEWAY_MISFIT, problem);
+    c->vouches = false;
+    carrier_finish(c, now, GATEWAY_MISFIT, problem);
     return false;
 }
 
 static void learn_places(struct gateway *g, const struct greeting *news)
 {
-    for (uint32_t i = 0; i < g->line_count; i++) {
-        struct gateway_line *l = &g->lines[i];
+    for (uint32_t i = 0; i < g->carrier_count; i++) {
+        struct gateway_carrier *c = &g->carriers[i];
         bool stays = g->is_silent; /* the twin of the carrier is still needed */
-        for (size_t k = 0; k < news->place_count && l->is_named; k++)
-            stays = stays || (l->port == news->places[k].port &&
-                              bytes_equal(bytes_text(l->host), news->places[k].host));
-        l->is_named = l->is_named && stays;
+        for (size_t k = 0; k < news->place_count && c->is_named; k++)
+            stays = stays || (c->port == news->places[k].port &&
+                              bytes_equal(bytes_text(c->host), news->places[k].host));
+        c->is_named = c->is_named && stays;
     }
     for (size_t k = 0; k < news->place_count; k++) {
         struct bytes host = news->places[k].host;
-        const struct gateway_line *carrier = g->carrier;
-        bool is_carrier = carrier != NULL && carrier->port == news->places[k].port &&
-                          bytes_equal(bytes_text(carrier->host), host);
-        struct gateway_line *l = host.size == 0 || news->places[k].port == 0 ? NULL
-                                 : is_carrier                                ? g->carrier
-                                              : lines_find(g, host, news->places[k].port);
-        if (l != NULL)
-            l->is_named = true;
+        const struct gateway_carrier *leader = g->leader;
+        bool is_leader = leader != NULL && leader->port == news->places[k].port &&
+                         bytes_equal(bytes_text(leader->host), host);
+        struct gateway_carrier *c = host.size == 0 || news->places[k].port == 0 ? NULL
+                                    : is_leader                                 ? g->leader
+                                                : carriers_find(g, host, news->places[k].port);
+        if (c != NULL)
+            c->is_named = true;
     }
 }
 
@@ -162,14 +163,14 @@ static void learn(struct gateway *g, const struct greeting *news)
 }
 
 /* Only a later term replaces a carrier: in the same one, unanswered commands would be in doubt. */
-static void read_first_greeting(struct gateway_line *l, struct moment now,
+static void read_first_greeting(struct gateway_carrier *c, struct moment now,
                                 const struct greeting *news)
 {
-    struct gateway *g = l->gateway;
-    l->vouches = l->vouches || l->is_given;
-    bool is_news = g->carrier == NULL || news->term > g->term;
-    if (is_news && l->awaits == GATEWAY_WELCOME) {
-        line_carry(l, now);
+    struct gateway *g = c->gateway;
+    c->vouches = c->vouches || c->is_given;
+    bool is_news = g->leader == NULL || news->term > g->term;
+    if (is_news && c->awaits == GATEWAY_WELCOME) {
+        carrier_serve(c, now);
         learn(g, news);
         g->term = news->term;
         g->committed = news->committed;
@@ -177,91 +178,93 @@ static void read_first_greeting(struct gateway_line *l, struct moment now,
     }
     if (is_news)
         learn(g, news);
-    /* The line to a new leader may be in a long pause. */
+    /* The carrier to a new leader may be in a long pause. */
     if (is_news && news->term != g->hinted_term)
-        lines_hurry(g);
+        carriers_hurry(g);
     g->hinted_term = news->term;
-    lines_doubt_carrier(g, now);
-    line_finish(l, now, GATEWAY_FOLLOWS, "another node leads");
+    carriers_doubt_leader(g, now);
+    carrier_finish(c, now, GATEWAY_FOLLOWS, "another node leads");
 }
 
-static int read_greeting(struct gateway_line *l, struct moment now, struct frame_reader *payload)
+static int read_greeting(struct gateway_carrier *c, struct moment now, struct frame_reader *payload)
 {
-    struct gateway *g = l->gateway;
+    struct gateway *g = c->gateway;
     struct greeting news;
     if (!greeting_read(payload, &news))
         return -EBADMSG;
     if (news.is_open && g->config.needs_logins) {
-        line_finish(l, now, GATEWAY_MISFIT,
-                    "its clients need no password, and the gateway would open it to other machines "
-                    "(--bind)");
-    } else if (news.needs_tls && l->bypasses_tls) {
-        line_finish(l, now, GATEWAY_MISFIT,
-                    "it needs TLS from other machines, and the gateway would let them in without "
-                    "(--bind, --gateway-ca)");
-    } else if (l == g->carrier) {
+        carrier_finish(
+            c, now, GATEWAY_MISFIT,
+            "its clients need no password, and the gateway would open it to other machines "
+            "(--bind)");
+    } else if (news.needs_tls && c->bypasses_tls) {
+        carrier_finish(
+            c, now, GATEWAY_MISFIT,
+            "it needs TLS from other machines, and the gateway would let them in without "
+            "(--bind, --gateway-ca)");
+    } else if (c == g->leader) {
         learn(g, &news);
         g->term = news.term; /* a lone node has got peers */
-    } else if (l->state == GATEWAY_LINE_ASKS && is_of_our_cluster(l, now, &news)) {
-        read_first_greeting(l, now, &news);
+    } else if (c->state == GATEWAY_CARRIER_ASKS && is_of_our_cluster(c, now, &news)) {
+        read_first_greeting(c, now, &news);
     }
     return 0;
 }
 
 /* --- frames ---------------------------------------------------------------------------------- */
 
-static int read_frame(struct gateway_line *l, struct moment now, enum frame_type type,
+static int read_frame(struct gateway_carrier *c, struct moment now, enum frame_type type,
                       struct frame_reader *payload)
 {
-    struct gateway *g = l->gateway;
+    struct gateway *g = c->gateway;
     if (type == FRAME_MEMBERS)
-        return read_greeting(l, now, payload);
-    if (!line_has_tunnels(l))
+        return read_greeting(c, now, payload);
+    if (!carrier_has_tunnels(c))
         return -EBADMSG;
     if (type == FRAME_TUNNEL)
-        return tunnels_read(&l->tunnels, payload);
-    if (type == FRAME_REFUSED && l == g->carrier) {
-        line_drain(l, now);
+        return tunnels_read(&c->tunnels, payload);
+    if (type == FRAME_REFUSED && c == g->leader) {
+        carrier_drain(c, now);
         return 0;
     }
     if (type != FRAME_PROGRESS)
         return type == FRAME_HEARTBEAT ? 0 : -EBADMSG;
-    int error = tunnels_read_progress(&l->tunnels, payload);
-    if (error == 0 && l == g->carrier)
-        g->committed = l->tunnels.progress;
+    int error = tunnels_read_progress(&c->tunnels, payload);
+    if (error == 0 && c == g->leader)
+        g->committed = c->tunnels.progress;
     return error;
 }
 
 /* Returns false if the input has nothing complete. */
-static bool read_next(struct gateway_line *l, struct moment now, struct bytes *from)
+static bool read_next(struct gateway_carrier *c, struct moment now, struct bytes *from)
 {
     struct frame_reader payload;
     enum frame_type type;
-    if (l->awaits == GATEWAY_LOGIN || l->awaits == GATEWAY_ANSWER)
-        return read_answer(l, now, from);
+    if (c->awaits == GATEWAY_LOGIN || c->awaits == GATEWAY_ANSWER)
+        return read_answer(c, now, from);
     int outcome = greeting_take_frame(from, &type, &payload);
-    int error = outcome > 0 ? read_frame(l, now, type, &payload) : outcome;
+    int error = outcome > 0 ? read_frame(c, now, type, &payload) : outcome;
     if (error != 0)
-        line_finish(l, now, GATEWAY_UNREACHED,
-                    error == -ENOMEM ? "out of memory" : "it sent a malformed frame");
+        carrier_finish(c, now, GATEWAY_UNREACHED,
+                       error == -ENOMEM ? "out of memory" : "it sent a malformed frame");
     return outcome > 0;
 }
 
-void gateway_line_read(struct gateway_line *l, struct moment now, struct bytes bytes)
+void gateway_carrier_read(struct gateway_carrier *c, struct moment now, struct bytes bytes)
 {
-    struct gateway *g = l->gateway;
-    if (l->state != GATEWAY_LINE_ASKS && !line_has_tunnels(l))
+    struct gateway *g = c->gateway;
+    if (c->state != GATEWAY_CARRIER_ASKS && !carrier_has_tunnels(c))
         return;
-    if (l == g->carrier) {
+    if (c == g->leader) {
         g->waiting_is_due = g->waiting_is_due || g->is_silent;
         g->heard_mono_ms = now.mono_ms;
         g->is_silent = false;
         g->drop_mono_ms = MOMENT_NEVER;
     }
-    struct bytes input = buffer_join(&l->in, bytes), rest = input;
-    while (l->state != GATEWAY_LINE_FINISHED && read_next(l, now, &rest))
+    struct bytes input = buffer_join(&c->in, bytes), rest = input;
+    while (c->state != GATEWAY_CARRIER_FINISHED && read_next(c, now, &rest))
         ;
-    buffer_keep_rest(&l->in, input, input.size - rest.size);
-    if (buffer_failed(&l->in) && l->state != GATEWAY_LINE_FINISHED)
-        line_finish(l, now, GATEWAY_UNREACHED, "out of memory");
+    buffer_keep_rest(&c->in, input, input.size - rest.size);
+    if (buffer_failed(&c->in) && c->state != GATEWAY_CARRIER_FINISHED)
+        carrier_finish(c, now, GATEWAY_UNREACHED, "out of memory");
 }

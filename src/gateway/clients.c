@@ -117,7 +117,7 @@ static void client_refuse_tls(struct gateway_client *c, struct moment now)
 static void client_tell_no_leader(struct gateway_client *c, struct moment now)
 {
     char reason[NOTICE_TEXT_BYTES];
-    lines_describe(c->gateway, now, false, reason);
+    carriers_describe(c->gateway, now, false, reason);
     if (client_speaks_resp(c))
         buffer_printf(&c->out, "-LOADING no leader: %s\r\n", reason);
     else
@@ -129,7 +129,7 @@ static void client_tell_no_leader(struct gateway_client *c, struct moment now)
 static void client_open_tunnel(struct gateway_client *c, struct moment now)
 {
     struct gateway *g = c->gateway;
-    if (!passage_open(&c->passage, now, &g->carrier->tunnels, g->term, g->committed)) {
+    if (!passage_open(&c->passage, now, &g->leader->tunnels, g->term, g->committed)) {
         client_end(c);
         return;
     }
@@ -163,7 +163,7 @@ static void client_step_new(struct gateway_client *c, struct moment now)
         client_fail(c);
     else if (gateway_has_leader(c->gateway))
         client_begin(c, now);
-    else if (lines_are_hopeless(c->gateway, now, c->waits_mono_ms))
+    else if (carriers_are_hopeless(c->gateway, now, c->waits_mono_ms))
         client_tell_no_leader(c, now);
     else
         client_wait(c);
@@ -274,7 +274,7 @@ static void client_step_cut(struct gateway_client *c, struct moment now)
         passage_give_up(p, OBSTACLE_ENDED);
     else if (goes_on)
         client_open_tunnel(c, now);
-    else if (p->state == PASSAGE_CUT && lines_are_hopeless(g, now, p->cut_mono_ms))
+    else if (p->state == PASSAGE_CUT && carriers_are_hopeless(g, now, p->cut_mono_ms))
         passage_give_up(p, OBSTACLE_NO_LEADER);
     if (p->state == PASSAGE_ENDED)
         client_end(c);
@@ -331,8 +331,8 @@ static void client_follow_term(struct gateway_client *c)
 {
     const struct gateway *g = c->gateway;
     struct passage *p = &c->passage;
-    if (p->term == 0 && p->state == PASSAGE_OPEN && g->carrier != NULL &&
-        p->tunnel->carrier == &g->carrier->tunnels &&
+    if (p->term == 0 && p->state == PASSAGE_OPEN && g->leader != NULL &&
+        p->tunnel->carrier == &g->leader->tunnels &&
         (p->last.point.position.term == g->term || p->tunnel->progress.term == g->term))
         p->term = g->term;
 }

@@ -22,7 +22,7 @@ static void feed(struct tunnel_ends *e, struct bytes bytes)
     else if (e->end == END_FOLLOWER)
         link = pair_link(&e->pair, 1, 0, LINK_RECEIVER);
     else if (e->end != END_LEADER_OF_GATEWAY)
-        gateway_line_read(&e->rig.gateway->lines[0], e->pair.now, bytes);
+        gateway_carrier_read(&e->rig.gateway->carriers[0], e->pair.now, bytes);
     else if (wire->has_session && session_wants_input(&wire->session))
         session_read(&wire->session, e->pair.now, bytes);
     if (link != NULL)
@@ -101,7 +101,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     failing_allocator_disarm(&e.pair.allocator);
     /* The gateway takes what it has got to its next carrier. */
     if (e.end == END_GATEWAY) {
-        gateway_line_close(&e.rig.gateway->lines[0], e.pair.now, "the input has ended");
+        gateway_carrier_close(&e.rig.gateway->carriers[0], e.pair.now, "the input has ended");
         e.rig.wires[0].is_open = e.rig.stalled[0] = false;
     }
     pass(&e);

@@ -1,4 +1,4 @@
-/* Two gateways, and their lines to the nodes. The first one runs beside a node, and shares its partitions. */
+/* Two gateways, and their carriers to the nodes. The first one runs beside a node, and shares its partitions. */
 #include "dialogues.h"
 
 #include "kv/base/check.h"
@@ -8,17 +8,17 @@
 
 #include <stdlib.h>
 
-#define LINE_SOCKET_BYTES (128u << 10)
-#define LINES_MAX         (4 * SIM_NODES_MAX) /* also those that only the node still has */
+#define CARRIER_SOCKET_BYTES (128u << 10)
+#define CARRIERS_MAX         (4 * SIM_NODES_MAX) /* also those that only the node still has */
 
-/* One direction of a line. */
+/* One direction of a carrier. */
 struct lane {
     struct buffer bytes;
     uint64_t due_ms;
 };
 
-struct sim_line {
-    struct gateway_line *line; /* NULL = the gateway has closed it */
+struct sim_carrier {
+    struct gateway_carrier *core; /* NULL = the gateway has closed it */
     struct sim_node *node; /* NULL = the slot is free */
     struct session session;
     bool has_session; /* the node has not closed it */
@@ -27,7 +27,7 @@ struct sim_line {
 
 struct sim_gateway {
     struct gateway *core; /* NULL = it is down */
-    struct sim_line lines[LINES_MAX];
+    struct sim_carrier carriers[CARRIERS_MAX];
     uint64_t deaf_ms[SIM_NODES_MAX], dumb_ms[SIM_NODES_MAX]; /* until then */
     uint64_t sleeps_ms; /* until then it is down, or frozen */
     uint64_t tick_ms, failing_ms;
@@ -58,55 +58,55 @@ static bool is_silent(const struct sim *s, uint32_t index, const struct sim_node
             n->index != beside);
 }
 
-/* --- lines ----------------------------------------------------------------------------------- */
+/* --- carriers --------------------------------------------------------------------------------- */
 
-static void free_if_closed(struct sim_line *l)
+static void free_if_closed(struct sim_carrier *c)
 {
-    if (l->line != NULL || l->has_session)
+    if (c->core != NULL || c->has_session)
         return;
-    buffer_close(&l->up.bytes);
-    buffer_close(&l->down.bytes);
-    l->node = NULL;
+    buffer_close(&c->up.bytes);
+    buffer_close(&c->down.bytes);
+    c->node = NULL;
 }
 
-static void close_at_node(struct sim_line *l)
+static void close_at_node(struct sim_carrier *c)
 {
-    if (l->has_session)
-        session_close(&l->session);
-    l->has_session = false;
-    free_if_closed(l);
+    if (c->has_session)
+        session_close(&c->session);
+    c->has_session = false;
+    free_if_closed(c);
 }
 
-static void close_at_gateway(struct sim *s, struct sim_line *l, const char *reason)
+static void close_at_gateway(struct sim *s, struct sim_carrier *c, const char *reason)
 {
-    if (l->line != NULL)
-        gateway_line_close(l->line, gateways_now(s), reason);
-    l->line = NULL;
-    free_if_closed(l);
+    if (c->core != NULL)
+        gateway_carrier_close(c->core, gateways_now(s), reason);
+    c->core = NULL;
+    free_if_closed(c);
 }
 
-static void dial(struct sim *s, uint32_t index, struct gateway_line *line)
+static void dial(struct sim *s, uint32_t index, struct gateway_carrier *carrier)
 {
     struct sim_gateway *g = gateway_at(s, index);
-    struct sim_line *l = g->lines;
+    struct sim_carrier *c = g->carriers;
     struct sim_node *n = s->nodes;
-    while (n < s->nodes + s->size && strcmp(n->host, line->host) != 0)
+    while (n < s->nodes + s->size && strcmp(n->host, carrier->host) != 0)
         n++;
-    while (l < g->lines + LINES_MAX && l->node != NULL)
-        l++;
-    if (n == s->nodes + s->size || l == g->lines + LINES_MAX || n->node == NULL ||
+    while (c < g->carriers + CARRIERS_MAX && c->node != NULL)
+        c++;
+    if (n == s->nodes + s->size || c == g->carriers + CARRIERS_MAX || n->node == NULL ||
         n->config.leader_port == 0 || s->leader->nodes[n->index].stops || is_silent(s, index, n)) {
-        gateway_line_close(line, gateways_now(s), "connection refused");
+        gateway_carrier_close(carrier, gateways_now(s), "connection refused");
         return;
     }
-    *l = (struct sim_line){.line = line, .node = n, .has_session = true};
-    buffer_init(&l->up.bytes, &s->plain);
-    buffer_init(&l->down.bytes, &s->plain);
-    line->owner = l;
-    session_init(&l->session, &n->node->clients);
-    if (!route_begin(&l->session))
-        close_at_node(l);
-    gateway_line_open(line, gateways_now(s));
+    *c = (struct sim_carrier){.core = carrier, .node = n, .has_session = true};
+    buffer_init(&c->up.bytes, &s->plain);
+    buffer_init(&c->down.bytes, &s->plain);
+    carrier->owner = c;
+    session_init(&c->session, &n->node->clients);
+    if (!route_begin(&c->session))
+        close_at_node(c);
+    gateway_carrier_open(carrier, gateways_now(s));
 }
 
 static void put(struct sim *s, const struct sim_gateway *g, struct lane *lane, struct buffer *out)
@@ -121,7 +121,7 @@ static void put(struct sim *s, const struct sim_gateway *g, struct lane *lane, s
 static struct bytes next_segment(struct sim *s, const struct sim_gateway *g, struct lane *lane)
 {
     struct bytes segment = buffer_bytes(&lane->bytes);
-    segment.size = segment.size < LINE_SOCKET_BYTES ? segment.size : LINE_SOCKET_BYTES;
+    segment.size = segment.size < CARRIER_SOCKET_BYTES ? segment.size : CARRIER_SOCKET_BYTES;
     if (leader_draw(s, 4) == 0)
         segment.size = 1 + leader_draw(s, (uint32_t)segment.size);
     lane->due_ms = s->now_ms + leader_draw(s, g->delay_ms + 1);
@@ -134,55 +134,55 @@ static struct bytes next_segment(struct sim *s, const struct sim_gateway *g, str
 
 bool gateways_reply(struct sim *s, struct sim_node *n, struct session *session)
 {
-    for (uint32_t i = 0; i < GATEWAYS * LINES_MAX; i++) {
-        struct sim_gateway *g = gateway_at(s, i / LINES_MAX);
-        struct sim_line *l = &g->lines[i % LINES_MAX];
-        if (&l->session != session)
+    for (uint32_t i = 0; i < GATEWAYS * CARRIERS_MAX; i++) {
+        struct sim_gateway *g = gateway_at(s, i / CARRIERS_MAX);
+        struct sim_carrier *c = &g->carriers[i % CARRIERS_MAX];
+        if (&c->session != session)
             continue;
         if (session->unsent == 0) {
             struct buffer *out = node_reply(n->node, session, sim_now(s, n));
             bool sends = buffer_size(out) > 0 && !session->failed;
-            if (sends && buffer_size(&l->down.bytes) + buffer_size(out) > LINE_SOCKET_BYTES)
+            if (sends && buffer_size(&c->down.bytes) + buffer_size(out) > CARRIER_SOCKET_BYTES)
                 session->unsent = buffer_size(out);
             if (sends)
-                put(s, g, &l->down, out);
+                put(s, g, &c->down, out);
             if (sends && session->unsent == 0)
                 session_ask_turn(session);
         }
         if (session_finished(session))
-            close_at_node(l);
+            close_at_node(c);
         return true;
     }
     return false;
 }
 
-/* Returns when the node has something to do for this line. */
-static uint64_t due_at_node(const struct sim *s, uint32_t index, const struct sim_line *l)
+/* Returns when the node has something to do for this carrier. */
+static uint64_t due_at_node(const struct sim *s, uint32_t index, const struct sim_carrier *c)
 {
-    if (!l->has_session || !leader_is_awake(s, l->node) || is_silent(s, index, l->node))
+    if (!c->has_session || !leader_is_awake(s, c->node) || is_silent(s, index, c->node))
         return MOMENT_NEVER;
-    if (l->line == NULL && buffer_size(&l->up.bytes) == 0)
+    if (c->core == NULL && buffer_size(&c->up.bytes) == 0)
         return s->now_ms;
-    if (l->session.unsent > 0 && buffer_size(&l->down.bytes) == 0)
+    if (c->session.unsent > 0 && buffer_size(&c->down.bytes) == 0)
         return s->now_ms;
-    if (buffer_size(&l->up.bytes) > 0 && (l->line == NULL || session_wants_input(&l->session)))
-        return l->up.due_ms;
+    if (buffer_size(&c->up.bytes) > 0 && (c->core == NULL || session_wants_input(&c->session)))
+        return c->up.due_ms;
     return MOMENT_NEVER;
 }
 
-static void act_at_node(struct sim *s, struct sim_gateway *g, struct sim_line *l)
+static void act_at_node(struct sim *s, struct sim_gateway *g, struct sim_carrier *c)
 {
-    struct sim_node *n = l->node;
+    struct sim_node *n = c->node;
     s->allocator.fail_one_in = n->failing_until_ms > s->now_ms ? 50 : 0;
-    if (l->session.unsent > 0 && buffer_size(&l->down.bytes) == 0) {
-        l->session.unsent = 0;
-        session_wake(&l->session);
-    } else if (buffer_size(&l->up.bytes) > 0 && session_wants_input(&l->session)) {
-        struct bytes segment = next_segment(s, g, &l->up);
-        session_read(&l->session, sim_now(s, n), segment);
-        buffer_consume(&l->up.bytes, segment.size);
+    if (c->session.unsent > 0 && buffer_size(&c->down.bytes) == 0) {
+        c->session.unsent = 0;
+        session_wake(&c->session);
+    } else if (buffer_size(&c->up.bytes) > 0 && session_wants_input(&c->session)) {
+        struct bytes segment = next_segment(s, g, &c->up);
+        session_read(&c->session, sim_now(s, n), segment);
+        buffer_consume(&c->up.bytes, segment.size);
     } else {
-        close_at_node(l);
+        close_at_node(c);
     }
     sim_turn(s, n);
     s->allocator.fail_one_in = 0;
@@ -190,19 +190,19 @@ static void act_at_node(struct sim *s, struct sim_gateway *g, struct sim_line *l
 
 void gateways_begin_stop(struct sim *s, const struct sim_node *n)
 {
-    for (uint32_t i = 0; i < GATEWAYS * LINES_MAX; i++) {
-        struct sim_line *l = &gateway_at(s, i / LINES_MAX)->lines[i % LINES_MAX];
-        if (l->node == n && l->has_session && !session_is_carrier(&l->session))
-            session_stop_waiting(&l->session);
+    for (uint32_t i = 0; i < GATEWAYS * CARRIERS_MAX; i++) {
+        struct sim_carrier *c = &gateway_at(s, i / CARRIERS_MAX)->carriers[i % CARRIERS_MAX];
+        if (c->node == n && c->has_session && !session_is_carrier(&c->session))
+            session_stop_waiting(&c->session);
     }
 }
 
 void gateways_stopped(struct sim *s, const struct sim_node *n)
 {
-    for (uint32_t i = 0; dialogues_of(s)->gateways != NULL && i < GATEWAYS * LINES_MAX; i++) {
-        struct sim_line *l = &gateway_at(s, i / LINES_MAX)->lines[i % LINES_MAX];
-        if (l->node == n)
-            close_at_node(l);
+    for (uint32_t i = 0; dialogues_of(s)->gateways != NULL && i < GATEWAYS * CARRIERS_MAX; i++) {
+        struct sim_carrier *c = &gateway_at(s, i / CARRIERS_MAX)->carriers[i % CARRIERS_MAX];
+        if (c->node == n)
+            close_at_node(c);
     }
 }
 
@@ -210,20 +210,20 @@ void gateways_stopped(struct sim *s, const struct sim_node *n)
 
 static void send_lines(struct sim *s, struct sim_gateway *g)
 {
-    for (struct sim_line *l = g->lines; l < g->lines + LINES_MAX; l++) {
-        if (l->line == NULL)
+    for (struct sim_carrier *c = g->carriers; c < g->carriers + CARRIERS_MAX; c++) {
+        if (c->core == NULL)
             continue;
-        if (buffer_size(&l->up.bytes) == 0 || !l->has_session)
-            l->line->unsent = 0;
-        if (l->line->unsent == 0) {
-            struct buffer *out = gateway_line_output(l->line);
-            if (buffer_size(&l->up.bytes) + buffer_size(out) > LINE_SOCKET_BYTES)
-                l->line->unsent = buffer_size(out);
+        if (buffer_size(&c->up.bytes) == 0 || !c->has_session)
+            c->core->unsent = 0;
+        if (c->core->unsent == 0) {
+            struct buffer *out = gateway_carrier_output(c->core);
+            if (buffer_size(&c->up.bytes) + buffer_size(out) > CARRIER_SOCKET_BYTES)
+                c->core->unsent = buffer_size(out);
             if (buffer_size(out) > 0)
-                put(s, g, &l->up, out);
+                put(s, g, &c->up, out);
         }
-        if (gateway_line_is_finished(l->line))
-            close_at_gateway(s, l, "");
+        if (gateway_carrier_is_finished(c->core))
+            close_at_gateway(s, c, "");
     }
 }
 
@@ -242,8 +242,8 @@ void gateways_turn(struct sim *s, uint32_t index)
     gateway_turn(g->core, now);
     for (struct gateway_client *c; (c = gateway_next_client(g->core)) != NULL;)
         dialogue_serve(s, c->owner);
-    for (struct gateway_line *line; (line = gateway_next_dial(g->core, now)) != NULL;)
-        dial(s, index, line);
+    for (struct gateway_carrier *carrier; (carrier = gateway_next_dial(g->core, now)) != NULL;)
+        dial(s, index, carrier);
     send_lines(s, g);
     uint64_t due_ms = gateway_tick(g->core, now);
     due_ms = due_ms <= now.mono_ms || gateway_is_busy(g->core) ? now.mono_ms + 1 : due_ms;
@@ -253,28 +253,28 @@ void gateways_turn(struct sim *s, uint32_t index)
     s->allocator.fail_one_in = 0;
 }
 
-static uint64_t due_at_gateway(const struct sim *s, uint32_t index, const struct sim_line *l)
+static uint64_t due_at_gateway(const struct sim *s, uint32_t index, const struct sim_carrier *c)
 {
-    if (l->line == NULL || gateways_awake(s, index) == NULL || is_silent(s, index, l->node) ||
-        gateway_at(s, index)->deaf_ms[l->node->index] > s->now_ms)
+    if (c->core == NULL || gateways_awake(s, index) == NULL || is_silent(s, index, c->node) ||
+        gateway_at(s, index)->deaf_ms[c->node->index] > s->now_ms)
         return MOMENT_NEVER;
-    if (buffer_size(&l->down.bytes) > 0)
-        return l->down.due_ms;
-    return !l->has_session || (l->line->unsent > 0 && buffer_size(&l->up.bytes) == 0)
+    if (buffer_size(&c->down.bytes) > 0)
+        return c->down.due_ms;
+    return !c->has_session || (c->core->unsent > 0 && buffer_size(&c->up.bytes) == 0)
                ? s->now_ms
                : MOMENT_NEVER;
 }
 
-static void act_at_gateway(struct sim *s, uint32_t index, struct sim_line *l)
+static void act_at_gateway(struct sim *s, uint32_t index, struct sim_carrier *c)
 {
     struct sim_gateway *g = gateway_at(s, index);
     s->allocator.fail_one_in = failure_odds(s, g);
-    if (buffer_size(&l->down.bytes) > 0) {
-        struct bytes segment = next_segment(s, g, &l->down);
-        gateway_line_read(l->line, gateways_now(s), segment);
-        buffer_consume(&l->down.bytes, segment.size);
-    } else if (!l->has_session) {
-        close_at_gateway(s, l, "it closed the connection");
+    if (buffer_size(&c->down.bytes) > 0) {
+        struct bytes segment = next_segment(s, g, &c->down);
+        gateway_carrier_read(c->core, gateways_now(s), segment);
+        buffer_consume(&c->down.bytes, segment.size);
+    } else if (!c->has_session) {
+        close_at_gateway(s, c, "it closed the connection");
     }
     gateways_turn(s, index);
 }
@@ -316,9 +316,9 @@ static void stop(struct sim *s, uint32_t index)
         if (seats[i] != NULL)
             dialogue_close(s, seats[i]);
     }
-    for (struct sim_line *l = g->lines; l < g->lines + LINES_MAX; l++) {
-        l->line = NULL;
-        free_if_closed(l);
+    for (struct sim_carrier *c = g->carriers; c < g->carriers + CARRIERS_MAX; c++) {
+        c->core = NULL;
+        free_if_closed(c);
     }
     if (g->core != NULL)
         gateway_free(g->core);
@@ -356,18 +356,18 @@ static uint64_t gateway_step(struct sim *s, uint32_t index)
     uint64_t next_ms = MOMENT_NEVER;
     if (g->core == NULL && g->sleeps_ms <= s->now_ms)
         start(s, index);
-    for (struct sim_line *l = g->lines; l < g->lines + LINES_MAX; l++) {
-        if (l->node != NULL && due_at_node(s, index, l) <= s->now_ms)
-            act_at_node(s, g, l);
-        if (l->node != NULL && due_at_gateway(s, index, l) <= s->now_ms)
-            act_at_gateway(s, index, l);
+    for (struct sim_carrier *c = g->carriers; c < g->carriers + CARRIERS_MAX; c++) {
+        if (c->node != NULL && due_at_node(s, index, c) <= s->now_ms)
+            act_at_node(s, g, c);
+        if (c->node != NULL && due_at_gateway(s, index, c) <= s->now_ms)
+            act_at_gateway(s, index, c);
     }
     if (gateways_awake(s, index) != NULL && g->tick_ms <= s->now_ms)
         gateways_turn(s, index);
-    for (const struct sim_line *l = g->lines; l < g->lines + LINES_MAX; l++) {
-        if (l->node != NULL)
+    for (const struct sim_carrier *c = g->carriers; c < g->carriers + CARRIERS_MAX; c++) {
+        if (c->node != NULL)
             next_ms =
-                earlier(next_ms, earlier(due_at_node(s, index, l), due_at_gateway(s, index, l)));
+                earlier(next_ms, earlier(due_at_node(s, index, c), due_at_gateway(s, index, c)));
     }
     return earlier(next_ms, g->sleeps_ms > s->now_ms ? g->sleeps_ms : g->tick_ms);
 }
@@ -391,13 +391,13 @@ void gateways_deafen(struct sim *s, uint32_t index, const struct sim_node *n, ui
 void gateways_break(struct sim *s, uint32_t index, const struct sim_node *n)
 {
     struct sim_gateway *g = gateway_at(s, index);
-    sim_tell(s, "gateway%u: its lines to %s break", index + 1, n->name);
+    sim_tell(s, "gateway%u: its carriers to %s break", index + 1, n->name);
     g->deaf_ms[n->index] = g->dumb_ms[n->index] = 0;
-    for (struct sim_line *l = g->lines; l < g->lines + LINES_MAX; l++) {
-        if (l->node != n)
+    for (struct sim_carrier *c = g->carriers; c < g->carriers + CARRIERS_MAX; c++) {
+        if (c->node != n)
             continue;
-        buffer_truncate(&l->down.bytes, 0);
-        close_at_node(l);
+        buffer_truncate(&c->down.bytes, 0);
+        close_at_node(c);
     }
 }
 

@@ -44,27 +44,27 @@ void rig_close(struct rig *r)
             gateway_client_close(&r->apps[i].client);
         buffer_close(&r->apps[i].got);
     }
-    for (uint32_t i = 0; i < GATEWAY_LINES_MAX; i++)
+    for (uint32_t i = 0; i < GATEWAY_CARRIERS_MAX; i++)
         end_session(&r->wires[i]);
     gateway_free(r->gateway);
 }
 
 void rig_stop(struct rig *r, uint32_t node)
 {
-    for (uint32_t i = 0; i < GATEWAY_LINES_MAX; i++) {
+    for (uint32_t i = 0; i < GATEWAY_CARRIERS_MAX; i++) {
         if (r->wires[i].node == node)
             end_session(&r->wires[i]);
     }
     pair_stop(r->pair, node);
 }
 
-struct rig_wire *rig_carrier(struct rig *r)
+struct rig_wire *rig_leader_wire(struct rig *r)
 {
-    assert_non_null(r->gateway->carrier);
-    return r->gateway->carrier->owner;
+    assert_non_null(r->gateway->leader);
+    return r->gateway->leader->owner;
 }
 
-/* --- lines ----------------------------------------------------------------------------------- */
+/* --- carriers -------------------------------------------------------------------------------- */
 
 static void write_addresses(void *owner, const struct session *s, char *theirs, char *ours,
                             size_t size)
@@ -74,16 +74,16 @@ static void write_addresses(void *owner, const struct session *s, char *theirs, 
     snprintf(ours, size, "%s:%u", ((const struct pair_node *)owner)->host, RIG_PORT);
 }
 
-static void dial(struct rig *r, struct gateway_line *l)
+static void dial(struct rig *r, struct gateway_carrier *l)
 {
     struct pair *p = r->pair;
-    struct rig_wire *w = &r->wires[l - r->gateway->lines];
+    struct rig_wire *w = &r->wires[l - r->gateway->carriers];
     uint32_t i = 0;
     while (i < p->size && strcmp(p->nodes[i].host, l->host) != 0)
         i++;
     r->dials++;
     if (i == p->size || p->nodes[i].node == NULL) {
-        gateway_line_close(l, p->now, "connection refused");
+        gateway_carrier_close(l, p->now, "connection refused");
         return;
     }
     struct clients *clients = &p->nodes[i].node->clients;
@@ -95,7 +95,7 @@ static void dial(struct rig *r, struct gateway_line *l)
     if (l->port == RIG_PORT && !route_begin(&w->session))
         end_session(w);
     l->owner = w;
-    gateway_line_open(l, p->now);
+    gateway_carrier_open(l, p->now);
 }
 
 static bool is_moving(const struct rig *r, const struct rig_wire *w)
@@ -103,10 +103,10 @@ static bool is_moving(const struct rig *r, const struct rig_wire *w)
     return w->is_open && !w->is_lost && !r->stalled[w->node];
 }
 
-static bool send_to_node(struct rig *r, struct gateway_line *l, struct rig_wire *w)
+static bool send_to_node(struct rig *r, struct gateway_carrier *l, struct rig_wire *w)
 {
-    if (w->is_open && gateway_line_is_finished(l)) {
-        gateway_line_close(l, r->pair->now, "");
+    if (w->is_open && gateway_carrier_is_finished(l)) {
+        gateway_carrier_close(l, r->pair->now, "");
         w->is_open = false;
         if (!w->is_lost)
             end_session(w);
@@ -114,23 +114,23 @@ static bool send_to_node(struct rig *r, struct gateway_line *l, struct rig_wire 
     }
     if (!is_moving(r, w) || !w->has_session || !session_wants_input(&w->session))
         return false;
-    struct buffer *out = gateway_line_output(l);
+    struct buffer *out = gateway_carrier_output(l);
     if (buffer_size(out) == 0)
-        return gateway_line_is_finished(l);
-    if (r->to_leader != NULL && l->state == GATEWAY_LINE_CARRIES)
+        return gateway_carrier_is_finished(l);
+    if (r->to_leader != NULL && l->state == GATEWAY_CARRIER_SERVES)
         buffer_append(r->to_leader, buffer_bytes(out));
     session_read(&w->session, pair_now(r->pair, w->node), buffer_bytes(out));
     buffer_close(out);
     return true;
 }
 
-static bool send_to_gateway(struct rig *r, struct gateway_line *l, struct rig_wire *w)
+static bool send_to_gateway(struct rig *r, struct gateway_carrier *l, struct rig_wire *w)
 {
     struct pair *p = r->pair;
     if (!is_moving(r, w))
         return false;
     if (!w->has_session) {
-        gateway_line_close(l, p->now, "it closed the connection");
+        gateway_carrier_close(l, p->now, "it closed the connection");
         w->is_open = false;
         return true;
     }
@@ -139,7 +139,7 @@ static bool send_to_gateway(struct rig *r, struct gateway_line *l, struct rig_wi
     if (has_output) {
         if (r->to_gateway != NULL)
             buffer_append(r->to_gateway, buffer_bytes(out));
-        gateway_line_read(l, p->now, buffer_bytes(out));
+        gateway_carrier_read(l, p->now, buffer_bytes(out));
         buffer_close(out);
     }
     if (session_finished(&w->session))
@@ -199,7 +199,7 @@ const char *rig_ask(struct rig *r, uint32_t app, const char *text)
 bool rig_turn(struct rig *r)
 {
     struct gateway *g = r->gateway;
-    struct gateway_line *l;
+    struct gateway_carrier *l;
     bool moved = false;
     gateway_tick(g, r->pair->now);
     gateway_turn(g, r->pair->now);
@@ -209,11 +209,11 @@ bool rig_turn(struct rig *r)
         moved |= serve_app(r, &r->apps[i]);
     while ((l = gateway_next_dial(g, r->pair->now)) != NULL)
         dial(r, l);
-    for (uint32_t i = 0; i < g->line_count; i++)
-        moved |= send_to_node(r, &g->lines[i], &r->wires[i]);
+    for (uint32_t i = 0; i < g->carrier_count; i++)
+        moved |= send_to_node(r, &g->carriers[i], &r->wires[i]);
     moved |= pair_turn(r->pair);
-    for (uint32_t i = 0; i < g->line_count; i++)
-        moved |= send_to_gateway(r, &g->lines[i], &r->wires[i]);
+    for (uint32_t i = 0; i < g->carrier_count; i++)
+        moved |= send_to_gateway(r, &g->carriers[i], &r->wires[i]);
     return moved;
 }
 

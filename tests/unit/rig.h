@@ -10,7 +10,7 @@
 #define RIG_IP   "10.0.1.1" /* of the gateway */
 #define RIG_APPS 4u
 
-/* The connection of one line. */
+/* The connection of one carrier. */
 struct rig_wire {
     bool is_open; /* at the gateway */
     bool has_session; /* at the node */
@@ -28,7 +28,7 @@ struct rig_app {
 struct rig {
     struct pair *pair;
     struct gateway *gateway;
-    struct rig_wire wires[GATEWAY_LINES_MAX];
+    struct rig_wire wires[GATEWAY_CARRIERS_MAX];
     struct rig_app apps[RIG_APPS];
     bool stalled[PAIR_NODES_MAX]; /* connections begin, but their bytes wait */
     bool is_frozen; /* the nodes have no ticks */
@@ -51,8 +51,8 @@ void rig_run(struct rig *r, uint64_t ms);
 /* As pair_stop(). The gateway sees its connections end. */
 void rig_stop(struct rig *r, uint32_t node);
 
-/* The gateway must have a carrier. */
-struct rig_wire *rig_carrier(struct rig *r);
+/* The gateway must have a leader. */
+struct rig_wire *rig_leader_wire(struct rig *r);
 
 /* Connects if necessary. Nothing moves. */
 void rig_send(struct rig *r, uint32_t app, const char *text);

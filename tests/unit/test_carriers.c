@@ -50,7 +50,7 @@ PAIR_TEST(3, carrier_begins_only_when_a_quorum_has_confirmed_the_leader)
     pair_cut(p, 0, 2);
     rig_open(&r, p, 1);
     rig_run(&r, 500);
-    assert_int_equal(r.gateway->counts.carriers, 0);
+    assert_int_equal(r.gateway->counts.leaders, 0);
     rig_close(&r);
 }
 
@@ -111,7 +111,7 @@ PAIR_TEST(1, carrier_outlasts_a_series_of_long_turns)
         r.stalled[0] = false;
         rig_settle(&r);
     }
-    assert_int_equal(r.gateway->counts.carriers, 1);
+    assert_int_equal(r.gateway->counts.leaders, 1);
     rig_close(&r);
 }
 
@@ -126,7 +126,7 @@ PAIR_TEST(1, carrier_outlasts_the_idle_timeout_and_a_kill_of_normal_clients)
     n->replica.config.idle_timeout_s = 1;
     rig_run(&r, 3000);
     assert_false(r.apps[1].is_open);
-    assert_int_equal(r.gateway->counts.carriers, 1);
+    assert_int_equal(r.gateway->counts.leaders, 1);
     rig_close(&r);
 }
 
@@ -193,15 +193,15 @@ PAIR_TEST(1, carrier_is_not_read_while_it_has_too_many_tunnels)
 {
     struct rig r;
     start(&r, state);
-    struct gateway_line *l = r.gateway->carrier;
-    struct session *s = &rig_carrier(&r)->session;
+    struct gateway_carrier *l = r.gateway->leader;
+    struct session *s = &rig_leader_wire(&r)->session;
     s->unsent = GREETING_UNSENT_BYTES; /* the gateway takes no refusals */
     for (int opened = 0; session_wants_input(s); opened++) {
         assert_true(opened < 2000);
         struct tunnel *t = tunnel_open(&l->tunnels);
         t->owner = &r;
         tunnel_send(t);
-        session_read(s, r.pair->now, buffer_bytes(gateway_line_output(l)));
+        session_read(s, r.pair->now, buffer_bytes(gateway_carrier_output(l)));
         buffer_close(&l->out);
         t->owner = NULL;
         node_turn(r.pair->nodes[0].node, r.pair->now);
@@ -215,10 +215,10 @@ static const struct user *try_ticket(struct rig *r, struct bytes ticket)
     const uint64_t number = 1000000;
     const struct user *user = NULL;
     struct buffer frame;
-    while (r->gateway->carrier == NULL) /* the last ticket was malformed */
+    while (r->gateway->leader == NULL) /* the last ticket was malformed */
         rig_run(r, PAIR_STEP_MS);
     rig_settle(r);
-    struct rig_wire *w = rig_carrier(r);
+    struct rig_wire *w = rig_leader_wire(r);
     struct node *n = r->pair->nodes[w->node].node;
     buffer_init(&frame, &r->pair->allocator.allocator);
     size_t begun = frame_begin(&frame);

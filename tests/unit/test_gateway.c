@@ -35,7 +35,7 @@ PAIR_TEST(3, gateway_follows_the_hint_of_its_only_node_and_outlives_it)
     r.stalled[2] = true;
     rig_stop(&r, 0);
     rig_run(&r, 500);
-    assert_true(r.gateway->carrier == NULL || rig_carrier(&r)->node == 1);
+    assert_true(r.gateway->leader == NULL || rig_leader_wire(&r)->node == 1);
     r.stalled[2] = false;
     rig_run(&r, 500);
     assert_string_equal(rig_ask(&r, 0, "INCR n\n"), "2\n");
@@ -62,7 +62,7 @@ PAIR_TEST(3, gateway_with_a_leader_dials_no_more)
     uint32_t dials = r.dials;
     rig_run(&r, 12000);
     assert_int_equal(r.dials, dials);
-    assert_int_equal(r.gateway->counts.carriers, 1);
+    assert_int_equal(r.gateway->counts.leaders, 1);
     rig_close(&r);
 }
 
@@ -78,7 +78,7 @@ PAIR_TEST(3, gateway_leaves_a_silent_leader_as_soon_as_another_one_leads)
     while (p->nodes[1].node->mesh.election.began + p->nodes[2].node->mesh.election.began == 0)
         rig_run(&r, PAIR_STEP_MS);
     rig_run(&r, PAIR_STEP_MS);
-    assert_int_not_equal(rig_carrier(&r)->node, 0);
+    assert_int_not_equal(rig_leader_wire(&r)->node, 0);
     assert_string_equal(rig_ask(&r, 0, "PING\n"), "+PONG\n");
     assert_int_equal(r.gateway->counts.clients_opened, 1);
     rig_close(&r);
@@ -95,7 +95,7 @@ PAIR_TEST(1, gateway_waits_for_a_leader_that_is_only_busy)
     r.stalled[0] = r.is_frozen = false;
     rig_run(&r, 3000);
     assert_string_equal(rig_wait(&r, 0), "1\n");
-    assert_int_equal(r.gateway->counts.carriers, 1);
+    assert_int_equal(r.gateway->counts.leaders, 1);
     rig_close(&r);
 }
 
@@ -109,9 +109,9 @@ PAIR_TEST(3, gateway_waits_for_a_busy_leader_that_only_one_follower_has_lost)
     rig_run(&r, 12000);
     r.stalled[0] = r.stalled[1] = r.is_frozen = true;
     rig_run(&r, r.gateway->election_ms - 1000);
-    assert_non_null(r.gateway->carrier);
+    assert_non_null(r.gateway->leader);
     rig_run(&r, 4000); /* the other follower may be frozen */
-    assert_null(r.gateway->carrier);
+    assert_null(r.gateway->leader);
     rig_close(&r);
 }
 
@@ -134,9 +134,9 @@ PAIR_TEST(1, gateway_replaces_a_lost_connection_to_its_only_node)
     struct rig r;
     start(&r, state, 1);
     rig_ask(&r, 0, "PING\n");
-    rig_carrier(&r)->is_lost = true;
+    rig_leader_wire(&r)->is_lost = true;
     rig_run(&r, 2500);
-    assert_int_equal(r.gateway->counts.carriers, 2);
+    assert_int_equal(r.gateway->counts.leaders, 2);
     assert_string_equal(rig_ask(&r, 0, "PING\n"), "+PONG\n");
     assert_int_equal(r.gateway->counts.clients_opened, 1);
     rig_close(&r);

@@ -140,7 +140,7 @@ PAIR_TEST(3, gateway_state_gives_an_id_back_to_the_client_that_comes_later)
     claim_settings(state_of(&r, 0), strtoull(id, NULL, 10), 0, 0);
     pair_cut(r.pair, OLD, 2);
     pair_reset(r.pair, OLD, 2);
-    rig_carrier(&r)->session.killed = true;
+    rig_leader_wire(&r)->session.killed = true;
     rig_run(&r, 500);
     assert_string_equal(rig_ask(&r, 0, "CLIENT ID\n"), id);
     pair_heal(r.pair, OLD, 2);
@@ -182,7 +182,7 @@ PAIR_TEST(1, gateway_state_with_any_byte_changed_harms_no_leader)
                        "MULTI\r\nCLIENT ID\r\nINCR n\r\n");
         size = buffer_size(state_of(&r, 0));
         state_of(&r, 0)->data[state_of(&r, 0)->start + at] ^= at % 2 == 0 ? 0x81 : 1;
-        rig_carrier(&r)->session.killed = true;
+        rig_leader_wire(&r)->session.killed = true;
         rig_run(&r, 500);
         if (r.apps[0].is_open)
             rig_ask(&r, 0, "EXEC\r\n");

@@ -2,7 +2,7 @@
 #include "unit.h"
 #include "visitor.h"
 
-#include "kv/client/proxied.h"
+#include "kv/client/guests.h"
 #include "kv/data/memos.h"
 #include "kv/data/replica_log.h"
 #include "kv/peer/messages.h"
@@ -165,7 +165,7 @@ PAIR_TEST(3, receipts_leave_a_write_in_doubt_whose_entry_was_sealed_before_them)
     lose_replies(p);
     session_read(&v.session, pair_now(p, ENTRANCE), bytes_text("INCR n\n"));
     pair_deliver(p);
-    proxied_read_all(&leader->clients, pair_now(p, OLD));
+    guests_read_all(&leader->clients, pair_now(p, OLD));
     assert_true(oplog_has_tail(log_of(p, OLD)));
     election_seal(&leader->mesh);
     pair_settle(p);
@@ -559,7 +559,7 @@ PAIR_TEST(3, publish_of_a_guest_needs_the_log_and_that_of_other_clients_does_not
     session_read(&own.session, pair_now(p, OLD), bytes_text("PUBLISH a 1\n"));
     session_read(&v.session, pair_now(p, ENTRANCE), bytes_text("PUBLISH a 2\n"));
     pair_deliver(p);
-    proxied_read_all(&p->nodes[OLD].node->clients, pair_now(p, OLD));
+    guests_read_all(&p->nodes[OLD].node->clients, pair_now(p, OLD));
     assert_string_equal(visitor_wait(&own), "0\n");
     assert_non_null(strstr(visitor_wait(&v), "take no writes"));
     assert_int_equal(log_of(p, OLD)->last, last);

@@ -76,7 +76,7 @@ PAIR_TEST(3, tunnel_of_a_client_that_does_not_read_fills_up_and_delays_no_other)
     session_close(&other.session);
 }
 
-PAIR_TEST(3, proxied_session_goes_with_its_client_and_takes_no_item)
+PAIR_TEST(3, guest_goes_with_its_client_and_takes_no_item)
 {
     struct pair *p = *state;
     struct visitor v;

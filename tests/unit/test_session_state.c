@@ -64,7 +64,7 @@ static struct session *guest_of(struct pair *p, uint32_t node)
     struct session *last = NULL;
     list_for_each (item, &p->nodes[node].node->clients.sessions) {
         struct session *s = container_of(item, struct session, all);
-        last = s->is_proxied && !s->killed ? s : last;
+        last = s->is_guest && !s->killed ? s : last;
     }
     assert_non_null(last);
     return last;

@@ -63,13 +63,13 @@ PAIR_TEST(3, spare_voter_does_not_delay_a_wait_for_all)
 
 PAIR_TEST(3, spare_voter_has_the_entries_before_a_reply_or_message)
 {
-    struct visitor v, proxied;
+    struct visitor v, guest;
     uint32_t spare = begin_load(&v, *state);
     assert_string_equal(visitor_ask(&v, "PUBLISH news hello\n"), "0\n");
     assert_false(lags(*state, spare));
-    assert_true(visitor_open(&proxied, *state, spare));
-    assert_string_equal(visitor_ask(&proxied, "INCR n\n"), "1\n");
+    assert_true(visitor_open(&guest, *state, spare));
+    assert_string_equal(visitor_ask(&guest, "INCR n\n"), "1\n");
     assert_false(lags(*state, spare));
-    session_close(&proxied.session);
+    session_close(&guest.session);
     session_close(&v.session);
 }

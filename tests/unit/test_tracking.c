@@ -464,7 +464,7 @@ PAIR_TEST(3, tracking_redirects_between_tunnels_but_not_between_ports)
     assert_asks(&reader, "GET k", "_ ");
     pair_command(p, 2, "SET k 1");
     assert_news(&target, INVALIDATE("k"));
-    for (uint32_t node = 0; node < 2; node++) { /* the proxied session, and the one passed on */
+    for (uint32_t node = 0; node < 2; node++) { /* the guest, and the one passed on */
         join(&local, p, node, LOCAL, NULL);
         assert_non_null(strstr(ask(&local, line), "does not exist"));
         session_close(&local.session);

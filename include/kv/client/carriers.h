@@ -1,4 +1,4 @@
-/* Carriers: at the leader, the connections of gateways. Each is a session whose job carries tunnels: peer/greeting.h.
+/* The leader's end of the carriers of gateways. Each is a session whose job carries tunnels: peer/greeting.h.
  *
  * The reply to GATEWAY is confirmed like any other. Then the session gives up its route, and its output is frames. They wait
  * for nothing more, because each guest has its own route. */

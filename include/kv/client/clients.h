@@ -73,7 +73,7 @@ struct clients {
     bool woken_waits; /* the gate has let one of them wait: see blocking_retry() */
     bool store_removes; /* store_is_removing(), asked once for a batch of commands */
     struct list ready; /* struct session: see session_wake; the server empties it every turn */
-    struct list proxied_ready; /* the same for proxied sessions; the node empties it */
+    struct list guests_ready; /* the same for guests; the node empties it */
     struct list routes, routes_waiting; /* struct route: all; those that wait for the election */
     struct list carriers; /* the connections of gateways: carriers.c */
     uint64_t routes_began; /* election.began, when routes_turn() last looked */
@@ -152,7 +152,7 @@ static inline void session_addresses(const struct session *s, char *theirs, char
 {
     const struct node_host *host = &s->clients->host;
     theirs[0] = ours[0] = 0;
-    if (s->is_proxied) {
+    if (s->is_guest) {
         snprintf(theirs, size, "%s", s->route->tunnel->client);
         snprintf(ours, size, "%s", s->route->tunnel->entrance);
     } else if (host->addresses != NULL) {
@@ -164,7 +164,7 @@ static inline void session_addresses(const struct session *s, char *theirs, char
 static inline void session_wake(struct session *s)
 {
     if (list_is_empty(&s->ready))
-        list_push_back(s->is_proxied ? &s->clients->proxied_ready : &s->clients->ready, &s->ready);
+        list_push_back(s->is_guest ? &s->clients->guests_ready : &s->clients->ready, &s->ready);
 }
 
 /* The session of the leader port has written or published. If it is a guest, it gets a receipt before the entry is sealed. */

@@ -1,4 +1,4 @@
-/* Receipts: memos in the log (memos.h) from which the next leader learns which commands of a proxied session have run, and their replies.
+/* Receipts: memos in the log (memos.h) from which the next leader learns which commands of a guest have run, and their replies.
  *
  * The replica names the author of each write by itself. The receipts follow just before the entry is sealed. An author without a
  * later receipt is in doubt. So a missing receipt closes a connection, but never lets a command run twice. */

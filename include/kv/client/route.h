@@ -9,11 +9,11 @@
  *
  * When the leader changes, a route goes to the next one if it can: docs/internals/failover.md.
  *
- * A session that is passed on runs nothing: its bytes go through a tunnel. At the leader, a *proxied session*, which has
- * no socket, stands for it (proxied.h).
+ * A session that is passed on runs nothing: its bytes go through a tunnel. At the leader, a *guest*, which has
+ * no socket, stands for it (guests.h).
  *
  * The leader holds back all that a session writes, whichever command, job or message has caused it, until the election
- * has confirmed it, or the node of a proxied client can do that by itself. So no command has to know about the leader. */
+ * has confirmed it, or the entrance of a guest can do that by itself. So no command has to know about the leader. */
 #ifndef KV_CLIENT_ROUTE_H
 #define KV_CLIENT_ROUTE_H
 
@@ -28,7 +28,7 @@ enum route_state {
     ROUTE_WAITS,
     ROUTE_LED,
     ROUTE_PASSED, /* also between two leaders */
-    ROUTE_RESUMES, /* a proxied session whose ticket waits until this leader may run commands */
+    ROUTE_RESUMES, /* a guest whose ticket waits until this leader may run commands */
     ROUTE_ENDED
 };
 
@@ -44,7 +44,7 @@ struct route {
     enum route_state state;
     struct list all; /* in clients.routes */
     struct list waiting; /* in clients.routes_waiting: for the next step of the election */
-    struct tunnel *tunnel; /* of a proxied session; owned; NULL = none */
+    struct tunnel *tunnel; /* of a guest; owned; NULL = none */
     struct passage passage; /* of a session that is passed on */
     const struct member *passed_to; /* the leader at the other end of the tunnel */
     uint64_t cut_mono_ms; /* when sentinel.h has seen that the tunnel has ended; 0 = not yet */
@@ -59,8 +59,8 @@ struct route {
     struct route_batch older, newer; /* `held`, and session.out. older.claim outlasts its bytes */
 
     /* for the next leader */
-    uint64_t id; /* of a proxied session's ticket */
-    bool has_checkpoints; /* it is proxied, and its entrance takes them */
+    uint64_t id; /* of a guest's ticket */
+    bool has_checkpoints; /* it is a guest, and its entrance takes them */
     uint64_t input, output; /* bytes that it has got; that have left session.out */
     uint64_t skips; /* so many bytes of the tunnel have run on an earlier leader */
     uint64_t repeated; /* as in its ticket; 0 once it has got past that input */
@@ -69,7 +69,7 @@ struct route {
     uint32_t waited_ms; /* as in its ticket */
     uint32_t commands; /* that have passed the gate since, up to 2 */
     size_t blocked_bytes; /* of the command that waits for an item, like the next two */
-    struct buffer blocked; /* only if it is not proxied */
+    struct buffer blocked; /* only if it is not a guest */
     uint64_t blocked_mono_ms;
     uint64_t blocked_after; /* the stamp of the last write in the log that it has seen */
     struct route_batch newest; /* stands for session_state.newest_ids, which no reply shows */

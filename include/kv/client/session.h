@@ -90,7 +90,7 @@ struct session {
     uint64_t transfer_token; /* it has begun a run of TRANSFER; 0 = it has not */
     struct route *route; /* of a client of the leader port: route.h; owned; NULL = the local port */
     bool of_leader_port; /* also true for the session of such a client's script */
-    bool is_proxied; /* its client is connected to another node: proxied.h */
+    bool is_guest; /* its client is connected to another node: guests.h */
     bool waits_for_leader; /* its next command waits for a step of the election */
     size_t unsent; /* bytes that the server has taken but not sent yet */
     size_t unsent_capacity; /* of the buffer that holds them */

@@ -10,7 +10,7 @@
 
 #include "kv/client/clients.h"
 
-/* Marks the tunnel of a proxied session. out: the replies that go into the tunnel next; borrowed; NULL = none. */
+/* Marks the tunnel of a guest. out: the replies that go into the tunnel next; borrowed; NULL = none. */
 void sentinel_mark(struct session *s, const struct buffer *out);
 
 /* If another node has become the leader, tells the clients that have subscribed to this news. */

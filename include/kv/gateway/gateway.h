@@ -1,12 +1,12 @@
 /* The gateway without its sockets: it takes its clients to the leader, and on to the next one. src/gateway/README.md.
  *
- * It has a *line* to each address of a node. The line that the leader accepts is the carrier of all tunnels (tunnel.h).
+ * It has a *carrier* for each address of a node. The one that the leader accepts takes all tunnels (tunnel.h).
  *
  * A turn of the caller:
- *   1. pass in what has happened to lines and clients, and call gateway_tick() if it is due
+ *   1. pass in what has happened to carriers and clients, and call gateway_tick() if it is due
  *   2. gateway_turn()
  *   3. for each gateway_next_client(): send its output; close it if it is finished; stop or resume reading
- *   4. for each line that has an owner: send its output; close it if it is finished
+ *   4. for each carrier that has an owner: send its output; close it if it is finished
  *   5. dial each gateway_next_dial(), and log `notices`
  * If gateway_is_busy(), the next turn follows at once. No function here calls the caller back, except to ask about a socket. */
 #ifndef KV_GATEWAY_GATEWAY_H
@@ -18,7 +18,7 @@
 #include "kv/peer/passage.h"
 
 #define GATEWAY_ADDRESSES_MAX 32u /* that the caller gives */
-#define GATEWAY_LINES_MAX     (2 * GATEWAY_ADDRESSES_MAX) /* with those that nodes have named */
+#define GATEWAY_CARRIERS_MAX  (2 * GATEWAY_ADDRESSES_MAX) /* with those that nodes have named */
 #define GATEWAY_SECRET_BYTES  GREETING_SECRET_BYTES
 #define GATEWAY_TEXT_BYTES    200u
 
@@ -36,23 +36,23 @@ struct gateway_config {
     bool needs_logins; /* refuse a cluster whose clients need no login */
 };
 
-enum gateway_line_state {
-    GATEWAY_LINE_IDLE, /* no connection */
-    GATEWAY_LINE_DIALS,
-    GATEWAY_LINE_ASKS, /* a node answers when there is a leader */
-    GATEWAY_LINE_CARRIES,
-    GATEWAY_LINE_DRAINS, /* its term is over, and its tunnels bring their last replies */
-    GATEWAY_LINE_FINISHED /* the caller must close the connection, or give up the dial */
+enum gateway_carrier_state {
+    GATEWAY_CARRIER_IDLE, /* no connection */
+    GATEWAY_CARRIER_DIALS,
+    GATEWAY_CARRIER_ASKS, /* a node answers when there is a leader */
+    GATEWAY_CARRIER_SERVES,
+    GATEWAY_CARRIER_DRAINS, /* its term is over, and its tunnels bring their last replies */
+    GATEWAY_CARRIER_FINISHED /* the caller must close the connection, or give up the dial */
 };
 
-struct gateway_line {
+struct gateway_carrier {
     struct gateway *gateway;
     void *owner; /* set by the caller to find the connection; NULL while it is idle */
-    enum gateway_line_state state;
+    enum gateway_carrier_state state;
     char host[ADDRESS_HOST_BYTES + 1];
     uint16_t port;
     uint32_t dials; /* of a name with n addresses, the caller dials the one at dials % n */
-    /* Set by the caller before gateway_line_open(): other machines would reach this node as local clients without TLS. */
+    /* Set by the caller before gateway_carrier_open(): other machines would reach this node as local clients without TLS. */
     bool bypasses_tls;
     bool is_given; /* by gateway_add_address(); otherwise a node has named it */
     char problem[GATEWAY_TEXT_BYTES]; /* of the last attempt; "" = none */
@@ -97,7 +97,7 @@ struct gateway_counts {
     uint64_t clients_opened;
     uint64_t clients_refused; /* over max_clients */
     uint64_t clients_without_leader; /* they have got LOADING */
-    uint64_t carriers; /* so often a leader has accepted the gateway */
+    uint64_t leaders; /* so often a leader has accepted the gateway */
     uint64_t received_bytes, sent_bytes; /* from and to clients */
 };
 
@@ -108,16 +108,16 @@ struct gateway {
     struct notices notices;
     struct gateway_counts counts;
     uint32_t client_count;
-    struct gateway_line lines[GATEWAY_LINES_MAX]; /* the first line_count are used */
-    uint32_t line_count;
-    struct gateway_line *carrier; /* NULL = there is none */
-    uint64_t term; /* of the last carrier; 0 = a lone node */
+    struct gateway_carrier carriers[GATEWAY_CARRIERS_MAX]; /* the first carrier_count are used */
+    uint32_t carrier_count;
+    struct gateway_carrier *leader; /* the one that SERVES; NULL = there is none */
+    uint64_t term; /* of the last leader; 0 = a lone node */
 
     /* only for the core */
     struct list clients, ready, waiting, changed;
     struct random random;
     uint64_t last_id;
-    uint64_t hinted_term; /* of the last leader that has not accepted a line */
+    uint64_t hinted_term; /* of the last leader that has not accepted a carrier */
     /* From the last greeting. */
     char cluster[MEMBER_NAME_BYTES + 1]; /* "" = there was none */
     uint64_t marks[GREETING_MARKS_MAX];
@@ -125,23 +125,23 @@ struct gateway {
     uint64_t leader_timeout_ms, election_ms;
     bool inline_as_redis;
     struct oplog_position committed;
-    bool is_silent; /* the carrier: its leader has gone, or is busy */
+    bool is_silent; /* the leader has gone, or is busy */
     bool waiting_is_due, has_warned;
     uint64_t tick_mono_ms, heard_mono_ms, spoken_mono_ms, leaderless_mono_ms;
-    uint64_t drop_mono_ms; /* of the silent carrier; MOMENT_NEVER = its leader may only be busy */
+    uint64_t drop_mono_ms; /* of the silent leader; MOMENT_NEVER = it may only be busy */
 };
 
 /* config: copied. allocator: borrowed. Returns NULL if out of memory. */
 struct gateway *gateway_new(const struct gateway_config *config, struct allocator *allocator,
                             struct moment now);
 
-/* The caller has closed all clients. Lines need not be closed. */
+/* The caller has closed all clients. Carriers need not be closed. */
 void gateway_free(struct gateway *g);
 
 /* Adds the leader port of a node. host: copied. False if it is invalid, or there are too many. */
 bool gateway_add_address(struct gateway *g, const char *host, uint16_t port);
 
-/* Runs the timeouts. Returns when it is due again, in monotonic ms. Closing a line can make it due earlier, so call it in
+/* Runs the timeouts. Returns when it is due again, in monotonic ms. Closing a carrier can make it due earlier, so call it in
  * every turn: that is cheap. */
 uint64_t gateway_tick(struct gateway *g, struct moment now);
 
@@ -151,27 +151,27 @@ bool gateway_is_busy(const struct gateway *g);
 /* True if a leader serves the gateway now. The text names it, or says why there is none. */
 bool gateway_is_healthy(const struct gateway *g, struct moment now, char text[NOTICE_TEXT_BYTES]);
 
-/* --- lines --- */
+/* --- carriers --- */
 
-/* Returns a line whose host and port the caller must dial now, or NULL. The core has a timeout for that. */
-struct gateway_line *gateway_next_dial(struct gateway *g, struct moment now);
+/* Returns a carrier whose host and port the caller must dial now, or NULL. The core has a timeout for that. */
+struct gateway_carrier *gateway_next_dial(struct gateway *g, struct moment now);
 
 /* The connection stands. Call it before a TLS handshake: a busy leader does not complete that, but is not gone. */
-void gateway_line_open(struct gateway_line *l, struct moment now);
+void gateway_carrier_open(struct gateway_carrier *c, struct moment now);
 
-/* The dial has failed, or the connection has ended, or the line is finished. reason: copied; ignored if it is finished. */
-void gateway_line_close(struct gateway_line *l, struct moment now, const char *reason);
+/* The dial has failed, or the connection has ended, or the carrier is finished. reason: copied; ignored if it is finished. */
+void gateway_carrier_close(struct gateway_carrier *c, struct moment now, const char *reason);
 
-/* bytes: borrowed. A line always takes input. */
-void gateway_line_read(struct gateway_line *l, struct moment now, struct bytes bytes);
+/* bytes: borrowed. A carrier always takes input. */
+void gateway_carrier_read(struct gateway_carrier *c, struct moment now, struct bytes bytes);
 
 /* The caller sends and consumes the output. Or it moves the buffer away, adds its size to `unsent`, and subtracts what
  * has been sent. */
-struct buffer *gateway_line_output(struct gateway_line *l);
+struct buffer *gateway_carrier_output(struct gateway_carrier *c);
 
-static inline bool gateway_line_is_finished(const struct gateway_line *l)
+static inline bool gateway_carrier_is_finished(const struct gateway_carrier *c)
 {
-    return l->state == GATEWAY_LINE_FINISHED;
+    return c->state == GATEWAY_CARRIER_FINISHED;
 }
 
 /* --- clients --- */
@@ -192,7 +192,7 @@ void gateway_client_read_end(struct gateway_client *c);
 /* Returns the next client that has output, is finished, or whose wish for input may have changed. NULL if there is none. */
 struct gateway_client *gateway_next_client(struct gateway *g);
 
-/* As gateway_line_output(). Call it again whenever the client has taken replies: more may wait. */
+/* As gateway_carrier_output(). Call it again whenever the client has taken replies: more may wait. */
 struct buffer *gateway_client_output(struct gateway_client *c, struct moment now);
 
 bool gateway_client_wants_input(const struct gateway_client *c);

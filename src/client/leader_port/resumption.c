@@ -14,7 +14,7 @@ bool resumption_may_begin(const struct clients *clients, struct moment now)
 
 void route_note_refusal(struct session *s, enum obstacle obstacle)
 {
-    if (s->is_proxied)
+    if (s->is_guest)
         s->route->tunnel->refusal = obstacle;
     else
         s->clients->resumes.closed[obstacle]++;

@@ -166,7 +166,7 @@ void route_note_blocked(struct session *s, struct moment now, struct bytes comma
     /* A leader that is deposed, or whose tail is lost, may have read other ids than the next one would. */
     if (s->job->reads_from_now && buffer_size(&r->state_notes.newest_ids) > 0)
         claim_unshown(r, &r->newest);
-    if (s->is_proxied)
+    if (s->is_guest)
         return;
     buffer_truncate(&r->blocked, 0);
     session_trim(&r->blocked);
@@ -212,7 +212,7 @@ bool route_may_run(struct session *s, struct moment now)
 {
     struct route *r = s->route;
     struct mesh *mesh = s->clients->mesh;
-    bool gone = s->is_proxied && r->tunnel->carrier == NULL; /* it must not take an item with it */
+    bool gone = s->is_guest && r->tunnel->carrier == NULL; /* it must not take an item with it */
     if (gone || r->began != mesh->election.began || !election_may_run(mesh, now)) {
         route_wait_for_step(s);
         return false;
@@ -292,7 +292,7 @@ static void route_yield(struct route *r, struct moment now)
     bool goes_on = !s->closing && !s->failed && !s->killed;
     bool is_final = r->state == ROUTE_LED && is_settled(&r->older) && is_settled(&r->newer) &&
                     r->newer.bytes == buffer_size(&s->out) && checkpoints_are_true(r);
-    if (s->is_proxied) {
+    if (s->is_guest) {
         r->tunnel->yields = goes_on;
         if (goes_on && is_final && r->has_checkpoints)
             checkpoints_make(r, true);
@@ -309,7 +309,7 @@ static void route_yield(struct route *r, struct moment now)
 static bool may_delegate(const struct route *r, const struct route_batch *b)
 {
     const struct clients *clients = r->session->clients;
-    return r->session->is_proxied && r->state == ROUTE_LED && !is_settled(b) &&
+    return r->session->is_guest && r->state == ROUTE_LED && !is_settled(b) &&
            r->began == clients->mesh->election.began && b->claim.round > r->published_round &&
            election_may_delegate(tunnel_link(r->tunnel), &b->claim);
 }
@@ -436,7 +436,7 @@ static void leave_in_stall(struct route *r)
     struct session *s = r->session;
     bool goes_on = !s->closing && !s->failed && !s->killed;
     struct election *e = &s->clients->mesh->election;
-    if (goes_on && s->is_proxied && e->needless_mono_ms != 0)
+    if (goes_on && s->is_guest && e->needless_mono_ms != 0)
         r->tunnel->yields = e->has_sent_guests_on = true;
     else if (goes_on)
         route_note_refusal(s, OBSTACLE_DOUBT);
@@ -507,7 +507,7 @@ bool routes_turn(struct clients *clients, struct moment now)
     bool hid_tail = e->hides_tail;
     if (!list_is_empty(&clients->routes)) {
         claim_ready(&clients->ready);
-        claim_ready(&clients->proxied_ready);
+        claim_ready(&clients->guests_ready);
     }
     held_messages_claim(clients);
     if (e->began != 0 && e->began == clients->routes_began)

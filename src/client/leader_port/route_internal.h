@@ -62,7 +62,7 @@ bool checkpoints_catch_up(struct route *r);
 bool resumption_may_begin(const struct clients *clients, struct moment now);
 /* Lets the session go on where the ticket and the log leave it, or ends it. The caller then drops route.skips bytes of input. */
 enum obstacle resumption_apply(struct route *r, struct moment now, const struct ticket *ticket);
-/* The same with the ticket of a proxied session. False if it must wait for a step of the election. */
+/* The same with the ticket of a guest. False if it must wait for a step of the election. */
 bool resumption_of_guest(struct route *r, struct moment now);
 
 /* passed.c: for a session that is passed on */

@@ -95,5 +95,5 @@ bool client_id_restore(struct session *s, uint64_t id, bool is_claimed)
 bool client_id_is_believed(const struct session *from, const struct session *to)
 {
     return to->route == NULL || !to->route->client_id.is_claimed ||
-           (from->is_proxied && from->route->tunnel->carrier == to->route->tunnel->carrier);
+           (from->is_guest && from->route->tunnel->carrier == to->route->tunnel->carrier);
 }

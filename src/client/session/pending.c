@@ -194,7 +194,7 @@ void session_promise(struct session *s, uint64_t written, struct command_wait *w
     if (s->wrote_log && commit_confirms(&s->clients->mesh->election, peers))
         peers = 0;
     s->last_write = written;
-    if (s->is_proxied)
+    if (s->is_guest)
         route_owe_receipt(s);
     s->owed_bytes = session_unsent_bytes(s);
     if (peers > 0 || synced)

@@ -100,7 +100,7 @@ static void pubsub_remove(struct session *s, struct subscription *subscription)
 {
     struct allocator *allocator = s->clients->replica->allocator;
     struct topic *topic = subscription->topic;
-    if (s->is_proxied)
+    if (s->is_guest)
         logged_messages_note_loss(s->clients);
     HASH_DEL(s->subscriber->all[topic->kind], subscription);
     list_remove(&subscription->of_topic);
@@ -313,7 +313,7 @@ static bool is_newer_than_message(const struct delivery *d, const struct session
 
 static void push(struct delivery *d, struct session *s)
 {
-    d->reaches_guest |= s->is_proxied;
+    d->reaches_guest |= s->is_guest;
     if (d->audience != (s->route != NULL ? LOCAL_PORT : LEADER_PORT) &&
         !pubsub_hides(s->user, d->message) && !is_newer_than_message(d, s))
         push_text(d, s, text_of(d, s->form));

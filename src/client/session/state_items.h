@@ -39,7 +39,7 @@ enum settings_flag {
 
 static inline bool state_is_from_gateway(const struct session *s)
 {
-    return s->is_proxied && tunnel_link(s->route->tunnel) == NULL;
+    return s->is_guest && tunnel_link(s->route->tunnel) == NULL;
 }
 
 /* state_news.c */

@@ -172,5 +172,5 @@ bool shards_forbid(struct command_call *call, const char *what)
 
 bool shards_is_at_replica(const struct session *s)
 {
-    return s->is_sharded && s->is_proxied;
+    return s->is_sharded && s->is_guest;
 }

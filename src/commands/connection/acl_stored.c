@@ -74,7 +74,7 @@ bool acl_stored_write(struct command_call *call, const struct buffer *table, uin
     }
     /* The rollback makes all commands of the leader port wait for the commit, so they run with the new rights. */
     (void)replica_take_store(r);
-    if (call->session->is_proxied && tunnel_link(call->session->route->tunnel) != NULL)
+    if (call->session->is_guest && tunnel_link(call->session->route->tunnel) != NULL)
         call->wait = (struct command_wait){.wanted = true,
                                            .at_entrance = true,
                                            .stamp = r->request.written,

@@ -247,7 +247,7 @@ static int64_t kill_all(struct command_call *call, const struct client_filter *f
         } else {
             s->killed = true;
             session_wake(s);
-            if (s->is_proxied && s->route->has_checkpoints)
+            if (s->is_guest && s->route->has_checkpoints)
                 receipts_note_kill(s, call->now);
         }
     }

@@ -94,7 +94,7 @@ static void cmd_gateway(struct command_call *call)
     struct session *s = call->session;
     if (gateway_is_refused(call))
         return;
-    if (s->is_proxied) {
+    if (s->is_guest) {
         struct place p = place_of(s, &call->clients->mesh->election.self);
         char address[ADDRESS_TEXT_BYTES];
         address_text(p.host, p.port, address);

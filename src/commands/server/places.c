@@ -28,11 +28,11 @@ static bool is_loopback(const char *host)
 }
 
 /* Returns where a node is that has not said so, or that is on this machine. The address that the client has used is
- * best, but that of a proxied session belongs to another node. That one knows where this node is. */
+ * best, but that of a guest belongs to another node. That one knows where this node is. */
 static const char *host_nearby(const struct session *s, const struct member *m, const char *used)
 {
     const char *known = m->host;
-    const struct link *l = s->is_proxied ? tunnel_link(s->route->tunnel) : NULL;
+    const struct link *l = s->is_guest ? tunnel_link(s->route->tunnel) : NULL;
     if (l != NULL && known[0] == 0)
         known = l->own_host;
     return known[0] == 0 || (is_loopback(known) && !is_loopback(used)) ? used : known;
@@ -57,6 +57,6 @@ struct place place_of(const struct session *s, const struct member *m)
 
 const struct member *place_entrance(const struct session *s)
 {
-    const struct link *l = s->is_proxied ? tunnel_link(s->route->tunnel) : NULL;
+    const struct link *l = s->is_guest ? tunnel_link(s->route->tunnel) : NULL;
     return l != NULL ? l->member : &s->clients->mesh->election.self;
 }

@@ -1,4 +1,4 @@
-/* Dials the nodes, and moves bytes between their sockets and the lines of the core. */
+/* Dials the nodes, and moves bytes between their sockets and the carriers of the core. */
 #include "shell.h"
 
 #include "../net/connector.h"
@@ -6,38 +6,38 @@
 
 #include <stdio.h>
 
-struct line_socket;
+struct node_socket;
 
-/* The owner of a line. It outlives the line if its connector has not ended yet. */
-struct line_call {
+/* The owner of a carrier. It outlives the carrier if its connector has not ended yet. */
+struct node_call {
     struct connector connector;
     struct list all; /* in loop.dials, while the connector runs */
     struct shell *shell;
-    struct gateway_line *line; /* NULL = the core has given it up */
-    struct line_socket *socket; /* NULL = the connector runs */
+    struct gateway_carrier *carrier; /* NULL = the core has given it up */
+    struct node_socket *socket; /* NULL = the connector runs */
     char host[ADDRESS_HOST_BYTES + 1];
 };
 
-struct line_socket {
+struct node_socket {
     struct socket socket;
     struct shell *shell;
-    struct line_call *call; /* borrowed until the socket is closed */
+    struct node_call *call; /* borrowed until the socket is closed */
 };
 
-static struct line_call *line_call_of(struct socket *s)
+static struct node_call *node_call_of(struct socket *s)
 {
-    return container_of(s, struct line_socket, socket)->call;
+    return container_of(s, struct node_socket, socket)->call;
 }
 
-static void line_release(struct line_call *call, const char *reason)
+static void node_call_release(struct node_call *call, const char *reason)
 {
-    if (call->line != NULL)
-        gateway_line_close(call->line, loop_now(&call->shell->loop), reason);
-    call->line = NULL;
+    if (call->carrier != NULL)
+        gateway_carrier_close(call->carrier, loop_now(&call->shell->loop), reason);
+    call->carrier = NULL;
 }
 
 /* The core names a reason only after the time of an election. That is too late for a mistake in the options. */
-static void line_warn(const struct line_call *call, const char *reason)
+static void node_call_warn(const struct node_call *call, const char *reason)
 {
     char address[ADDRESS_TEXT_BYTES];
     address_text(call->host, call->connector.port, address);
@@ -45,9 +45,9 @@ static void line_warn(const struct line_call *call, const char *reason)
                      "cannot reach %s: %s", address, reason);
 }
 
-static void line_hang_up(struct line_call *call, const char *reason)
+static void node_call_hang_up(struct node_call *call, const char *reason)
 {
-    line_release(call, reason);
+    node_call_release(call, reason);
     if (call->socket == NULL) {
         connector_cancel(&call->connector);
         return;
@@ -58,20 +58,20 @@ static void line_hang_up(struct line_call *call, const char *reason)
 
 /* --- the socket ----------------------------------------------------------------------------- */
 
-static uv_buf_t line_on_room(struct socket *s)
+static uv_buf_t node_socket_on_room(struct socket *s)
 {
-    return uv_buf_init(line_call_of(s)->shell->input, SHELL_READ_BYTES);
+    return uv_buf_init(node_call_of(s)->shell->input, SHELL_READ_BYTES);
 }
 
-static void line_on_received(struct socket *s, struct bytes bytes, bool has_more)
+static void node_socket_on_received(struct socket *s, struct bytes bytes, bool has_more)
 {
-    struct line_call *call = line_call_of(s);
-    (void)has_more; /* line_send() reads on */
+    struct node_call *call = node_call_of(s);
+    (void)has_more; /* node_call_send() reads on */
     if (bytes.size > 0)
-        gateway_line_read(call->line, loop_now(&call->shell->loop), bytes);
+        gateway_carrier_read(call->carrier, loop_now(&call->shell->loop), bytes);
 }
 
-static void line_on_ended(struct socket *s, int reason)
+static void node_socket_on_ended(struct socket *s, int reason)
 {
     char text[GATEWAY_TEXT_BYTES];
     if (s->tls != NULL && reason == UV_EPROTO)
@@ -80,57 +80,57 @@ static void line_on_ended(struct socket *s, int reason)
         snprintf(text, sizeof text, "%s",
                  reason == UV_EOF ? "it closed the connection" : uv_strerror(reason));
     if (s->tls != NULL &&
-        (reason == UV_EPROTO || line_call_of(s)->shell->core->counts.carriers == 0))
-        line_warn(line_call_of(s), text);
-    line_hang_up(line_call_of(s), text);
+        (reason == UV_EPROTO || node_call_of(s)->shell->core->counts.leaders == 0))
+        node_call_warn(node_call_of(s), text);
+    node_call_hang_up(node_call_of(s), text);
 }
 
-static void line_on_sent(struct socket *s, size_t size)
+static void node_socket_on_sent(struct socket *s, size_t size)
 {
-    line_call_of(s)->line->unsent -= size;
+    node_call_of(s)->carrier->unsent -= size;
 }
 
-static void line_on_closed(struct socket *s)
+static void node_socket_on_closed(struct socket *s)
 {
-    struct line_socket *closed = container_of(s, struct line_socket, socket);
+    struct node_socket *closed = container_of(s, struct node_socket, socket);
     allocator_free(&closed->shell->loop.allocator, closed);
 }
 
-static void line_send(struct line_call *call)
+static void node_call_send(struct node_call *call)
 {
     struct socket *s = call->socket == NULL ? NULL : &call->socket->socket;
-    if (s != NULL && !socket_is_sending(s) && !gateway_line_is_finished(call->line)) {
-        struct buffer *out = gateway_line_output(call->line);
+    if (s != NULL && !socket_is_sending(s) && !gateway_carrier_is_finished(call->carrier)) {
+        struct buffer *out = gateway_carrier_output(call->carrier);
         ssize_t sent = buffer_size(out) == 0 ? 0 : socket_send(s, out);
         if (sent < 0) {
-            line_on_ended(s, (int)sent);
+            node_socket_on_ended(s, (int)sent);
             return;
         }
-        call->line->unsent = buffer_size(&s->writing);
+        call->carrier->unsent = buffer_size(&s->writing);
     }
-    if (gateway_line_is_finished(call->line))
-        line_hang_up(call, "");
+    if (gateway_carrier_is_finished(call->carrier))
+        node_call_hang_up(call, "");
     else if (s != NULL)
         socket_start_reading(s);
 }
 
 /* --- dialing -------------------------------------------------------------------------------- */
 
-static struct line_call *line_call_of_connector(struct connector *c)
+static struct node_call *node_call_of_connector(struct connector *c)
 {
-    return container_of(c, struct line_call, connector);
+    return container_of(c, struct node_call, connector);
 }
 
-static struct socket *line_new_socket(struct connector *c)
+static struct socket *node_socket_new(struct connector *c)
 {
-    static const struct socket_events events = {.room = line_on_room,
-                                                .received = line_on_received,
-                                                .ended = line_on_ended,
-                                                .sent = line_on_sent,
-                                                .closed = line_on_closed};
-    struct line_call *call = line_call_of_connector(c);
+    static const struct socket_events events = {.room = node_socket_on_room,
+                                                .received = node_socket_on_received,
+                                                .ended = node_socket_on_ended,
+                                                .sent = node_socket_on_sent,
+                                                .closed = node_socket_on_closed};
+    struct node_call *call = node_call_of_connector(c);
     struct loop *l = &call->shell->loop;
-    struct line_socket *made = allocator_alloc(&l->allocator, sizeof *made);
+    struct node_socket *made = allocator_alloc(&l->allocator, sizeof *made);
     if (made == NULL)
         return NULL;
     made->shell = call->shell;
@@ -139,71 +139,71 @@ static struct socket *line_new_socket(struct connector *c)
     return &made->socket;
 }
 
-static bool line_on_resolved(struct connector *c, bool is_known)
+static bool node_call_on_resolved(struct connector *c, bool is_known)
 {
     (void)is_known;
-    c->is_cancelled = line_call_of_connector(c)->line == NULL;
+    c->is_cancelled = node_call_of_connector(c)->carrier == NULL;
     return true;
 }
 
-static void line_on_connected(struct connector *c, struct socket *s)
+static void node_call_on_connected(struct connector *c, struct socket *s)
 {
-    struct line_call *call = line_call_of_connector(c);
+    struct node_call *call = node_call_of_connector(c);
     struct tls_shared *tls = &call->shell->loop.tls;
     list_remove(&call->all);
     connector_close(c);
-    call->socket = container_of(s, struct line_socket, socket);
-    if (call->line == NULL || s->closing) {
-        line_hang_up(call, "the attempt to connect has timed out");
+    call->socket = container_of(s, struct node_socket, socket);
+    if (call->carrier == NULL || s->closing) {
+        node_call_hang_up(call, "the attempt to connect has timed out");
         return;
     }
     /* The nodes may have just replaced the password, and ended the last connection for that. */
-    if (call->shell->core->carrier == NULL)
+    if (call->shell->core->leader == NULL)
         shell_secrets_tick(call->shell, true);
     if (tls->nodes != NULL && !socket_start_tls(s, tls, TLS_DIALLED_NODE, bytes_of(NULL, 0))) {
-        line_hang_up(call, "out of memory");
+        node_call_hang_up(call, "out of memory");
         return;
     }
     if (s->tls != NULL)
         s->tls->name = call->host;
-    call->line->bypasses_tls = s->tls == NULL && socket_is_local(s) &&
-                               !options_bind_only_loopback(call->shell->loop.options);
+    call->carrier->bypasses_tls = s->tls == NULL && socket_is_local(s) &&
+                                  !options_bind_only_loopback(call->shell->loop.options);
     /* The socket holds the login back until it has verified the node. */
-    gateway_line_open(call->line, loop_now(&call->shell->loop));
+    gateway_carrier_open(call->carrier, loop_now(&call->shell->loop));
 }
 
-static void line_on_failed(struct connector *c, const char *reason)
+static void node_call_on_failed(struct connector *c, const char *reason)
 {
-    struct line_call *call = line_call_of_connector(c);
+    struct node_call *call = node_call_of_connector(c);
     list_remove(&call->all);
     connector_close(c);
-    if (call->line != NULL && call->shell->core->counts.carriers == 0)
-        line_warn(call, reason);
-    line_release(call, reason);
+    if (call->carrier != NULL && call->shell->core->counts.leaders == 0)
+        node_call_warn(call, reason);
+    node_call_release(call, reason);
     allocator_free(&call->shell->loop.allocator, call);
 }
 
-static void line_dial(struct shell *s, struct gateway_line *line, struct moment now)
+static void node_call_dial(struct shell *s, struct gateway_carrier *carrier, struct moment now)
 {
-    static const struct connector_events events = {.resolved = line_on_resolved,
-                                                   .new_socket = line_new_socket,
+    static const struct connector_events events = {.resolved = node_call_on_resolved,
+                                                   .new_socket = node_socket_new,
                                                    .close_socket = socket_close,
-                                                   .connected = line_on_connected,
-                                                   .failed = line_on_failed};
-    struct line_call *call = allocator_zalloc(&s->loop.allocator, sizeof *call);
+                                                   .connected = node_call_on_connected,
+                                                   .failed = node_call_on_failed};
+    struct node_call *call = allocator_zalloc(&s->loop.allocator, sizeof *call);
     if (call == NULL) {
-        gateway_line_close(line, now, "out of memory");
+        gateway_carrier_close(carrier, now, "out of memory");
         return;
     }
-    line->owner = call;
-    call->line = line;
+    carrier->owner = call;
+    call->carrier = carrier;
     call->shell = s;
-    memcpy(call->host, line->host, sizeof call->host);
+    memcpy(call->host, carrier->host, sizeof call->host);
     call->connector = (struct connector){.uv = &s->loop.uv,
                                          .events = &events,
                                          .host = call->host,
-                                         .port = line->port,
-                                         .first = line->dials};
+                                         .port = carrier->port,
+                                         .first = carrier->dials};
     list_push_back(&s->loop.dials, &call->all);
     connector_start(&call->connector);
 }
@@ -212,25 +212,25 @@ static void line_dial(struct shell *s, struct gateway_line *line, struct moment 
 
 void node_sockets_send(struct shell *s, struct moment now)
 {
-    for (uint32_t i = 0; i < s->core->line_count; i++) {
-        if (s->core->lines[i].owner != NULL)
-            line_send(s->core->lines[i].owner);
+    for (uint32_t i = 0; i < s->core->carrier_count; i++) {
+        if (s->core->carriers[i].owner != NULL)
+            node_call_send(s->core->carriers[i].owner);
     }
-    for (struct gateway_line *due; (due = gateway_next_dial(s->core, now)) != NULL;)
-        line_dial(s, due, now);
+    for (struct gateway_carrier *due; (due = gateway_next_dial(s->core, now)) != NULL;)
+        node_call_dial(s, due, now);
 }
 
 void node_sockets_tick(struct shell *s, struct moment now)
 {
     list_for_each (item, &s->loop.dials) {
-        connector_tick(&container_of(item, struct line_call, all)->connector, now.mono_ms);
+        connector_tick(&container_of(item, struct node_call, all)->connector, now.mono_ms);
     }
 }
 
 void node_sockets_close(struct shell *s)
 {
-    for (uint32_t i = 0; i < s->core->line_count; i++) {
-        if (s->core->lines[i].owner != NULL)
-            line_hang_up(s->core->lines[i].owner, "the gateway stops");
+    for (uint32_t i = 0; i < s->core->carrier_count; i++) {
+        if (s->core->carriers[i].owner != NULL)
+            node_call_hang_up(s->core->carriers[i].owner, "the gateway stops");
     }
 }

@@ -46,7 +46,7 @@ static void shell_end_loop(struct shell_process *p)
                   "stopping without waiting any longer (--shutdown-timeout): %u clients were still "
                   "connected",
                   (unsigned)s->core->client_count);
-    applications_close(s);
+    client_sockets_close(s);
     node_sockets_close(s);
     http_close(&p->http);
     uv_close((uv_handle_t *)&p->turn, NULL);
@@ -77,7 +77,7 @@ static void shell_on_signal(uv_signal_t *handle, int number)
     l->stopping = true;
     p->stop_mono_ms = uv_now(&l->uv) + l->options->shutdown_timeout_ms;
     listeners_close(l);
-    applications_stop(&p->shell);
+    client_sockets_stop(&p->shell);
 }
 
 /* --- turns and ticks ------------------------------------------------------------------------ */
@@ -95,7 +95,7 @@ static void shell_on_turn(uv_prepare_t *turn)
     struct moment now = loop_now(&s->loop);
     gateway_tick(s->core, now);
     gateway_turn(s->core, now);
-    applications_send(s, now);
+    client_sockets_send(s, now);
     node_sockets_send(s, now);
     uint64_t due = gateway_tick(s->core, now);
     log_notices(&s->loop.log, &s->core->notices);
@@ -114,7 +114,7 @@ static void shell_on_tick(uv_timer_t *tick)
     if (gateway_is_healthy(s->core, now, text))
         s->served_mono_ms = now.mono_ms;
     resume_report_tick(&p->report, &s->core->counts.resumes, &s->core->notices, now.mono_ms);
-    applications_tick(s, now);
+    client_sockets_tick(s, now);
     node_sockets_tick(s, now);
     shell_secrets_tick(s, false);
 }
@@ -128,8 +128,8 @@ static bool shell_make_core(struct shell *s)
                                     .password =
                                         s->secrets.password[0] == '\0' ? NULL : s->secrets.password,
                                     .max_clients = o->max_clients,
-                                    .has_ended = applications_has_ended,
-                                    .is_abandoned = applications_is_abandoned,
+                                    .has_ended = client_sockets_has_ended,
+                                    .is_abandoned = client_sockets_is_abandoned,
                                     .needs_logins = shell_is_exposed(o)};
     if (getrandom(config.secret, sizeof config.secret, 0) == sizeof config.secret)
         s->core = gateway_new(&config, &s->loop.allocator, loop_now(&s->loop));
@@ -197,7 +197,7 @@ int gateway_run(const struct options *options)
     l->log = (struct log){
         .level = options->log_level, .format = options->log_format, .fd = STDERR_FILENO};
     l->allocator = allocator_of_c_library();
-    l->accept = applications_accept;
+    l->accept = client_sockets_accept;
     list_init(&l->conns);
     list_init(&l->dials);
     signal(SIGPIPE, SIG_IGN);

@@ -41,25 +41,25 @@ static inline struct shell *shell_of(struct loop *l)
     return container_of(l, struct shell, loop);
 }
 
-/* --- applications.c: the sockets of the clients --- */
+/* --- client_sockets.c: the sockets of the clients --- */
 
-void applications_accept(struct loop *l, struct listener *from);
+void client_sockets_accept(struct loop *l, struct listener *from);
 
 /* For struct gateway_config. */
-bool applications_is_abandoned(const struct gateway_client *c);
-bool applications_has_ended(const struct gateway_client *c);
+bool client_sockets_is_abandoned(const struct gateway_client *c);
+bool client_sockets_has_ended(const struct gateway_client *c);
 
 /* Sends the replies that the core has, and closes finished connections. */
-void applications_send(struct shell *s, struct moment now);
-void applications_tick(struct shell *s, struct moment now);
+void client_sockets_send(struct shell *s, struct moment now);
+void client_sockets_tick(struct shell *s, struct moment now);
 
 /* Reads no more commands. Each connection closes after its replies. */
-void applications_stop(struct shell *s);
-void applications_close(struct shell *s);
+void client_sockets_stop(struct shell *s);
+void client_sockets_close(struct shell *s);
 
 /* --- node_sockets.c: the sockets to the nodes --- */
 
-/* Sends the output of the lines, closes the finished ones, and dials. */
+/* Sends the output of the carriers, closes the finished ones, and dials. */
 void node_sockets_send(struct shell *s, struct moment now);
 void node_sockets_tick(struct shell *s, struct moment now);
 void node_sockets_close(struct shell *s);

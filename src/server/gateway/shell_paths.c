@@ -40,7 +40,7 @@ static void shell_print_metrics(struct shell *s, struct buffer *out)
     } metrics[] = {
         {"ready", shell_is_ready(s), "1 if /readyz answers 200"},
         {"has_leader", shell_has_leader(s), "1 if a leader serves the gateway"},
-        {"leader_connections_total", counts->carriers,
+        {"leader_connections_total", counts->leaders,
          "Times that a leader has accepted the gateway"},
         {"clients", s->core->client_count, "Connected clients"},
         {"max_clients", s->core->config.max_clients, "The limit of connected clients"},

@@ -1,6 +1,6 @@
 #include "old_file.h"
 
-#include "../route/pour.h"
+#include "../shards/pour.h"
 #include "conduit.h"
 #include "keep_rule.h"
 

@@ -1,6 +1,6 @@
 #include "pull.h"
 
-#include "../route/routing_backup.h"
+#include "../shards/fanout_backup.h"
 #include "../shared/download.h"
 
 #include <errno.h>
@@ -55,9 +55,9 @@ static int pull_from_node(struct tool *t, struct pull *p, FILE *out)
 
 static int pull_from_shards(struct tool *t, struct pull *p, FILE *out)
 {
-    struct routing_backup b = {
+    struct fanout_backup b = {
         .entrance = t->node->address, .out = out, .keys_before = p->keys_before};
-    int status = routing_join_backups(&b, &t->steps);
+    int status = fanout_join_backups(&b, &t->steps);
     p->strays = b.strays;
     p->shrunk_shards = b.shrunk_shards;
     p->write_error = b.write_error;

@@ -7,7 +7,7 @@
 /* Begins zeroed. */
 struct pull {
     bool of_all_shards; /* set by the caller, after current_require_shard() has found shards */
-    const uint64_t *keys_before; /* set by the caller, or NULL: see routing_backup.h */
+    const uint64_t *keys_before; /* set by the caller, or NULL: see fanout_backup.h */
     struct current current; /* set by pull_prepare() */
     /* Set by pull_backup(): */
     uint64_t strays; /* keys that a backup of all shards lacks; that alone is no failure here */

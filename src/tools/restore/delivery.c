@@ -2,7 +2,7 @@
  * node, and it gets one parcel as it is. */
 #include "delivery.h"
 
-#include "../route/routing.h"
+#include "../shards/fanout.h"
 #include "../shared/current.h"
 #include "../shared/info_text.h"
 #include "cargo.h"
@@ -25,7 +25,7 @@ struct delivery {
     const struct tool_node *node;
     struct delivery_facts facts;
     struct steps early; /* the obstacles of the cluster, until a check names them again */
-    struct routing *routing; /* owned: the map, and the connection to each recipient */
+    struct fanout *fanout; /* owned: the map, and the connection to each recipient */
     struct cargo *cargo; /* owned; only with shards */
     FILE *file; /* without shards: the only parcel's, or that of `joined` */
     struct parcel joined;
@@ -38,9 +38,9 @@ static bool is_recipient(const struct delivery *d, uint32_t shard)
 
 static struct remote *connect_recipient(struct delivery *d, uint32_t shard)
 {
-    struct remote *r = &d->routing->leaders[shard];
+    struct remote *r = &d->fanout->leaders[shard];
     if (d->facts.has_shards)
-        return routing_open_shard(d->routing, shard);
+        return fanout_open_shard(d->fanout, shard);
     remote_close(r);
     tool_connect(d->tool, d->node, r);
     return r;
@@ -103,17 +103,17 @@ int delivery_open(struct tool *t, enum delivery_reach reach, struct delivery **o
 {
     struct current_shard shard = {0};
     struct delivery *d = *opened = calloc(1, sizeof *d);
-    if (d == NULL || (d->routing = calloc(1, sizeof *d->routing)) == NULL)
+    if (d == NULL || (d->fanout = calloc(1, sizeof *d->fanout)) == NULL)
         return tool_fail(t, STATUS_FAILED, "out of memory");
     d->tool = t;
     d->node = t->node;
-    d->routing->allocator = t->allocator;
-    d->routing->entrance = t->node->address;
+    d->fanout->allocator = t->allocator;
+    d->fanout->entrance = t->node->address;
     int status =
         reach == DELIVERY_TO_ALL ? current_require_shard(t, t->command->name, false, &shard) : 0;
     d->facts.has_shards = shard.shows_map;
     if (status == 0 && !d->facts.has_shards) {
-        shard_map_init_whole(&d->routing->map, "-");
+        shard_map_init_whole(&d->fanout->map, "-");
         status = probe_node(d);
     }
     if (status == 0)
@@ -123,8 +123,8 @@ int delivery_open(struct tool *t, enum delivery_reach reach, struct delivery **o
 
 static bool read_map(struct delivery *d)
 {
-    const struct remote *entrance = &d->routing->entrance_node;
-    return routing_read_map(d->routing) ||
+    const struct remote *entrance = &d->fanout->entrance_node;
+    return fanout_read_map(d->fanout) ||
            steps_take_failure(&d->tool->steps, entrance, upstream_node_advice(entrance->io.reason));
 }
 
@@ -133,7 +133,7 @@ size_t delivery_connect(struct delivery *d, struct remote *nodes[SHARDS_MAX])
     size_t count = 0;
     if (d->facts.has_shards && !read_map(d))
         return 0;
-    for (uint32_t i = 0; i < d->routing->map.shard_count; i++) {
+    for (uint32_t i = 0; i < d->fanout->map.shard_count; i++) {
         struct remote *r = connect_recipient(d, i);
         if (r->status == 0 || !d->facts.has_shards)
             nodes[count++] = r;
@@ -156,13 +156,13 @@ static void drop_parcels(struct delivery *d)
 
 void delivery_close(struct delivery *d)
 {
-    if (d != NULL && d->routing != NULL) {
+    if (d != NULL && d->fanout != NULL) {
         steps_go_ahead_as(&d->early, stderr, d->tool->speaker);
         drop_parcels(d);
-        remote_close(&d->routing->entrance_node);
+        remote_close(&d->fanout->entrance_node);
         for (uint32_t i = 0; i < SHARDS_MAX; i++)
-            remote_close(&d->routing->leaders[i]);
-        free(d->routing);
+            remote_close(&d->fanout->leaders[i]);
+        free(d->fanout);
     }
     free(d);
 }
@@ -197,9 +197,9 @@ static void send_keys(struct delivery *d, bool is_trial)
     struct recipient recipients[SHARDS_MAX];
     FILE *streams[SHARDS_MAX] = {0};
     struct meter meter = {0};
-    uint32_t count = d->routing->map.shard_count;
+    uint32_t count = d->fanout->map.shard_count;
     for (uint32_t i = 0; i < count; i++) {
-        recipients[i] = (struct recipient){.remote = &d->routing->leaders[i], .meter = &meter};
+        recipients[i] = (struct recipient){.remote = &d->fanout->leaders[i], .meter = &meter};
         streams[i] = is_recipient(d, i) ? recipient_begin(&recipients[i], is_trial) : NULL;
     }
     int error = d->facts.has_shards  ? cargo_pour(d->cargo, streams, !is_trial)
@@ -222,7 +222,7 @@ static void send_keys(struct delivery *d, bool is_trial)
 /* Returns true if the shard is empty. */
 static bool check_shard(struct delivery *d, struct remote *leader)
 {
-    struct routing *r = d->routing;
+    struct fanout *r = d->fanout;
     remote_query(leader, "INFO keyspace");
     bool is_empty = leader->status == 0 && remote_field(leader, "db0").size == 0;
     remote_query(leader, "RESHARD");
@@ -269,14 +269,14 @@ static void add_trial(struct delivery_facts *f, struct bytes trial)
 static void try_recipients(struct delivery *d)
 {
     bool is_empty[SHARDS_MAX] = {0};
-    uint32_t count = d->routing->map.shard_count;
+    uint32_t count = d->fanout->map.shard_count;
     for (uint32_t i = 0; i < count; i++) {
         struct remote *r = is_recipient(d, i) ? connect_recipient(d, i) : NULL;
         is_empty[i] = r != NULL && d->facts.has_shards && check_shard(d, r);
     }
     send_keys(d, true);
     for (uint32_t i = 0; i < count; i++) {
-        struct remote *r = &d->routing->leaders[i];
+        struct remote *r = &d->fanout->leaders[i];
         if (!is_recipient(d, i))
             continue;
         struct bytes trial = remote_read(r, '$').text;
@@ -295,7 +295,7 @@ static void try_recipients(struct delivery *d)
 static void check_shards(struct delivery *d, const struct parcel *parcels, size_t count,
                          const struct delivery_wishes *wishes)
 {
-    struct routing *r = d->routing;
+    struct fanout *r = d->fanout;
     d->cargo = cargo_new(d->tool, parcels, count);
     if (d->cargo == NULL || !read_map(d))
         return;
@@ -349,14 +349,14 @@ static void prepare_recipients(struct delivery *d)
 {
     d->facts.undo_ms = UINT64_MAX;
     d->facts.is_local = true;
-    for (uint32_t i = 0; i < d->routing->map.shard_count; i++) {
+    for (uint32_t i = 0; i < d->fanout->map.shard_count; i++) {
         if (!is_recipient(d, i))
             continue;
         struct remote *r = connect_recipient(d, i);
         uint64_t undo_ms = steps_undo_ms(r);
         d->facts.undo_ms = undo_ms < d->facts.undo_ms ? undo_ms : d->facts.undo_ms;
         if (d->facts.has_shards) {
-            d->facts.is_local &= i == d->routing->map.own;
+            d->facts.is_local &= i == d->fanout->map.own;
             remote_query(r, "RESHARD");
             remote_run(r, "RESHARD RUN %d", (int)getpid());
         }
@@ -385,8 +385,8 @@ int delivery_write(struct delivery *d)
         return tool_go_ahead(t);
     d->facts.has_begun = true;
     send_keys(d, false);
-    for (uint32_t i = 0; i < d->routing->map.shard_count; i++) {
-        struct remote *r = &d->routing->leaders[i];
+    for (uint32_t i = 0; i < d->fanout->map.shard_count; i++) {
+        struct remote *r = &d->fanout->leaders[i];
         uint64_t keys = 0;
         if (!is_recipient(d, i))
             continue;

@@ -2,7 +2,7 @@
 #ifndef KV_TOOLS_RESTORE_PLAN_H
 #define KV_TOOLS_RESTORE_PLAN_H
 
-#include "../route/pour.h"
+#include "../shards/pour.h"
 #include "delivery.h"
 
 #define PLAN_OBSTACLES_MAX 64u

@@ -1,7 +1,7 @@
 /* The flag --route, by which the kv-cli.sh of 0.5.0 uses today's functions. */
-#include "kv/tools/route.h"
+#include "kv/tools/route_flag.h"
 
-#include "../route/routing.h"
+#include "../shards/fanout.h"
 #include "cargo.h"
 #include "old_nodes.h"
 
@@ -9,14 +9,14 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-static int route_back_up(struct tool *t, const char *address)
+static int route_flag_back_up(struct tool *t, const char *address)
 {
-    struct routing *r = calloc(1, sizeof *r + sizeof *r->sources);
+    struct fanout *r = calloc(1, sizeof *r + sizeof *r->sources);
     if (r == NULL)
         return tool_fail(t, STATUS_FAILED, "out of memory");
     r->allocator = t->allocator;
     r->entrance = address;
-    int status = routing_back_up(r);
+    int status = fanout_back_up(r);
     remote_close(&r->entrance_node);
     for (uint32_t i = 0; i < SHARDS_MAX; i++)
         remote_close(&r->leaders[i]);
@@ -26,7 +26,7 @@ static int route_back_up(struct tool *t, const char *address)
     return status;
 }
 
-static int route_old_header(struct tool *t)
+static int route_flag_old_header(struct tool *t)
 {
     uint8_t header[SEGMENT_HEADER_BYTES];
     int error = old_nodes_header(stdin, header, &t->allocator);
@@ -36,7 +36,7 @@ static int route_old_header(struct tool *t)
     return 0;
 }
 
-struct route_request {
+struct route_flag_request {
     struct tool_node node;
     struct delivery_wishes wishes;
     bool only_tries;
@@ -44,7 +44,7 @@ struct route_request {
     size_t count;
 };
 
-static int route_deliver(struct tool *t, const struct route_request *q)
+static int route_flag_deliver(struct tool *t, const struct route_flag_request *q)
 {
     struct delivery *d = NULL;
     t->node = &q->node;
@@ -57,8 +57,8 @@ static int route_deliver(struct tool *t, const struct route_request *q)
 }
 
 /* words: HOST:PORT or "-", the options, "--", and the name and path of each file. */
-static int route_read_words(struct tool *t, char **words, struct route_request *q,
-                            const char **shards)
+static int route_flag_read_words(struct tool *t, char **words, struct route_flag_request *q,
+                                 const char **shards)
 {
     snprintf(q->node.name, sizeof q->node.name, "%s", *words);
     snprintf(q->node.address, sizeof q->node.address, "%s", *words);
@@ -79,19 +79,19 @@ static int route_read_words(struct tool *t, char **words, struct route_request *
     return q->count > 0 ? 0 : tool_fail(t, STATUS_USAGE, "expected -- NAME PATH");
 }
 
-static int route_restore(struct tool *t, char **words, size_t count)
+static int route_flag_restore(struct tool *t, char **words, size_t count)
 {
-    struct route_request q = {.parcels = calloc(count, sizeof *q.parcels)};
+    struct route_flag_request q = {.parcels = calloc(count, sizeof *q.parcels)};
     const char **shards = (const char **)calloc(count, sizeof *shards);
     int status = STATUS_FAILED;
     if (q.parcels == NULL || shards == NULL)
         tool_fail(t, status, "out of memory");
     else
-        status = route_read_words(t, words, &q, shards);
+        status = route_flag_read_words(t, words, &q, shards);
     if (status == 0 && strcmp(*words, "-") == 0)
         status = parcel_join(t, q.parcels, q.count, q.wishes.is_partial, stdout);
     else if (status == 0)
-        status = route_deliver(t, &q);
+        status = route_flag_deliver(t, &q);
     for (size_t i = 0; i < q.count; i++)
         parcel_close(&q.parcels[i]);
     free(q.parcels);
@@ -99,25 +99,25 @@ static int route_restore(struct tool *t, char **words, size_t count)
     return status;
 }
 
-static int route_choose_task(struct tool *t)
+static int route_flag_choose_task(struct tool *t)
 {
     char **words = t->words;
     size_t count = 0;
     while (words[count] != NULL)
         count++;
     if (count == 2 && strcmp(words[0], "backup") == 0)
-        return route_back_up(t, words[1]);
+        return route_flag_back_up(t, words[1]);
     if (count == 1 && strcmp(words[0], "old-header") == 0)
-        return route_old_header(t);
+        return route_flag_old_header(t);
     if (count >= 5 && strcmp(words[0], "restore") == 0)
-        return route_restore(t, words + 1, count - 1);
+        return route_flag_restore(t, words + 1, count - 1);
     return tool_fail(t, STATUS_USAGE,
                      "--route takes backup HOST:PORT, old-header, or restore HOST:PORT [OPTION…] "
                      "-- NAME PATH…");
 }
 
-int route_run(char **arguments)
+int route_flag_run(char **arguments)
 {
-    static const struct subcommand ROUTE = {.name = "restore", .run = route_choose_task};
+    static const struct subcommand ROUTE = {.name = "restore", .run = route_flag_choose_task};
     return tool_run(&ROUTE, "simple-kv", arguments);
 }

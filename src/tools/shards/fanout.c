@@ -1,9 +1,9 @@
 /* Finds the shards, and connects to their leader ports. */
-#include "routing.h"
+#include "fanout.h"
 
 #include <errno.h>
 
-static void open_address(struct routing *r, struct remote *n, const char *name, const char *address)
+static void open_address(struct fanout *r, struct remote *n, const char *name, const char *address)
 {
     remote_close(n);
     remote_init(n, name, &r->allocator);
@@ -12,7 +12,7 @@ static void open_address(struct routing *r, struct remote *n, const char *name, 
     remote_connect(n);
 }
 
-bool routing_read_map(struct routing *r)
+bool fanout_read_map(struct fanout *r)
 {
     struct remote *n = &r->entrance_node;
     open_address(r, n, r->entrance, r->entrance);
@@ -22,7 +22,7 @@ bool routing_read_map(struct routing *r)
     return steps_take_failure(&r->steps, n, upstream_node_advice(n->io.reason));
 }
 
-struct remote *routing_open_shard(struct routing *r, uint32_t shard)
+struct remote *fanout_open_shard(struct fanout *r, uint32_t shard)
 {
     const struct shard s = r->map.shards[shard];
     struct remote *n = &r->leaders[shard];
@@ -45,14 +45,14 @@ struct remote *routing_open_shard(struct routing *r, uint32_t shard)
     return n;
 }
 
-void routing_object_to_error(struct routing *r, const char *who, int error)
+void fanout_object_to_error(struct fanout *r, const char *who, int error)
 {
     if (error != 0)
         steps_object(&r->steps, STATUS_FAILED, who, "%s",
                      error == -EBADMSG ? "the backup is cut off or damaged" : strerror(-error));
 }
 
-void routing_concern_owners(struct routing *r, const uint8_t slots[SHARD_SLOTS])
+void fanout_concern_owners(struct fanout *r, const uint8_t slots[SHARD_SLOTS])
 {
     for (uint32_t slot = 0; slot < SHARD_SLOTS; slot++)
         r->is_concerned[r->map.owners[slot]] |= slots[slot] != 0;

@@ -1,6 +1,6 @@
 /* Tells which of two backups has the newer data. The time of a file does not: a node that is cut off goes on making backups. */
-#ifndef KV_TOOLS_ROUTE_AGES_H
-#define KV_TOOLS_ROUTE_AGES_H
+#ifndef KV_TOOLS_SHARDS_AGES_H
+#define KV_TOOLS_SHARDS_AGES_H
 
 #include "kv/client/backup_slots.h"
 #include "kv/disk/segment.h"

@@ -1,11 +1,11 @@
 /* The connections to all shards, for a backup or a restore. The functions note each failure in `steps`. */
-#ifndef KV_TOOLS_ROUTE_ROUTING_H
-#define KV_TOOLS_ROUTE_ROUTING_H
+#ifndef KV_TOOLS_SHARDS_FANOUT_H
+#define KV_TOOLS_SHARDS_FANOUT_H
 
 #include "../shared/steps.h"
 #include "pour.h"
 
-struct routing {
+struct fanout {
     struct allocator allocator;
     struct steps steps;
     char password[UPSTREAM_PASSWORD_BYTES], labels[SHARDS_MAX][sizeof "shard " + SHARD_NAME_BYTES];
@@ -21,18 +21,18 @@ struct routing {
 };
 
 /* Connects to the entrance, and sets `map`. False after a failure. */
-bool routing_read_map(struct routing *r);
+bool fanout_read_map(struct fanout *r);
 
 /* Connects to a leader port of the shard. Only a leader with a majority answers. The caller takes the remote's failure. */
-struct remote *routing_open_shard(struct routing *r, uint32_t shard);
+struct remote *fanout_open_shard(struct fanout *r, uint32_t shard);
 
 /* error: a negative errno; 0 = none. */
-void routing_object_to_error(struct routing *r, const char *who, int error);
+void fanout_object_to_error(struct fanout *r, const char *who, int error);
 
 /* Sets `is_concerned` for the shards that own these slots. */
-void routing_concern_owners(struct routing *r, const uint8_t slots[SHARD_SLOTS]);
+void fanout_concern_owners(struct fanout *r, const uint8_t slots[SHARD_SLOTS]);
 
 /* --route backup. Returns the exit status. */
-int routing_back_up(struct routing *r);
+int fanout_back_up(struct fanout *r);
 
 #endif

@@ -1,5 +1,5 @@
 /* Moves bytes between tunnels and sessions. */
-#include "kv/client/proxied.h"
+#include "kv/client/guests.h"
 
 #include "route_internal.h"
 
@@ -7,28 +7,27 @@
 #include "kv/client/carriers.h"
 #include "kv/peer/link.h"
 
-struct proxied_session {
+struct guest {
     struct session session;
     size_t sending_bytes; /* the part of session.unsent that is in the tunnel */
 };
 
-static struct proxied_session *proxied_of(struct session *s)
+static struct guest *guest_of(struct session *s)
 {
-    return container_of(s, struct proxied_session, session);
+    return container_of(s, struct guest, session);
 }
 
-static void proxied_free(struct session *s)
+static void guest_free(struct session *s)
 {
     struct allocator *allocator = s->clients->replica->allocator;
     session_close(s);
-    allocator_free(allocator, proxied_of(s));
+    allocator_free(allocator, guest_of(s));
 }
 
 /* --- input ----------------------------------------------------------------------------------- */
 
 /* A resumed client has not asked for anything, so it gets no error. */
-static void proxied_refuse(struct clients *clients, struct tunnel *t, struct moment now,
-                           bool resumes)
+static void guest_refuse(struct clients *clients, struct tunnel *t, struct moment now, bool resumes)
 {
     bool speaks_resp = buffer_size(&t->in) == 0 || buffer_bytes(&t->in).data[0] == '*';
     struct bytes error = clients_refuse_one_more(clients, now, speaks_resp);
@@ -39,7 +38,7 @@ static void proxied_refuse(struct clients *clients, struct tunnel *t, struct mom
 }
 
 /* Returns the new session, or NULL after closing the tunnel. */
-static struct session *proxied_open(struct clients *clients, struct tunnel *t, struct moment now)
+static struct session *guest_open(struct clients *clients, struct tunnel *t, struct moment now)
 {
     const struct election *e = &clients->mesh->election;
     bool has_ticket = buffer_size(&t->ticket) > 0;
@@ -51,22 +50,22 @@ static struct session *proxied_open(struct clients *clients, struct tunnel *t, s
         return NULL;
     }
     if (clients->session_count >= clients->replica->config.max_clients) {
-        proxied_refuse(clients, t, now, ticket.resumes);
+        guest_refuse(clients, t, now, ticket.resumes);
         return NULL;
     }
-    struct proxied_session *p = allocator_zalloc(clients->replica->allocator, sizeof *p);
-    if (p == NULL) {
+    struct guest *guest = allocator_zalloc(clients->replica->allocator, sizeof *guest);
+    if (guest == NULL) {
         tunnel_release(t);
         return NULL;
     }
-    struct session *s = &p->session;
+    struct session *s = &guest->session;
     session_init(s, clients);
-    s->is_proxied = true;
+    s->is_guest = true;
     s->may_ask = false; /* the client's own node has chosen: passed_begin() */
     s->form = REPLY_LINE;
     s->opened_mono_ms = s->active_mono_ms = s->stranger_mono_ms = now.mono_ms;
     if (!route_begin(s)) {
-        proxied_free(s);
+        guest_free(s);
         tunnel_release(t);
         return NULL;
     }
@@ -86,19 +85,19 @@ static struct session *proxied_open(struct clients *clients, struct tunnel *t, s
 }
 
 /* What follows the last command of a closing session is discarded, so that the client can go on to read. */
-static bool proxied_can_read(const struct session *s)
+static bool guest_can_read(const struct session *s)
 {
     return buffer_size(&s->route->tunnel->in) > 0 && s->route->state != ROUTE_RESUMES &&
            (session_wants_input(s) || s->closing);
 }
 
-static void proxied_read(struct session *s, struct moment now)
+static void guest_read(struct session *s, struct moment now)
 {
     struct route *r = s->route;
     struct tunnel *t = r->tunnel;
     if (r->state == ROUTE_RESUMES)
         return;
-    if (proxied_can_read(s)) {
+    if (guest_can_read(s)) {
         size_t skipped = r->skips < buffer_size(&t->in) ? (size_t)r->skips : buffer_size(&t->in);
         r->skips -= skipped;
         session_read(s, now, bytes_after(buffer_bytes(&t->in), skipped));
@@ -108,87 +107,87 @@ static void proxied_read(struct session *s, struct moment now)
         session_read_end(s, now);
 }
 
-static void proxied_note_sent(struct session *s)
+static void guest_note_sent(struct session *s)
 {
     size_t left = buffer_size(&s->route->tunnel->out);
-    s->unsent -= proxied_of(s)->sending_bytes - left;
-    proxied_of(s)->sending_bytes = left;
+    s->unsent -= guest_of(s)->sending_bytes - left;
+    guest_of(s)->sending_bytes = left;
 }
 
-void proxied_read_all(struct clients *clients, struct moment now)
+void guests_read_all(struct clients *clients, struct moment now)
 {
     struct tunnel *t;
     while ((t = tunnels_next_changed(&clients->mesh->tunnels_changed)) != NULL) {
         struct route *r = t->owner;
-        struct session *s = r != NULL ? r->session : proxied_open(clients, t, now);
+        struct session *s = r != NULL ? r->session : guest_open(clients, t, now);
         if (s == NULL)
             continue;
         session_wake(s);
-        if (!s->is_proxied) {
+        if (!s->is_guest) {
             if (s->route->state == ROUTE_PASSED)
                 route_receive(s, now);
         } else if (t->carrier == NULL) {
-            proxied_free(s);
+            guest_free(s);
         } else {
-            proxied_note_sent(s);
-            proxied_read(s, now);
+            guest_note_sent(s);
+            guest_read(s, now);
         }
     }
 }
 
 /* --- output ---------------------------------------------------------------------------------- */
 
-bool proxied_has_room(const struct session *s)
+bool guest_has_room(const struct session *s)
 {
     const struct tunnel *t = s->route->tunnel;
     return buffer_size(&t->out) == 0 && (!t->checkpoint.is_set || t->carrier == NULL);
 }
 
-void proxied_send(struct session *s, struct buffer *out)
+void guest_send(struct session *s, struct buffer *out)
 {
     struct tunnel *t = s->route->tunnel;
-    proxied_note_sent(s);
+    guest_note_sent(s);
     if (out != NULL && buffer_size(out) > 0) {
         s->clients->replica->counters.client_bytes_sent += buffer_size(out);
         if (s->route->has_checkpoints)
             receipts_note_sent(s, buffer_bytes(out));
         s->unsent += buffer_size(out);
         s->unsent_capacity = out->capacity;
-        proxied_of(s)->sending_bytes = buffer_size(out);
+        guest_of(s)->sending_bytes = buffer_size(out);
         buffer_move(&t->out, out);
         t->awaits_room = true;
         tunnel_send(t);
     }
-    if (proxied_has_room(s) && s->route->has_checkpoints)
+    if (guest_has_room(s) && s->route->has_checkpoints)
         (void)checkpoints_catch_up(s->route);
-    if (proxied_has_room(s))
+    if (guest_has_room(s))
         session_ask_turn(s);
     if (session_finished(s))
-        proxied_free(s);
-    else if (proxied_can_read(s))
+        guest_free(s);
+    else if (guest_can_read(s))
         tunnel_note_change(t);
 }
 
-/* --- all proxied sessions -------------------------------------------------------------------- */
+/* --- all guests ------------------------------------------------------------------------------- */
 
 static void guest_tick(struct session *s, struct moment now)
 {
     struct route *r = s->route;
     if (s->user == NULL &&
         now.mono_ms - s->stranger_mono_ms >= s->clients->replica->config.login_timeout_ms) {
-        proxied_free(s);
+        guest_free(s);
     } else if (r->has_checkpoints) {
-        r->tunnel->lags = !proxied_has_room(s) || !checkpoints_catch_up(r);
+        r->tunnel->lags = !guest_has_room(s) || !checkpoints_catch_up(r);
         receipts_tick(s, now);
     }
 }
 
-void proxied_tick(struct clients *clients, struct moment now)
+void guests_tick(struct clients *clients, struct moment now)
 {
     const struct oplog *log = &clients->replica->log;
     list_for_each (item, &clients->routes) {
         struct session *s = container_of(item, struct route, all)->session;
-        if (s->is_proxied)
+        if (s->is_guest)
             guest_tick(s, now);
     }
     list_for_each (item, &clients->mesh->links) {
@@ -200,7 +199,7 @@ void proxied_tick(struct clients *clients, struct moment now)
     carriers_tick(clients, now);
 }
 
-bool proxied_have_tunnels(const struct clients *clients)
+bool guests_have_tunnels(const struct clients *clients)
 {
     list_for_each (item, &clients->mesh->links) {
         const struct link *l = container_of(item, struct link, all);
@@ -210,11 +209,11 @@ bool proxied_have_tunnels(const struct clients *clients)
     return !list_is_empty(&clients->carriers);
 }
 
-void proxied_close_all(struct clients *clients)
+void guests_close_all(struct clients *clients)
 {
     list_for_each (item, &clients->routes) {
         struct session *s = container_of(item, struct route, all)->session;
-        if (s->is_proxied)
-            proxied_free(s);
+        if (s->is_guest)
+            guest_free(s);
     }
 }

@@ -1,6 +1,6 @@
 /* Pours the keys of some slots from backups (sources) into new ones (sinks). Functions return 0 or a negative errno. */
-#ifndef KV_TOOLS_ROUTE_POUR_H
-#define KV_TOOLS_ROUTE_POUR_H
+#ifndef KV_TOOLS_SHARDS_POUR_H
+#define KV_TOOLS_SHARDS_POUR_H
 
 #include "ages.h"
 #include "kv/formats/new_backup.h"

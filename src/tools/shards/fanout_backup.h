@@ -1,10 +1,10 @@
 /* Joins the backups of all shards into one. Each of them lies in TMPDIR for a while. */
-#ifndef KV_TOOLS_ROUTE_ROUTING_BACKUP_H
-#define KV_TOOLS_ROUTE_ROUTING_BACKUP_H
+#ifndef KV_TOOLS_SHARDS_FANOUT_BACKUP_H
+#define KV_TOOLS_SHARDS_FANOUT_BACKUP_H
 
 #include "../shared/steps.h"
 
-struct routing_backup {
+struct fanout_backup {
     const char *entrance; /* HOST:PORT of a node */
     FILE *out;
     const uint64_t *keys_before; /* of each slot, in the file that this one replaces; or NULL */
@@ -15,6 +15,6 @@ struct routing_backup {
 };
 
 /* Returns the exit status. Any failure but the two errors in `b` is an obstacle in `steps`. */
-int routing_join_backups(struct routing_backup *b, struct steps *steps);
+int fanout_join_backups(struct fanout_backup *b, struct steps *steps);
 
 #endif

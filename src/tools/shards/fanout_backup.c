@@ -1,8 +1,8 @@
-#include "routing_backup.h"
+#include "fanout_backup.h"
 
 #include "../shared/download.h"
+#include "fanout.h"
 #include "kv/formats/flat_file.h"
-#include "routing.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -13,8 +13,8 @@
 #define BACKUP_ROUNDS 10u
 
 struct joining {
-    struct routing_backup *b;
-    struct routing *r;
+    struct fanout_backup *b;
+    struct fanout *r;
     struct source shard;
 };
 
@@ -26,7 +26,7 @@ static bool joining_goes_on(const struct joining *j)
 /* False unless j->shard has a whole backup. If slots move meanwhile, the node cuts it off, and that is no failure. */
 static bool fetch_shard(struct joining *j, struct remote *n)
 {
-    struct routing *r = j->r;
+    struct fanout *r = j->r;
     FILE *file = flat_file_temporary();
     j->shard = (struct source){.name = n->name, .file = file, .home = r->sinks};
     enum download_end end = file == NULL ? DOWNLOAD_UNWRITTEN : download_backup(n, file);
@@ -36,8 +36,8 @@ static bool fetch_shard(struct joining *j, struct remote *n)
         n->status = STATUS_CONNECT;
     if (!steps_take_failure(&r->steps, n, NULL) || end != DOWNLOAD_WHOLE)
         return false;
-    routing_object_to_error(r, "the temporary file in TMPDIR",
-                            pour_survey(&j->shard, &r->allocator));
+    fanout_object_to_error(r, "the temporary file in TMPDIR",
+                           pour_survey(&j->shard, &r->allocator));
     if (r->steps.status == 0 && !j->shard.slots.are_stated)
         steps_object(
             &r->steps, STATUS_FAILED, n->name,
@@ -46,7 +46,7 @@ static bool fetch_shard(struct joining *j, struct remote *n)
 }
 
 /* The kv-cli.sh of 0.5.0 looks for the words of both messages. */
-static void tell_losses(struct routing_backup *b, const struct source *s)
+static void tell_losses(struct fanout_backup *b, const struct source *s)
 {
     uint64_t had = 0, has = 0;
     for (uint32_t slot = 0; slot < SHARD_SLOTS && b->keys_before != NULL; slot++) {
@@ -68,7 +68,7 @@ static void tell_losses(struct routing_backup *b, const struct source *s)
 /* Adds the missing slots that the shard has. */
 static void back_up_shard(struct joining *j, struct remote *n)
 {
-    struct routing *r = j->r;
+    struct fanout *r = j->r;
     struct source *s = &j->shard;
     if (fetch_shard(j, n)) {
         for (uint32_t slot = 0; slot < SHARD_SLOTS; slot++) {
@@ -83,7 +83,7 @@ static void back_up_shard(struct joining *j, struct remote *n)
 
 static void back_up_missing_slots(struct joining *j)
 {
-    struct routing *r = j->r;
+    struct fanout *r = j->r;
     for (unsigned round = 0; joining_goes_on(j) && memchr(r->missing, 1, SHARD_SLOTS) != NULL;
          round++) {
         memset(r->is_concerned, 0, sizeof r->is_concerned);
@@ -92,11 +92,11 @@ static void back_up_missing_slots(struct joining *j)
             steps_object(&r->steps, STATUS_FAILED, NULL,
                          "no shard has sent a whole backup of the slots %s",
                          backup_slots_text(r->missing, (char[BACKUP_SLOTS_TEXT_BYTES]){0}));
-        else if (round == 0 || routing_read_map(r))
-            routing_concern_owners(r, r->missing);
+        else if (round == 0 || fanout_read_map(r))
+            fanout_concern_owners(r, r->missing);
         for (uint32_t i = 0; i < r->map.shard_count; i++) {
             if (r->is_concerned[i] &&
-                steps_take_failure(&r->steps, routing_open_shard(r, i), NULL) && joining_goes_on(j))
+                steps_take_failure(&r->steps, fanout_open_shard(r, i), NULL) && joining_goes_on(j))
                 back_up_shard(j, &r->leaders[i]);
         }
     }
@@ -104,9 +104,9 @@ static void back_up_missing_slots(struct joining *j)
 
 static void join_backups(struct joining *j)
 {
-    struct routing *r = j->r;
+    struct fanout *r = j->r;
     memset(r->missing, 1, SHARD_SLOTS);
-    if (!routing_read_map(r))
+    if (!fanout_read_map(r))
         return;
     uint64_t now_ms = remote_time_ms(&r->entrance_node);
     j->b->write_error = -pour_begin(r->sinks, j->b->out, r->missing, now_ms, &r->allocator);
@@ -117,10 +117,10 @@ static void join_backups(struct joining *j)
         pour_end(r->sinks, -ECANCELED);
 }
 
-int routing_join_backups(struct routing_backup *b, struct steps *steps)
+int fanout_join_backups(struct fanout_backup *b, struct steps *steps)
 {
     struct joining *j = calloc(1, sizeof *j);
-    struct routing *r = calloc(1, sizeof *r);
+    struct fanout *r = calloc(1, sizeof *r);
     int status = STATUS_FAILED;
     if (j != NULL && r != NULL) {
         j->b = b;
@@ -142,15 +142,15 @@ int routing_join_backups(struct routing_backup *b, struct steps *steps)
 }
 
 /* --route backup, which has the old file on stdin. */
-int routing_back_up(struct routing *r)
+int fanout_back_up(struct fanout *r)
 {
     struct source *before = &r->sources[r->source_count++];
-    struct routing_backup b = {.entrance = r->entrance, .out = stdout, .keys_before = before->keys};
+    struct fanout_backup b = {.entrance = r->entrance, .out = stdout, .keys_before = before->keys};
     *before = (struct source){.name = "the old file", .file = isatty(STDIN_FILENO) ? NULL : stdin};
     if (before->file != NULL)
         pour_survey(before, &r->allocator); /* of a damaged file, the intact part counts */
-    routing_join_backups(&b, &r->steps);
-    routing_object_to_error(r, "the temporary file in TMPDIR", -b.temporary_error);
-    routing_object_to_error(r, "cannot write", -b.write_error);
+    fanout_join_backups(&b, &r->steps);
+    fanout_object_to_error(r, "the temporary file in TMPDIR", -b.temporary_error);
+    fanout_object_to_error(r, "cannot write", -b.write_error);
     return steps_go_ahead(&r->steps, stderr);
 }

@@ -1,0 +1,374 @@
+/* Decides which addresses are dialled, and what the gateway concludes if no leader answers. */
+#include "gateway_internal.h"
+
+#include <inttypes.h>
+
+/* The pause after a failed attempt doubles from the first to the second. */
+#define REDIAL_MS_MIN 10u
+#define REDIAL_MS_MAX 400u
+
+/* The pause after a misfit, and for an address that has never answered while there is a leader. */
+#define REDIAL_MISFIT_MS 2000u
+#define REDIAL_PROBE_MS  5000u
+
+/* Every fourth dial gets four times as long, for a slow name server. */
+#define DIAL_MS 2000u
+
+/* --- the table ------------------------------------------------------------------------------- */
+
+static bool carrier_is_at(const struct gateway_carrier *c, struct bytes host, uint16_t port)
+{
+    return c->port == port && bytes_equal(bytes_text(c->host), host);
+}
+
+/* A second carrier to the address of the leader. */
+static bool carrier_is_twin(const struct gateway_carrier *c)
+{
+    const struct gateway_carrier *leader = c->gateway->leader;
+    return leader != NULL && c != leader &&
+           carrier_is_at(c, bytes_text(leader->host), leader->port);
+}
+
+struct gateway_carrier *carriers_find(struct gateway *g, struct bytes host, uint16_t port)
+{
+    struct gateway_carrier *vacant = NULL;
+    for (uint32_t i = 0; i < g->carrier_count; i++) {
+        struct gateway_carrier *c = &g->carriers[i];
+        if (carrier_is_at(c, host, port) && !carrier_has_tunnels(c))
+            return c;
+        if (!c->is_given && !c->is_named && c->state == GATEWAY_CARRIER_IDLE)
+            vacant = c;
+    }
+    if (vacant == NULL && g->carrier_count == GATEWAY_CARRIERS_MAX)
+        return NULL;
+    struct gateway_carrier *c = vacant != NULL ? vacant : &g->carriers[g->carrier_count++];
+    *c = (struct gateway_carrier){.gateway = g, .port = port};
+    memcpy(c->host, host.data, host.size);
+    buffer_init(&c->in, g->allocator);
+    buffer_init(&c->out, g->allocator);
+    tunnels_init(&c->tunnels, &c->out, &g->changed, false);
+    return c;
+}
+
+bool gateway_add_address(struct gateway *g, const char *host, uint16_t port)
+{
+    uint32_t given = 0;
+    for (uint32_t i = 0; i < g->carrier_count; i++)
+        given += g->carriers[i].is_given;
+    if (given == GATEWAY_ADDRESSES_MAX || host[0] == 0 || port == 0 ||
+        !address_host_is_valid(bytes_text(host)))
+        return false;
+    struct gateway_carrier *c = carriers_find(g, bytes_text(host), port);
+    if (c != NULL)
+        c->is_given = true;
+    return c != NULL;
+}
+
+/* --- dials ----------------------------------------------------------------------------------- */
+
+/* While there is a leader, the gateway only finds out whether all given addresses are of its cluster. */
+static uint64_t carrier_dial_due(const struct gateway_carrier *c)
+{
+    if (c->state != GATEWAY_CARRIER_IDLE)
+        return MOMENT_NEVER;
+    if (!gateway_has_leader(c->gateway))
+        return c->is_given || c->is_named ? c->due_mono_ms : MOMENT_NEVER;
+    return c->is_given && !c->vouches ? c->due_mono_ms + REDIAL_PROBE_MS : MOMENT_NEVER;
+}
+
+uint64_t carriers_next_due(const struct gateway *g)
+{
+    uint64_t first = MOMENT_NEVER;
+    for (uint32_t i = 0; i < g->carrier_count; i++) {
+        uint64_t due = carrier_dial_due(&g->carriers[i]);
+        first = due < first ? due : first;
+    }
+    return first;
+}
+
+struct gateway_carrier *gateway_next_dial(struct gateway *g, struct moment now)
+{
+    for (uint32_t i = 0; i < g->carrier_count; i++) {
+        struct gateway_carrier *c = &g->carriers[i];
+        if (carrier_dial_due(c) > now.mono_ms)
+            continue;
+        c->state = GATEWAY_CARRIER_DIALS;
+        c->due_mono_ms = now.mono_ms + (c->failures % 4 == 3 ? 4 * DIAL_MS : DIAL_MS);
+        return c;
+    }
+    return NULL;
+}
+
+void carriers_hurry(struct gateway *g)
+{
+    for (uint32_t i = 0; i < g->carrier_count; i++) {
+        struct gateway_carrier *c = &g->carriers[i];
+        c->failures = 0;
+        if (c->state == GATEWAY_CARRIER_IDLE || c->state == GATEWAY_CARRIER_FINISHED)
+            c->due_mono_ms = 0;
+    }
+}
+
+/* The next leader may be at the address of the last one, whose connection is still there. */
+static void carriers_add_twin(const struct gateway_carrier *c)
+{
+    struct gateway_carrier *twin = carriers_find(c->gateway, bytes_text(c->host), c->port);
+    if (twin == NULL)
+        return;
+    twin->is_named = true;
+    twin->vouches = twin->vouches || c->vouches;
+}
+
+static void put_word(struct buffer *out, const char *word)
+{
+    buffer_printf(out, "$%zu\r\n", strlen(word));
+    buffer_append_text(out, word);
+    buffer_append_text(out, "\r\n");
+}
+
+void gateway_carrier_open(struct gateway_carrier *c, struct moment now)
+{
+    const struct gateway *g = c->gateway;
+    if (c->state != GATEWAY_CARRIER_DIALS)
+        return;
+    c->state = GATEWAY_CARRIER_ASKS;
+    c->due_mono_ms = now.mono_ms + 2 * g->election_ms + g->leader_timeout_ms;
+    c->awaits = g->config.password != NULL ? GATEWAY_LOGIN : GATEWAY_ANSWER;
+    if (g->config.password != NULL) {
+        buffer_append_text(&c->out, "*3\r\n");
+        put_word(&c->out, "AUTH");
+        put_word(&c->out, g->config.user != NULL ? g->config.user : "default");
+        put_word(&c->out, g->config.password);
+    }
+    buffer_append_text(&c->out, "*2\r\n");
+    put_word(&c->out, "GATEWAY");
+    put_word(&c->out, GREETING_VERSION);
+    if (buffer_failed(&c->out))
+        carrier_finish(c, now, GATEWAY_UNREACHED, "out of memory");
+}
+
+/* --- the leader ------------------------------------------------------------------------------- */
+
+static void lose_leader(struct gateway *g, struct moment now, const char *reason)
+{
+    char address[ADDRESS_TEXT_BYTES];
+    address_text(g->leader->host, g->leader->port, address);
+    notice_add(&g->notices, NOTICE_INFO, "lost the leader at %s: %s", address, reason);
+    g->leader = NULL;
+    g->is_silent = false;
+    g->drop_mono_ms = MOMENT_NEVER;
+    g->leaderless_mono_ms = now.mono_ms;
+    for (uint32_t i = 0; i < g->carrier_count; i++) {
+        if (g->carriers[i].trouble != GATEWAY_MISFIT)
+            g->carriers[i].problem[0] = 0;
+    }
+    carriers_hurry(g);
+}
+
+void carrier_serve(struct gateway_carrier *c, struct moment now)
+{
+    struct gateway *g = c->gateway;
+    char address[ADDRESS_TEXT_BYTES];
+    if (g->leader != NULL)
+        carrier_finish(g->leader, now, GATEWAY_FOLLOWS, "another node leads");
+    c->state = GATEWAY_CARRIER_SERVES;
+    tunnels_init(&c->tunnels, &c->out, &g->changed, false);
+    c->tunnels.resumes = true;
+    greeting_put_frame(&c->out, FRAME_HELLO, bytes_of(g->config.secret, sizeof g->config.secret));
+    g->leader = c;
+    g->counts.leaders++;
+    g->heard_mono_ms = g->spoken_mono_ms = now.mono_ms;
+    g->waiting_is_due = true;
+    g->has_warned = false;
+    c->problem[0] = 0;
+    /* A misfit of the whole cluster, such as a wrong password, has passed. The given addresses are asked again. */
+    for (uint32_t i = 0; i < g->carrier_count; i++) {
+        if (g->carriers[i].vouches || !g->carriers[i].is_given)
+            g->carriers[i].problem[0] = 0;
+    }
+    address_text(c->host, c->port, address);
+    notice_add(&g->notices, NOTICE_INFO, "the leader is at %s", address);
+}
+
+void carrier_drain(struct gateway_carrier *c, struct moment now)
+{
+    c->state = GATEWAY_CARRIER_DRAINS;
+    c->due_mono_ms = now.mono_ms + c->gateway->leader_timeout_ms;
+    if (c->tunnels.all != NULL)
+        carriers_add_twin(c);
+    lose_leader(c->gateway, now, "its term is over");
+}
+
+/* The leader may have been busy until just now, and its frames may be on their way. */
+void carriers_doubt_leader(struct gateway *g, struct moment now)
+{
+    if (g->is_silent && g->drop_mono_ms == MOMENT_NEVER)
+        g->drop_mono_ms = now.mono_ms + g->leader_timeout_ms / 2;
+}
+
+/* A follower that still has the leader keeps the gateway waiting. But so does a frozen one. */
+bool carriers_may_know_better(const struct gateway_carrier *told, struct moment now)
+{
+    const struct gateway *g = told->gateway;
+    for (uint32_t i = 0; i < g->carrier_count; i++) {
+        const struct gateway_carrier *c = &g->carriers[i];
+        if (c != told && c->state == GATEWAY_CARRIER_ASKS && !carrier_is_twin(c))
+            return now.mono_ms - g->heard_mono_ms < g->election_ms;
+    }
+    return false;
+}
+
+static void watch_leader(struct gateway *g, struct moment now)
+{
+    struct gateway_carrier *c = g->leader;
+    if (!g->is_silent && now.mono_ms - g->heard_mono_ms >= g->leader_timeout_ms / 2) {
+        g->is_silent = true;
+        carriers_add_twin(c);
+        carriers_hurry(g);
+    }
+    if (now.mono_ms >= g->drop_mono_ms)
+        carrier_finish(c, now, GATEWAY_UNREACHED, "it has fallen silent");
+}
+
+/* --- the end of a connection ----------------------------------------------------------------- */
+
+static uint64_t carrier_pause_ms(struct gateway_carrier *c)
+{
+    uint64_t pause_ms = REDIAL_MS_MIN << (c->failures < 8 ? c->failures : 8);
+    pause_ms = c->trouble == GATEWAY_MISFIT ? REDIAL_MISFIT_MS
+               : pause_ms < REDIAL_MS_MAX   ? pause_ms
+                                            : REDIAL_MS_MAX;
+    return pause_ms / 2 + random_below(&c->gateway->random, pause_ms / 2 + 1);
+}
+
+void carrier_finish(struct gateway_carrier *c, struct moment now, enum gateway_trouble trouble,
+                    const char *problem)
+{
+    struct gateway *g = c->gateway;
+    char address[ADDRESS_TEXT_BYTES];
+    bool had_tunnels = carrier_has_tunnels(c);
+    if (c == g->leader)
+        lose_leader(g, now, problem);
+    tunnels_cut_all(&c->tunnels);
+    buffer_close(&c->out);
+    c->state = GATEWAY_CARRIER_FINISHED;
+    c->trouble = trouble;
+    snprintf(c->problem, sizeof c->problem, "%s", problem);
+    c->due_mono_ms = now.mono_ms + carrier_pause_ms(c);
+    c->failures++;
+    c->dials++;
+    g->waiting_is_due = true;
+    address_text(c->host, c->port, address);
+    if (trouble == GATEWAY_MISFIT)
+        notice_warn_once(&g->notices, now.mono_ms, NULL, "cannot use %s: %s", address, problem);
+    else if (!had_tunnels && problem[0] != 0)
+        notice_add(&g->notices, NOTICE_DEBUG, "%s: %s", address, problem);
+}
+
+/* The machine of a busy leader still takes connections. */
+static void carrier_fail(struct gateway_carrier *c, struct moment now, const char *reason)
+{
+    if (carrier_is_twin(c))
+        carriers_doubt_leader(c->gateway, now);
+    carrier_finish(c, now, GATEWAY_UNREACHED, reason);
+}
+
+void gateway_carrier_close(struct gateway_carrier *c, struct moment now, const char *reason)
+{
+    if (c->state != GATEWAY_CARRIER_FINISHED && c->state != GATEWAY_CARRIER_IDLE)
+        carrier_fail(c, now, reason != NULL ? reason : "the connection has ended");
+    buffer_close(&c->in);
+    c->state = GATEWAY_CARRIER_IDLE;
+    c->owner = NULL;
+    c->unsent = 0;
+}
+
+struct buffer *gateway_carrier_output(struct gateway_carrier *c)
+{
+    while (tunnels_have_output(&c->tunnels) &&
+           buffer_size(&c->out) + c->unsent < GREETING_UNSENT_BYTES)
+        tunnels_step(&c->tunnels, 0);
+    if (buffer_failed(&c->out))
+        carrier_finish(c, (struct moment){.mono_ms = c->gateway->tick_mono_ms}, GATEWAY_UNREACHED,
+                       "out of memory");
+    return &c->out;
+}
+
+void gateway_carriers_tick(struct gateway *g, struct moment now)
+{
+    bool speaks = now.mono_ms + NODE_TICK_MS - g->spoken_mono_ms > g->leader_timeout_ms / 8;
+    g->spoken_mono_ms = speaks ? now.mono_ms : g->spoken_mono_ms;
+    if (g->leader != NULL)
+        watch_leader(g, now);
+    for (uint32_t i = 0; i < g->carrier_count; i++) {
+        struct gateway_carrier *c = &g->carriers[i];
+        bool is_overdue = now.mono_ms >= c->due_mono_ms;
+        if (c->state == GATEWAY_CARRIER_DIALS && is_overdue)
+            carrier_fail(c, now, "the attempt to connect has timed out");
+        else if ((c->state == GATEWAY_CARRIER_ASKS || c->state == GATEWAY_CARRIER_DRAINS) &&
+                 is_overdue)
+            carrier_finish(c, now, GATEWAY_UNREACHED, "it does not answer");
+        else if (carrier_has_tunnels(c) && speaks && buffer_size(&c->out) + c->unsent == 0)
+            greeting_put_frame(&c->out, FRAME_HEARTBEAT, bytes_of(NULL, 0));
+    }
+}
+
+/* --- no leader ------------------------------------------------------------------------------- */
+
+const struct gateway_carrier *carriers_worst(const struct gateway *g)
+{
+    const struct gateway_carrier *worst = NULL;
+    for (uint32_t i = 0; i < g->carrier_count; i++) {
+        const struct gateway_carrier *c = &g->carriers[i];
+        if (c->problem[0] != 0 && (c->is_given || c->is_named) &&
+            (worst == NULL || c->trouble > worst->trouble))
+            worst = c;
+    }
+    return worst;
+}
+
+/* True if a node has refused the gateway, none keeps it waiting, and none has named a leader. */
+static bool carriers_are_hindered(const struct gateway *g)
+{
+    bool is_refused = false;
+    for (uint32_t i = 0; i < g->carrier_count; i++) {
+        const struct gateway_carrier *c = &g->carriers[i];
+        if (!c->is_given && !c->is_named)
+            continue;
+        if (c->problem[0] == 0 || c->trouble == GATEWAY_FOLLOWS || c->state == GATEWAY_CARRIER_ASKS)
+            return false;
+        is_refused = is_refused || c->trouble == GATEWAY_TOLD ||
+                     (c->trouble == GATEWAY_MISFIT && (c->vouches || g->counts.leaders == 0));
+    }
+    return is_refused;
+}
+
+/* The times are those of election_is_hopeless(). */
+bool carriers_are_hopeless(const struct gateway *g, struct moment now, uint64_t waits_mono_ms)
+{
+    if (g->leader != NULL)
+        return now.mono_ms >= waits_mono_ms + g->election_ms;
+    return now.mono_ms >= g->leaderless_mono_ms + g->election_ms ||
+           now.mono_ms >= waits_mono_ms + 2 * g->election_ms ||
+           (now.mono_ms >= g->leaderless_mono_ms + g->leader_timeout_ms / 2 &&
+            carriers_are_hindered(g));
+}
+
+void carriers_describe(const struct gateway *g, struct moment now, bool names,
+                       char text[NOTICE_TEXT_BYTES])
+{
+    const struct gateway_carrier *c = g->leader != NULL ? g->leader : carriers_worst(g);
+    char address[ADDRESS_TEXT_BYTES] = "a node";
+    if (c != NULL && names)
+        address_text(c->host, c->port, address);
+    if (c == NULL)
+        snprintf(text, NOTICE_TEXT_BYTES, "no node has answered the gateway yet");
+    else if (c == g->leader)
+        snprintf(text, NOTICE_TEXT_BYTES, "%.80s has led, but has been silent for %" PRIu64 " ms",
+                 address, now.mono_ms - g->heard_mono_ms);
+    else if (c->trouble == GATEWAY_TOLD)
+        snprintf(text, NOTICE_TEXT_BYTES, "%s", c->problem);
+    else
+        snprintf(text, NOTICE_TEXT_BYTES, "the gateway cannot %s %.80s: %s",
+                 c->trouble == GATEWAY_UNREACHED ? "reach" : "use", address, c->problem);
+}
