@@ -1,12 +1,9 @@
 /* The stories of docs/internals/failover.md, and invariant 54: a connection without an obstacle outlives its leader, and no open
  * connection waits for ever. */
-#include "dialogues.h"
+#include "failover_steps.h"
 
-#define ROUNDS      4u /* of a story in one run */
-#define REPLY_MS    300u
-#define ELECTION_MS 12000u
-#define FINISH_MS   60000u
-#define LONG_MS     100000u /* longer than a story */
+#define ROUNDS    4u /* of a story in one run */
+#define FINISH_MS 60000u
 
 /* Requests that are no obstacle, and those that give a connection a state. */
 #define PLAIN_ASKS (ASK_BIT(SELECT) - 1)
@@ -30,7 +27,7 @@ static bool none_waits(struct sim *s)
     return first_waiting(s) == NULL;
 }
 
-static void await_replies(struct sim *s)
+void await_replies(struct sim *s)
 {
     if (!callers_await(s, none_waits, FINISH_MS) && !none_waits(s))
         sim_fail(s, 54, "dialogue %u waits for ever", first_waiting(s)->number);
@@ -69,8 +66,7 @@ static bool all_have_heard(struct sim *s)
     return first_deaf(s) == NULL;
 }
 
-/* Each open dialogue shows its state and its diary. A last message shows whether a subscriber has missed one. */
-static void finish(struct sim *s)
+void finish(struct sim *s)
 {
     struct dialogues *all = dialogues_of(s);
     all->asks = 0;
@@ -123,8 +119,7 @@ void failover_end(struct sim *s)
 
 /* --- the steps ------------------------------------------------------------------------------- */
 
-/* Gives each seat a new dialogue, with a state drawn from these requests. Returns the leader. */
-static struct sim_node *gather(struct sim *s, uint32_t asks)
+struct sim_node *gather(struct sim *s, uint32_t asks)
 {
     struct dialogues *all = dialogues_of(s);
     s->leader->kinds = 0;
@@ -151,8 +146,7 @@ static struct sim_node *gather(struct sim *s, uint32_t asks)
     return limits_leader(s) != NULL ? limits_leader(s) : &s->nodes[0];
 }
 
-/* n: NULL = all. */
-static void let_close(struct sim *s, const struct sim_node *n)
+void let_close(struct sim *s, const struct sim_node *n)
 {
     for (uint32_t seat = 0; seat < ALL_SEATS; seat++) {
         struct dialogue *d = dialogues_of(s)->seats[seat];
@@ -172,23 +166,21 @@ static bool watched_is_replaced(struct sim *s)
     return limits_leader(s) != NULL && limits_leader(s) != s->leader->watched;
 }
 
-static void await_successor(struct sim *s, const struct sim_node *leader)
+void await_successor(struct sim *s, const struct sim_node *leader)
 {
     s->leader->watched = leader;
     if (!callers_await(s, watched_is_replaced, ELECTION_MS))
         sim_fail(s, 54, "%s has no successor", leader->name);
 }
 
-/* The leader goes on with these entrances, but they no longer hear it. */
-static void mute(struct sim *s, const struct sim_node *leader, const struct sim_node *follower)
+void mute(struct sim *s, const struct sim_node *leader, const struct sim_node *follower)
 {
     s->blocked[leader->index][follower->index] = true;
     for (uint32_t i = 0; i < GATEWAYS; i++)
         gateways_deafen(s, i, leader, LONG_MS);
 }
 
-/* What is on its way from the leader is lost. */
-static void kill_leader(struct sim *s, struct sim_node *leader, uint32_t down_ms)
+void kill_leader(struct sim *s, struct sim_node *leader, uint32_t down_ms)
 {
     for (uint32_t i = 0; i < s->size; i++) {
         if (s->blocked[leader->index][i])
@@ -200,7 +192,7 @@ static void kill_leader(struct sim *s, struct sim_node *leader, uint32_t down_ms
     network_heal(s);
 }
 
-static void crash(struct sim *s, struct sim_node *leader)
+void crash(struct sim *s, struct sim_node *leader)
 {
     if (leader_draw(s, 3) != 0) {
         mute(s, leader, after(s, leader, 1 + leader_draw(s, s->size - 1)));
@@ -242,8 +234,7 @@ static void cut_off(struct sim *s, struct sim_node *leader)
     network_heal(s);
 }
 
-/* The next leader dies when it has only just taken the connections. */
-static void crash_twice(struct sim *s, struct sim_node *leader)
+void crash_twice(struct sim *s, struct sim_node *leader)
 {
     crash(s, leader);
     callers_pass(s, leader_draw(s, 40));
@@ -251,7 +242,7 @@ static void crash_twice(struct sim *s, struct sim_node *leader)
         crash(s, limits_leader(s));
 }
 
-static void fail_somehow(struct sim *s, struct sim_node *leader)
+void fail_somehow(struct sim *s, struct sim_node *leader)
 {
     static void (*const ways[])(struct sim *, struct sim_node *) = {crash, crash, stop, hand_over,
                                                                     cut_off};
@@ -268,7 +259,7 @@ static void lose_replies(struct sim *s, struct sim_node *leader, enum ask what)
     kill_leader(s, leader, 3000);
 }
 
-static struct dialogue *first_at(struct sim *s, const struct sim_node *n)
+struct dialogue *first_at(struct sim *s, const struct sim_node *n)
 {
     return dialogues_of(s)->seats[n->index * SEATS];
 }
