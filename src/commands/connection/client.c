@@ -216,11 +216,17 @@ static bool may_disturb(const struct command_call *call, const struct session *s
     return user_has_all_keys(call->session->user, KEY_READ_WRITE) || s->user == call->session->user;
 }
 
+/* The connection of a gateway would take clients with it that do not match. Its guests match by themselves. */
+static bool is_spared_carrier(const struct session *s, const struct client_filter *filter)
+{
+    return session_is_carrier(s) && filter->id == 0 && filter->theirs == NULL;
+}
+
 static bool is_meant(const struct command_call *call, const struct session *s,
                      const struct client_filter *filter)
 {
     char theirs[ADDRESS_BYTES], ours[ADDRESS_BYTES];
-    if (!is_of_type(s, filter->type) || session_is_gone(s) ||
+    if (!is_of_type(s, filter->type) || session_is_gone(s) || is_spared_carrier(s, filter) ||
         (filter->skips_self && s == call->session) ||
         (filter->id != 0 && client_id_of(s) != (uint64_t)filter->id) ||
         (call->now.mono_ms - s->opened_mono_ms) / 1000 < (uint64_t)filter->age_s ||
