@@ -344,13 +344,18 @@ static bool carriers_are_hindered(const struct gateway *g)
 }
 
 /* The times are those of election_is_hopeless(). */
-bool carriers_are_hopeless(const struct gateway *g, struct moment now, uint64_t waits_mono_ms)
+bool carriers_are_overdue(const struct gateway *g, struct moment now, uint64_t waits_mono_ms)
 {
     if (g->leader != NULL)
         return now.mono_ms >= waits_mono_ms + g->election_ms;
     return now.mono_ms >= g->leaderless_mono_ms + g->election_ms ||
-           now.mono_ms >= waits_mono_ms + 2 * g->election_ms ||
-           (now.mono_ms >= g->leaderless_mono_ms + g->leader_timeout_ms / 2 &&
+           now.mono_ms >= waits_mono_ms + 2 * g->election_ms;
+}
+
+bool carriers_are_hopeless(const struct gateway *g, struct moment now, uint64_t waits_mono_ms)
+{
+    return carriers_are_overdue(g, now, waits_mono_ms) ||
+           (g->leader == NULL && now.mono_ms >= g->leaderless_mono_ms + g->leader_timeout_ms / 2 &&
             carriers_are_hindered(g));
 }
 

@@ -274,7 +274,7 @@ static void client_step_cut(struct gateway_client *c, struct moment now)
         passage_give_up(p, OBSTACLE_ENDED);
     else if (goes_on)
         client_open_tunnel(c, now);
-    else if (p->state == PASSAGE_CUT && carriers_are_hopeless(g, now, p->cut_mono_ms))
+    else if (p->state == PASSAGE_CUT && carriers_are_overdue(g, now, p->cut_mono_ms))
         passage_give_up(p, OBSTACLE_NO_LEADER);
     if (p->state == PASSAGE_ENDED)
         client_end(c);

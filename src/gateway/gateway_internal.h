@@ -38,7 +38,9 @@ void carriers_doubt_leader(struct gateway *g, struct moment now);
 bool carriers_may_know_better(const struct gateway_carrier *told, struct moment now);
 /* Returns the carrier whose problem says most. NULL if none has one. */
 const struct gateway_carrier *carriers_worst(const struct gateway *g);
-/* True if a client that waits since then should wait no longer. */
+/* True if a client that waits since then has waited for the longest election. */
+bool carriers_are_overdue(const struct gateway *g, struct moment now, uint64_t waits_mono_ms);
+/* Also true if the nodes say that no election can succeed now. A new client loses nothing by an early error. */
 bool carriers_are_hopeless(const struct gateway *g, struct moment now, uint64_t waits_mono_ms);
 /* Says why there is no leader. names: may name an address. */
 void carriers_describe(const struct gateway *g, struct moment now, bool names,

@@ -255,6 +255,8 @@ PAIR_TEST(3, gateway_tells_clients_in_their_protocol_why_there_is_no_leader)
     assert_non_null(strstr(rig_wait(&r, 0), "-LOADING no leader: "));
     assert_non_null(strstr(rig_wait(&r, 1), "ERROR no leader: "));
     assert_string_equal(rig_wait(&r, 2), "");
+    assert_true(r.apps[2].is_open);
+    rig_run(&r, r.gateway->election_ms);
     assert_int_equal(r.gateway->client_count, 0);
     assert_int_equal(r.gateway->counts.resumes.closed[OBSTACLE_NO_LEADER], 1);
     rig_close(&r);
