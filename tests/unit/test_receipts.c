@@ -398,7 +398,7 @@ PAIR_TEST(3, receipts_keep_only_the_recent_entries_in_the_log)
     struct pair *p = begin_with_guest(state, &v);
     pair_run(p, replica_resume_ms(&p->nodes[OLD].node->replica));
     for (int i = 0; i < 4; i++) {
-        pair_run(p, OPLOG_KEPT_MS + NODE_TICK_MS);
+        pair_run(p, replica_kept_ms(&p->nodes[OLD].node->replica) + NODE_TICK_MS);
         write_much(p, OLD, 1);
     }
     assert_in_range(buffer_size(&log_of(p, NEXT)->entries), OPLOG_KEPT_BYTES, 2 * OPLOG_KEPT_BYTES);

@@ -33,9 +33,6 @@
 /* Every node keeps so much of what it has merged. So most elections need no delta. */
 #define OPLOG_KEPT_BYTES (1u << 20)
 
-/* While the leader has guests, every node also keeps the entries of so much time. Their positions are a tick and a delay old. */
-#define OPLOG_KEPT_MS 500u
-
 /* Older nodes cannot read the bits 62 and 61. */
 #define OPLOG_MEMOS_FORMAT 7u
 
@@ -124,7 +121,7 @@ struct oplog {
     uint64_t shifted_term; /* stamps have moved, so positions up to this term mean nothing */
     bool had_guests; /* the leader of the last merged request */
     uint64_t keeps_mono_ms; /* until then, guests may need merged entries */
-    uint64_t holds_mono_ms; /* until then, they may need all of them, after an election */
+    uint64_t holds_mono_ms; /* until then, they may need all: after an election or a lost carrier */
 
     /* only on the leader */
     uint64_t term; /* 0 = this node does not lead */

@@ -67,6 +67,16 @@ bool replica_resign(struct replica *r);
 
 /* --- every node --- */
 
+/* A position at an entrance is a tick and a delay old, and the entrance looks for silence only at its own ticks. */
+#define REPLICA_POSITION_AGE_MS 500u
+
+/* Returns for how long every node keeps merged entries while the leader has guests. For --leader-timeout, an entrance can
+ * hear nothing and still keep its tunnels. */
+static inline uint64_t replica_kept_ms(const struct replica *r)
+{
+    return r->config.leader_timeout_ms + REPLICA_POSITION_AGE_MS;
+}
+
 /* Returns within what time the guests of a leader that has failed come to the next one. An entrance may notice a frozen leader late. */
 static inline uint64_t replica_resume_ms(const struct replica *r)
 {
