@@ -162,7 +162,7 @@ static void learn(struct gateway *g, const struct greeting *news)
     learn_places(g, news);
 }
 
-/* Only a later term replaces a carrier: in the same one, unanswered commands would be in doubt. */
+/* Only a later term replaces a carrier: in the same one, some connections may not be able to resume. */
 static void read_first_greeting(struct gateway_carrier *c, struct moment now,
                                 const struct greeting *news)
 {

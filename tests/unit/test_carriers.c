@@ -4,6 +4,9 @@
 
 #include "kv/client/carriers.h"
 
+#include <inttypes.h>
+#include <stdio.h>
+
 static struct node *start(struct rig *r, void **state)
 {
     rig_start_nodes(*state);
@@ -127,6 +130,46 @@ PAIR_TEST(1, carrier_outlasts_the_idle_timeout_and_a_kill_of_normal_clients)
     rig_run(&r, 3000);
     assert_false(r.apps[1].is_open);
     assert_int_equal(r.gateway->counts.leaders, 1);
+    rig_close(&r);
+}
+
+PAIR_TEST(1, carrier_outlasts_a_pause_and_the_limits_of_output)
+{
+    struct rig r;
+    struct node *n = start(&r, state);
+    n->replica.config.max_output_bytes = 1024;
+    rig_ask(&r, 0, "SETRANGE large 700000 x\n");
+    rig_ask(&r, 0, "CLIENT PAUSE 5000 ALL\n");
+    rig_send(&r, 0, "GET large\nSTRLEN large\n");
+    rig_run(&r, 6000);
+    assert_true(buffer_size(&r.apps[0].got) > 700000);
+    assert_int_equal(r.gateway->counts.leaders, 1);
+    rig_close(&r);
+}
+
+PAIR_TEST(3, carrier_ends_at_a_kill_by_its_id_and_its_guests_resume)
+{
+    struct rig r;
+    char kill[64];
+    start(&r, state);
+    rig_ask(&r, 0, "BLPOP jobs 0\n");
+    snprintf(kill, sizeof kill, "CLIENT KILL ID %" PRIu64, rig_leader_wire(&r)->session.id);
+    assert_string_equal(pair_command(r.pair, 0, kill), "1");
+    rig_run(&r, 500);
+    assert_int_equal(r.gateway->counts.leaders, 2);
+    rig_ask(&r, 1, "RPUSH jobs first\n");
+    assert_non_null(strstr(rig_wait(&r, 0), "first"));
+    rig_close(&r);
+}
+
+PAIR_TEST(1, carrier_of_a_lone_node_takes_unanswered_input_with_it)
+{
+    struct rig r;
+    start(&r, state);
+    rig_ask(&r, 0, "BLPOP jobs 0\n");
+    rig_leader_wire(&r)->is_lost = true;
+    rig_run(&r, 2500);
+    assert_int_equal(r.gateway->counts.resumes.closed[OBSTACLE_DOUBT], 1);
     rig_close(&r);
 }
 

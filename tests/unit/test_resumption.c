@@ -149,3 +149,19 @@ PAIR_TEST(3, resumption_finds_the_log_whole_after_a_long_leader_timeout)
     assert_non_null(strstr(visitor_wait(&v), "one"));
     session_close(&v.session);
 }
+
+PAIR_TEST(3, resumption_brings_an_item_that_was_taken_in_the_turn_in_which_the_link_broke)
+{
+    struct pair *p = *state;
+    struct visitor worker, producer;
+    pair_start_with_leader(p);
+    assert_true(visitor_open(&worker, p, ENTRANCE) && visitor_open(&producer, p, OLD));
+    visitor_ask(&worker, "BLPOP jobs 0\n");
+    session_read(&producer.session, pair_now(p, OLD), bytes_text("LPUSH jobs one\nLLEN jobs\n"));
+    pair_reset(p, OLD, ENTRANCE);
+    assert_string_equal(visitor_wait(&producer), "1\n0\n");
+    pair_run(p, 2000);
+    assert_non_null(strstr(visitor_wait(&worker), "one"));
+    session_close(&producer.session);
+    session_close(&worker.session);
+}

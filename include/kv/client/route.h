@@ -63,6 +63,8 @@ struct route {
     bool has_checkpoints; /* it is a guest, and its entrance takes them */
     uint64_t input, output; /* bytes that it has got; that have left session.out */
     uint64_t skips; /* so many bytes of the tunnel have run on an earlier leader */
+    uint64_t
+        fence; /* its earlier guests of this term wrote nothing after this stamp; 0 = unknown */
     uint64_t repeated; /* as in its ticket; 0 once it has got past that input */
     bool was_silent; /* a command has run without a reply since the last claim */
     struct route_batch silent; /* stands for such commands until they are confirmed */

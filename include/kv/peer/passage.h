@@ -5,7 +5,7 @@
  *                                              |      passage_open()     |
  *                                              +----> PASSAGE_ENDED <----+
  *
- * It keeps the last checkpoint and the input after it. Whether that input has run, only the next leader can say. */
+ * It keeps the last checkpoint and the input after it. Whether that input has run, only a leader can say. */
 #ifndef KV_PEER_PASSAGE_H
 #define KV_PEER_PASSAGE_H
 

@@ -89,10 +89,11 @@ static size_t carrier_read(struct job *j, struct session *s, struct moment now, 
     struct frame_reader payload;
     enum frame_type type;
     int outcome;
-    c->silent_ms = 0;
     do {
         outcome = greeting_take_frame(&rest, &type, &payload);
     } while (outcome > 0 && (outcome = carrier_read_frame(c, type, &payload)) == 0);
+    if (c->has_secret) /* tickets must not wait for ever for a HELLO */
+        c->silent_ms = 0;
     if (outcome < 0)
         carrier_warn(c, now,
                      outcome == -ENOMEM      ? "out of memory"
@@ -137,6 +138,17 @@ bool carrier_admit(struct tunnel *t, struct ticket *ticket)
         ticket->term = e->term;
     carrier_name_client(c, t);
     return c->began == e->began;
+}
+
+/* The leader sees the HELLOs of a gateway in any order. Each one ends the other carriers of this gateway. */
+bool carriers_may_bring_input(const struct session *guest)
+{
+    list_for_each (item, &guest->clients->carriers) {
+        const struct carrier *c = carrier_of_item(item);
+        if (!c->has_secret && c->job.session->id < guest->id)
+            return true;
+    }
+    return false;
 }
 
 /* --- the job --------------------------------------------------------------------------------- */

@@ -5,6 +5,7 @@
 
 #include "kv/base/check.h"
 #include "kv/client/carriers.h"
+#include "kv/data/replica_log.h"
 #include "kv/peer/link.h"
 
 struct guest {
@@ -98,6 +99,7 @@ static void guest_read(struct session *s, struct moment now)
     if (r->state == ROUTE_RESUMES)
         return;
     if (guest_can_read(s)) {
+        CHECK(r->skips == 0 || (r->commands == 0 && buffer_size(&s->in) == 0));
         size_t skipped = r->skips < buffer_size(&t->in) ? (size_t)r->skips : buffer_size(&t->in);
         r->skips -= skipped;
         session_read(s, now, bytes_after(buffer_bytes(&t->in), skipped));
@@ -114,6 +116,17 @@ static void guest_note_sent(struct session *s)
     guest_of(s)->sending_bytes = left;
 }
 
+/* The entrance may come again with a ticket, which then needs the guest's last receipt, and the log from its position on. */
+static void guest_lose_tunnel(struct session *s, struct moment now)
+{
+    struct replica *replica = s->clients->replica;
+    if (!list_is_empty(&s->route->receipts.owed))
+        receipts_turn(s->clients, now);
+    if (!s->route->tunnel->is_closed)
+        replica->log.holds_mono_ms = now.mono_ms + replica_resume_ms(replica);
+    guest_free(s);
+}
+
 void guests_read_all(struct clients *clients, struct moment now)
 {
     struct tunnel *t;
@@ -127,7 +140,7 @@ void guests_read_all(struct clients *clients, struct moment now)
             if (s->route->state == ROUTE_PASSED)
                 route_receive(s, now);
         } else if (t->carrier == NULL) {
-            guest_free(s);
+            guest_lose_tunnel(s, now);
         } else {
             guest_note_sent(s);
             guest_read(s, now);

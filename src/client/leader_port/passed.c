@@ -1,7 +1,9 @@
 /* Sessions that this node passes on: moves their bytes through a passage, and takes them to the next leader. */
 #include "route_internal.h"
 
+#include "kv/base/check.h"
 #include "kv/base/hash.h"
+#include "kv/data/replica_log.h"
 #include "kv/peer/link.h"
 
 static void begin_passage(struct route *r)
@@ -124,6 +126,7 @@ static void resume_here(struct route *r, struct moment now)
     struct session *s = r->session;
     struct passage *p = &r->passage;
     struct ticket ticket = passage_ticket(p, now, s->clients->mesh->election.term);
+    CHECK(buffer_size(&p->kept) == p->input - ticket.point.input);
     if (resumption_apply(r, now, &ticket) == OBSTACLE_NONE) {
         s->clients->resumes.resumed++;
         s->failed = s->failed || r->skips > buffer_size(&p->kept);
@@ -143,6 +146,14 @@ static bool client_has_gone(const struct session *s)
     return s->killed || (host->has_ended != NULL && host->has_ended(host->owner, s));
 }
 
+/* If only the link to the leader is broken, the leader holds its log for this node's tickets. */
+static bool has_waited_in_vain(const struct mesh *mesh, struct moment now, uint64_t cut_mono_ms)
+{
+    return election_is_hopeless(mesh, now, cut_mono_ms) &&
+           (mesh->election.hindrance != ELECTION_CUT_OFF ||
+            now.mono_ms - cut_mono_ms >= replica_resume_ms(mesh->replica));
+}
+
 bool passed_resume(struct route *r, struct moment now)
 {
     struct clients *clients = r->session->clients;
@@ -159,7 +170,7 @@ bool passed_resume(struct route *r, struct moment now)
         open_tunnel(r, now, l);
     else if (goes_on)
         resume_here(r, now);
-    else if (p->state == PASSAGE_CUT && election_is_hopeless(clients->mesh, now, p->cut_mono_ms))
+    else if (p->state == PASSAGE_CUT && has_waited_in_vain(clients->mesh, now, p->cut_mono_ms))
         passage_give_up(p, OBSTACLE_NO_LEADER);
     if (r->state == ROUTE_PASSED && p->state == PASSAGE_ENDED)
         route_end(r);

@@ -1,7 +1,10 @@
-/* At the next leader: finds out from a ticket and the log where a connection stands, and lets it go on from there. */
+/* At the leader: finds out from a ticket and the log where a connection stands, and lets it go on from there. */
 #include "route_internal.h"
 
 #include "../session/state_items.h"
+
+#include "kv/base/check.h"
+#include "kv/client/carriers.h"
 
 /* The first entry of the term commits all that earlier terms will ever commit. */
 bool resumption_may_begin(const struct clients *clients, struct moment now)
@@ -30,18 +33,40 @@ void route_refuse_repeat(struct session *s, enum obstacle obstacle)
         s->job->silent = true;
 }
 
+/* Rule 7: true if the log has committed all that the connection's earlier guests will ever write. */
+static bool is_fenced(const struct route *r, const struct ticket *ticket)
+{
+    const struct oplog *log = &r->session->clients->replica->log;
+    if (log->merged.term != log->term)
+        return false;
+    return log->term > ticket->doubt_term ||
+           (log->term == ticket->doubt_term && r->fence != 0 && log->merged.stamp >= r->fence);
+}
+
+/* This leader may itself have run the ticket's input. The entrance has left its earlier tunnel, and this leader has cut that
+ * tunnel before it has read the ticket, unless the tunnel is still to come. A stalled log commits nothing. */
+static bool awaits_own_fence(struct route *r, const struct ticket *ticket)
+{
+    const struct clients *clients = r->session->clients;
+    const struct oplog *log = &clients->replica->log;
+    if (log->term == 0 || ticket->doubt_term != log->term)
+        return false;
+    CHECK(!clients->replica->request.paused && r->fence <= log->last);
+    if (r->fence == 0 && !carriers_may_bring_input(r->session))
+        r->fence = log->last;
+    return !is_fenced(r, ticket) && !clients->mesh->election.hides_tail;
+}
+
 /* Appends the replies that the client lacks, and moves the point past their commands. */
 static enum obstacle catch_up_with_log(struct route *r, const struct ticket *ticket,
                                        struct receipts_found *found)
 {
     struct session *s = r->session;
-    const struct oplog *log = &s->clients->replica->log;
     size_t before = buffer_size(&s->out);
     if (ticket->doubt_term == 0 && receipts_show_kill(s->clients, ticket))
         return OBSTACLE_ENDED;
-    bool is_fenced = log->term > ticket->doubt_term && log->merged.term == log->term;
     enum obstacle obstacle = ticket->doubt_term == 0 ? OBSTACLE_NONE
-                             : is_fenced             ? receipts_find(s, ticket, found)
+                             : is_fenced(r, ticket)  ? receipts_find(s, ticket, found)
                                                      : OBSTACLE_DOUBT;
     if (obstacle == OBSTACLE_NONE)
         obstacle =
@@ -53,19 +78,20 @@ static enum obstacle catch_up_with_log(struct route *r, const struct ticket *tic
 }
 
 /* For WAIT: a peer that has the first entry of this term has all writes of earlier ones. */
-static void restore_last_write(struct session *s, const struct ticket *ticket)
+static void restore_last_write(struct session *s, struct oplog_position position)
 {
     const struct oplog *log = &s->clients->replica->log;
     s->wrote_log = log->term != 0;
     if (s->wrote_log)
-        s->last_write =
-            ticket->point.position.term == log->term ? log->last : s->clients->mesh->election.first;
+        s->last_write = position.term == log->term ? log->last : s->clients->mesh->election.first;
 }
 
 enum obstacle resumption_apply(struct route *r, struct moment now, const struct ticket *ticket)
 {
     struct session *s = r->session;
     struct receipts_found found = {.point = ticket->point};
+    CHECK(r->state == ROUTE_RESUMES || r->state == ROUTE_PASSED);
+    CHECK(s->job == NULL && buffer_size(&s->in) == 0 && r->skips == 0);
     buffer_init(&found.news, s->clients->replica->allocator);
     route_lead(r);
     enum obstacle obstacle = catch_up_with_log(r, ticket, &found);
@@ -83,13 +109,14 @@ enum obstacle resumption_apply(struct route *r, struct moment now, const struct 
         route_end(r);
         return obstacle;
     }
+    CHECK(found.point.input >= ticket->point.input);
     r->input = found.point.input;
     r->output = ticket->output;
     r->skips = found.point.input - ticket->point.input;
     r->repeated = ticket->repeated > r->input ? ticket->repeated : 0;
     r->waited_ms = r->skips == 0 ? ticket->waited_ms : 0;
     r->commands = 0;
-    restore_last_write(s, ticket);
+    restore_last_write(s, found.point.position);
     return OBSTACLE_NONE;
 }
 
@@ -100,6 +127,8 @@ bool resumption_of_guest(struct route *r, struct moment now)
         return false;
     struct ticket ticket = ticket_read(&(struct frame_reader){.rest = buffer_bytes(&t->ticket)});
     ticket.id = r->id;
+    if (awaits_own_fence(r, &ticket))
+        return false;
     (void)resumption_apply(r, now, &ticket);
     state_wipe(&t->ticket);
     tunnel_note_change(t); /* its input has waited */

@@ -1,6 +1,8 @@
 /* Keeps what a connection needs for its next leader, and decides whether it may go there. */
 #include "kv/peer/passage.h"
 
+#include "kv/base/check.h"
+
 /* An empty buffer of kept input gives its memory back if it is larger. */
 #define KEPT_IDLE_BYTES 1024u
 
@@ -41,6 +43,7 @@ static void note_cut(struct passage *p, struct moment now)
 void passage_take_over(struct passage *p, struct moment now, uint64_t term,
                        struct checkpoint_news *last)
 {
+    CHECK(p->state == PASSAGE_NEW && p->input == 0);
     checkpoint_news_move(&p->last, last);
     p->input = p->forwarded = p->last.point.input;
     p->output = p->last.point.output;
@@ -55,6 +58,7 @@ static bool is_in_doubt(const struct passage *p)
 
 static uint64_t unanswered_bytes(const struct passage *p)
 {
+    CHECK(p->last.point.input <= p->forwarded && p->forwarded <= p->input);
     return p->input - p->last.point.input;
 }
 
@@ -178,6 +182,7 @@ static void part_from_tunnel(struct passage *p, struct moment now)
 void passage_receive(struct passage *p, struct moment now, struct buffer *out, bool has_room)
 {
     struct tunnel *t = p->tunnel;
+    CHECK(p->state == PASSAGE_OPEN);
     if (has_room || t->carrier == NULL) {
         buffer_append(out, buffer_bytes(&t->in));
         p->output += buffer_size(&t->in);
@@ -191,16 +196,15 @@ void passage_receive(struct passage *p, struct moment now, struct buffer *out, b
 
 /* --- the next leader ------------------------------------------------------------------------- */
 
-/* Only a later term is sure that the last one commits no more. */
+/* An earlier term cannot know what a later one has run. */
 bool passage_may_resume(struct passage *p, uint64_t term, bool resumes)
 {
+    CHECK(p->state == PASSAGE_CUT);
     if (term == p->term && term != 0 && p->has_yielded)
         return false;
     if (!resumes)
         passage_give_up(p, OBSTACLE_VERSION);
-    else if (is_in_doubt(p) && term == p->term)
-        passage_give_up(p, OBSTACLE_DOUBT);
-    return p->state == PASSAGE_CUT && (term > p->term || !is_in_doubt(p));
+    return p->state == PASSAGE_CUT && (term >= p->term || !is_in_doubt(p));
 }
 
 struct ticket passage_ticket(const struct passage *p, struct moment now, uint64_t term)
@@ -220,7 +224,10 @@ struct ticket passage_ticket(const struct passage *p, struct moment now, uint64_
 bool passage_open(struct passage *p, struct moment now, struct tunnels *carrier, uint64_t term,
                   struct oplog_position committed)
 {
+    CHECK(p->tunnel == NULL && (p->state == PASSAGE_NEW || p->state == PASSAGE_CUT));
+    CHECK(buffer_size(&p->kept) == unanswered_bytes(p));
     struct ticket ticket = passage_ticket(p, now, term);
+    CHECK(ticket.doubt_term <= term && (ticket.doubt_term != 0) == is_in_doubt(p));
     struct tunnel *t = p->tunnel = tunnel_open(carrier);
     if (t != NULL && carrier->resumes)
         ticket_put(&t->ticket, &ticket);
