@@ -252,6 +252,10 @@ void gateways_turn(struct sim *s, uint32_t index);
 void gateways_deafen(struct sim *s, uint32_t index, const struct sim_node *n, uint32_t ms);
 /* These lines break, and what is on its way is lost. */
 void gateways_break(struct sim *s, uint32_t index, const struct sim_node *n);
+/* Nothing passes between the two for so long. */
+void gateways_cut(struct sim *s, uint32_t index, const struct sim_node *n, uint32_t ms);
+/* The gateway loses its leader after its next bytes, which arrive so much later. */
+void gateways_strand(struct sim *s, uint32_t index, uint32_t ms);
 void gateways_strike(struct sim *s);
 void gateways_heal(struct sim *s);
 

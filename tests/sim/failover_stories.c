@@ -307,24 +307,23 @@ static void tell_chain(struct sim *s, struct sim_node *leader)
     outlive(s, crash_twice);
 }
 
-/* Idle connections outlive a broken link in the same term. Busy ones may close, but run nothing twice. */
+/* Rule 7: idle and busy connections outlive a broken link in the same term. */
 static void tell_broken_link(struct sim *s, struct sim_node *leader)
 {
-    for (uint32_t round = 0; round < 2; round++) {
+    for (uint32_t round = 0; round < ROUNDS; round++) {
         leader = gather(s, STATE_ASKS);
         struct sim_node *follower = after(s, leader, 1);
+        work(s, round < 2 ? 0 : PLAIN_ASKS);
         mute(s, leader, follower);
-        if (round == 1) {
-            let_close(s, NULL);
+        if (round == 1)
             ask_all(s, ASK_WRITE);
-        }
         ask(s, first_at(s, leader), ASK_PUBLISH);
         callers_pass(s, 50);
         network_reset(s, leader->index, follower->index);
         network_heal(s);
         for (uint32_t i = 0; i < GATEWAYS; i++)
             gateways_break(s, i, leader);
-        callers_pass(s, 3000);
+        callers_pass(s, 1500);
         finish(s);
     }
 }
@@ -412,6 +411,109 @@ static void tell_halfway(struct sim *s, struct sim_node *leader)
         callers_pass(s, REPLY_MS);
         (round == 0 ? crash : hand_over)(s, leader);
         all->holds_back = false;
+        finish(s);
+    }
+}
+
+/* --- trouble between an entrance and the leader ---------------------------------------------- */
+
+/* Each dialogue waits for a job. The logs have room for more than OPLOG_KEPT_BYTES, and no election holds them. */
+static struct sim_node *gather_workers(struct sim *s)
+{
+    struct sim_node *leader = gather(s, ASK_BIT(SUBSCRIBE));
+    callers_pass(s, 2 * (uint64_t)s->leader->timeout_ms);
+    for (uint32_t i = 0; i < s->size; i++)
+        s->nodes[i].node->replica.config.backlog_bytes = 16u << 20;
+    dialogues_of(s)->pop_ms = FINISH_MS / 2;
+    for (uint32_t seat = 0; seat < ALL_SEATS; seat++) {
+        if (dialogues_of(s)->seats[seat] != first_at(s, leader))
+            ask(s, dialogues_of(s)->seats[seat], ASK_POP);
+    }
+    callers_pass(s, REPLY_MS);
+    return leader;
+}
+
+static void give_jobs(struct sim *s, struct sim_node *leader)
+{
+    struct dialogues *all = dialogues_of(s);
+    for (uint32_t seat = 0; seat < ALL_SEATS; seat++) {
+        all->victim = all->seats[seat];
+        if (all->victim != NULL)
+            ask(s, first_at(s, leader), ASK_PUSH);
+    }
+    all->victim = NULL;
+}
+
+/* More than OPLOG_KEPT_BYTES in this time. */
+static void write_much(struct sim *s, struct sim_node *leader, uint32_t ms)
+{
+    const uint32_t count = OPLOG_KEPT_BYTES / LINK_FRAME_BYTES + 4;
+    for (uint32_t i = 0; i < count; i++) {
+        leader_ask(s, leader, "PAD");
+        callers_pass(s, ms / count);
+    }
+}
+
+/* Rules 6 to 8: the leader gives jobs to guests whose entrances hear nothing, and later gives these guests up. The second time,
+ * the follower knows at once that the others still have the leader. */
+static void tell_cut(struct sim *s, struct sim_node *leader)
+{
+    const uint32_t cut_ms = 2 * s->leader->timeout_ms;
+    for (uint32_t round = 0; round < 2; round++) {
+        leader = gather_workers(s);
+        struct sim_node *follower = after(s, leader, 1);
+        leader_block(s, leader, follower, true);
+        for (uint32_t i = 0; i < GATEWAYS; i++)
+            gateways_cut(s, i, leader, cut_ms);
+        give_jobs(s, leader);
+        if (round == 1)
+            network_reset(s, leader->index, follower->index);
+        write_much(s, leader, cut_ms);
+        network_heal(s);
+        finish(s);
+    }
+}
+
+/* Rule 6: the leader dies just before the gateways would notice its silence. */
+static void tell_late_gateway(struct sim *s, struct sim_node *leader)
+{
+    leader = gather_workers(s);
+    for (uint32_t i = 0; i < GATEWAYS; i++)
+        gateways_deafen(s, i, leader, LONG_MS);
+    give_jobs(s, leader);
+    write_much(s, leader, s->leader->timeout_ms * 9 / 10);
+    kill_leader(s, leader, 3000);
+    finish(s);
+}
+
+/* Rule 8: the nodes that the gateways reach say that no leader can be elected. */
+static void tell_outage(struct sim *s, struct sim_node *leader)
+{
+    leader = gather_workers(s);
+    struct sim_node *a = after(s, leader, 1), *b = after(s, leader, 2);
+    give_jobs(s, leader);
+    let_close(s, a);
+    let_close(s, b);
+    kill_leader(s, leader, 2 * ELECTION_MS);
+    leader_block(s, a, b, true);
+    network_reset(s, a->index, b->index);
+    callers_pass(s, 3 * (uint64_t)s->leader->timeout_ms);
+    network_heal(s);
+    finish(s);
+}
+
+/* Rule 7: input on a carrier that the gateway has given up arrives after the ticket. Every other time, so does its HELLO. */
+static void tell_overtaken(struct sim *s, struct sim_node *leader)
+{
+    for (uint32_t round = 0; round < ROUNDS; round++) {
+        leader = gather(s, STATE_ASKS);
+        for (uint32_t i = 0; i < GATEWAYS && round % 2 == 1; i++)
+            gateways_break(s, i, leader);
+        callers_pass(s, 1);
+        for (uint32_t i = 0; i < GATEWAYS; i++)
+            gateways_strand(s, i, REPLY_MS);
+        ask_all(s, ASK_WRITE);
+        callers_pass(s, 3 * (uint64_t)REPLY_MS);
         finish(s);
     }
 }
@@ -690,7 +792,11 @@ static const struct operator_story STORIES[] = {{"crash", tell_crash, 3, 3, fals
                                                 {"final", tell_final, 3, 3, false},
                                                 {"slow reader", tell_slow_reader, 3, 3, false},
                                                 {"kill", tell_kill, 3, 3, false},
-                                                {"silent", tell_silent, 3, 3, false}};
+                                                {"silent", tell_silent, 3, 3, false},
+                                                {"cut", tell_cut, 3, 3, false},
+                                                {"late gateway", tell_late_gateway, 3, 3, false},
+                                                {"outage", tell_outage, 3, 3, false},
+                                                {"overtaken", tell_overtaken, 3, 3, false}};
 
 const struct operator_story *failover_story_at(uint64_t place)
 {

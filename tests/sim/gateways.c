@@ -32,6 +32,7 @@ struct sim_gateway {
     uint64_t sleeps_ms; /* until then it is down, or frozen */
     uint64_t tick_ms, failing_ms;
     uint32_t delay_ms, starts;
+    uint32_t strands_ms; /* see gateways_strand(); 0 = no */
 };
 
 static struct sim_gateway *gateway_at(const struct sim *s, uint32_t index)
@@ -208,7 +209,17 @@ void gateways_stopped(struct sim *s, const struct sim_node *n)
 
 /* --- the gateway's end ----------------------------------------------------------------------- */
 
-static void send_lines(struct sim *s, struct sim_gateway *g)
+/* A later carrier overtakes what this one has under way. */
+static void strand(struct sim *s, struct sim_gateway *g, struct sim_carrier *c)
+{
+    sim_tell(s, "a carrier breaks, and %s gets its last bytes in %u ms", c->node->name,
+             g->strands_ms);
+    c->up.due_ms = s->now_ms + g->strands_ms;
+    g->strands_ms = 0;
+    close_at_gateway(s, c, "connection reset");
+}
+
+static void send_carriers(struct sim *s, struct sim_gateway *g)
 {
     for (struct sim_carrier *c = g->carriers; c < g->carriers + CARRIERS_MAX; c++) {
         if (c->core == NULL)
@@ -224,6 +235,8 @@ static void send_lines(struct sim *s, struct sim_gateway *g)
         }
         if (gateway_carrier_is_finished(c->core))
             close_at_gateway(s, c, "");
+        else if (g->strands_ms != 0 && c->core == g->core->leader && buffer_size(&c->up.bytes) > 0)
+            strand(s, g, c);
     }
 }
 
@@ -244,7 +257,7 @@ void gateways_turn(struct sim *s, uint32_t index)
         dialogue_serve(s, c->owner);
     for (struct gateway_carrier *carrier; (carrier = gateway_next_dial(g->core, now)) != NULL;)
         dial(s, index, carrier);
-    send_lines(s, g);
+    send_carriers(s, g);
     uint64_t due_ms = gateway_tick(g->core, now);
     due_ms = due_ms <= now.mono_ms || gateway_is_busy(g->core) ? now.mono_ms + 1 : due_ms;
     g->tick_ms = due_ms == MOMENT_NEVER ? due_ms : s->now_ms + (due_ms - now.mono_ms);
@@ -388,6 +401,17 @@ void gateways_deafen(struct sim *s, uint32_t index, const struct sim_node *n, ui
     gateway_at(s, index)->deaf_ms[n->index] = s->now_ms + ms;
 }
 
+void gateways_cut(struct sim *s, uint32_t index, const struct sim_node *n, uint32_t ms)
+{
+    gateways_deafen(s, index, n, ms);
+    gateway_at(s, index)->dumb_ms[n->index] = s->now_ms + ms;
+}
+
+void gateways_strand(struct sim *s, uint32_t index, uint32_t ms)
+{
+    gateway_at(s, index)->strands_ms = ms;
+}
+
 void gateways_break(struct sim *s, uint32_t index, const struct sim_node *n)
 {
     struct sim_gateway *g = gateway_at(s, index);
@@ -410,7 +434,9 @@ void gateways_strike(struct sim *s)
         gateways_deafen(s, index, n, ms);
         g->dumb_ms[n->index] = way == 0 ? 0 : g->deaf_ms[n->index];
     } else if (way < 6) {
-        gateways_break(s, index, n);
+        if (way != 5 || ms % 2 == 0)
+            gateways_break(s, index, n);
+        gateways_strand(s, index, way == 5 ? ms / 4 : 0);
     } else if (way < 9) {
         g->delay_ms = 1 + ms / 20;
     } else if (way == 9 && plan_has(&s->plan, FAULT_ALLOCATION)) {
@@ -431,5 +457,6 @@ void gateways_heal(struct sim *s)
         memset(g->dumb_ms, 0, sizeof g->dumb_ms);
         g->sleeps_ms = g->failing_ms = 0;
         g->delay_ms = 3;
+        g->strands_ms = 0;
     }
 }
