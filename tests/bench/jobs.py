@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Runs real job queues and clients through kills and rolling restarts, and counts what they notice.
+"""Runs real job queues and clients through kills, rolling restarts, freezes and cuts, and counts what they notice.
 
 README.md has the method, under "Applications in failovers".
 """
@@ -22,7 +22,9 @@ sys.path.append(str(Path(__file__).resolve().parents[1] / "cluster" / "harness")
 import gateway  # noqa: E402
 import kvtest  # noqa: E402
 import leadertest  # noqa: E402
+import netns  # noqa: E402
 import nodepackages  # noqa: E402
+from outages import HOSTS, Outages  # noqa: E402
 from sentinels import Sentinels  # noqa: E402
 from unchanged import Applications, Nodes, suffer  # noqa: E402
 
@@ -47,14 +49,29 @@ def with_sentinel(directory: Path, options: argparse.Namespace) -> Counts:
 
 
 def with_gateway(directory: Path, options: argparse.Namespace) -> Counts:
-    with contextlib.closing(kvtest.Lab(directory)) as lab:
-        cluster = leadertest.start_cluster(lab, binary=options.program)
-        entrance = gateway.start_gateway(lab, cluster, binary=options.program)
-        with Applications(directory, nodepackages.install(), [entrance.port]) as applications:
-            counts = run(Nodes(cluster), applications, options, lambda: int(entrance.port))
-            print(f"The gateway has resumed {entrance.resumed():,} connections, and closed these: "
-                  f"{entrance.not_resumed() or 'none'}\n")
-            return counts
+    """For cuts, each node has a network namespace, and the applications share that of the gateway."""
+    packages = nodepackages.install()
+    with contextlib.ExitStack() as stack:
+        net = nets = None
+        if options.cuts:
+            net = stack.enter_context(contextlib.closing(netns.Network(HOSTS)))
+            nets = [net[name] for name in HOSTS[1:]]
+            stack.enter_context(net[HOSTS[0]].entered())
+        lab = stack.enter_context(contextlib.closing(kvtest.Lab(directory)))
+        store = Nodes(leadertest.start_cluster(lab, nets=nets, binary=options.program))
+        entrance = gateway.start_gateway(lab, store.cluster, binary=options.program)
+        applications = stack.enter_context(Applications(directory, packages, [entrance.port]))
+        suffer(store, applications.start(), options.kills, options.restarts, log)
+        print(f"In kills and restarts, the gateway has resumed {entrance.resumed():,} connections, and closed these: "
+              f"{entrance.not_resumed() or 'none'}\n")
+        outages = Outages(store, entrance, net)
+        for name, outage in [*outages.freezes().items()] * options.freezes + [*outages.cuts().items()] * options.cuts:
+            log(name)
+            outages.suffer(name, outage, applications)
+        if outages.closed:
+            print(outages.table())
+        counts = dict(applications.finish(entrance.port, options.wait))
+    return counts
 
 
 def with_follower(directory: Path, options: argparse.Namespace) -> Counts:
@@ -87,9 +104,16 @@ def read_options() -> argparse.Namespace:
     parser.add_argument("--stores", nargs="+", choices=STORES, default=["gateway", "sentinel"], help="%(default)s")
     parser.add_argument("--kills", type=int, default=40, help="[%(default)s]")
     parser.add_argument("--restarts", type=int, default=10, help="rolling restarts of all nodes [%(default)s]")
+    parser.add_argument("--freezes", type=int, default=0, help="rounds of three kinds [%(default)s]")
+    parser.add_argument("--cuts", type=int, default=0, help="rounds of two kinds; they need root [%(default)s]")
     parser.add_argument("--wait", type=float, default=70, help="seconds for missing jobs, at the end [%(default)s]")
     parser.add_argument("--keep", type=Path, help="a new directory for the logs and the applications' reports")
-    return parser.parse_args()
+    options = parser.parse_args()
+    if (options.freezes or options.cuts) and options.stores != ["gateway"]:
+        parser.error("--freezes and --cuts need --stores gateway")
+    if options.cuts and (reason := netns.why_not()):
+        parser.error(f"--cuts: {reason}")
+    return options
 
 
 def main() -> None:

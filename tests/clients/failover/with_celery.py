@@ -1,12 +1,11 @@
 """Celery: `with_celery.py worker`, and `with_celery.py producer`, which waits for each result. See README.md."""
 
-import logging
 import os
 import sys
 
 import celery
 
-from reporting import PORT, SENTINEL_PORTS, attempt, produce, report
+from reporting import PORT, SENTINEL_PORTS, attempt, produce, report, report_warnings
 
 URL = ";".join(f"sentinel://127.0.0.1:{port}" for port in SENTINEL_PORTS) or f"redis://127.0.0.1:{PORT}"
 OPTIONS = {"master_name": "main"} if SENTINEL_PORTS else {}
@@ -15,11 +14,6 @@ RESULT_TIMEOUT_S = float(os.environ.get("TIMEOUT_S", 10))  # by default, a lost 
 
 app = celery.Celery(broker=URL, backend=URL)
 app.conf.update(broker_transport_options=OPTIONS, result_backend_transport_options=OPTIONS)
-
-
-class Reporter(logging.Handler):
-    def emit(self, record: logging.LogRecord) -> None:
-        report("error", "log", f"{record.getMessage()[:300]} {record.exc_info[1] if record.exc_info else ''}")
 
 
 def run(name: str) -> str:
@@ -38,8 +32,8 @@ def add_and_wait(prefix: str) -> None:
 
 
 job = app.task(run, name="job")
-logging.getLogger().addHandler(Reporter(logging.WARNING))
-celery.signals.setup_logging.connect(lambda **_: None, weak=False)  # so that Celery keeps this handler
+report_warnings()
+celery.signals.setup_logging.connect(lambda **_: None, weak=False)  # so that Celery keeps that handler
 if sys.argv[1] == "worker":
     app.worker_main(["--quiet", "worker", "--concurrency", "2"])
 else:

@@ -3,12 +3,9 @@
 import threading
 from collections.abc import Callable
 
-import redis
+from reporting import attempt, connect, produce, report
 
-from reporting import PORT, SENTINEL_PORTS, attempt, produce, report
-
-kv = redis.Sentinel([("127.0.0.1", port) for port in SENTINEL_PORTS]).master_for("main") if SENTINEL_PORTS else \
-    redis.Redis("127.0.0.1", PORT)
+kv = connect()
 subscriber = kv.pubsub(ignore_subscribe_messages=True)
 
 

@@ -22,9 +22,11 @@ APPLICATIONS = {
     "Sidekiq": ([["sidekiq", "--require", SOURCES / "with-sidekiq.rb"]], ("job",), 1),
     "Celery": ([[sys.executable, "-B", SOURCES / "with_celery.py", role] for role in ("worker", "producer")],
                ("job", "message"), 1),
+    "RQ": ([[sys.executable, "-B", SOURCES / "with_rq.py", role] for role in ("worker", "producer")], ("job",), 1),
     "BullMQ": ([["node", SOURCES / "with-bullmq.js"]], ("job", "message"), 1),
     "node-redis": ([["node", SOURCES / "with-node-redis.js"]], PLAIN_FLOWS, 4),
     "redis-py": ([[sys.executable, "-B", SOURCES / "with_redis_py.py"]], PLAIN_FLOWS, 4),
+    "check-and-set": ([[sys.executable, "-B", SOURCES / "with_watch.py"]], ("watch",), 1),
 }
 REPORT = re.compile(r"(\d+(?:\.\d+)?) (accepted|done|counted|error|finished) (\S+) (.*)")
 BUSY_S = 0.2  # longer than a producer's pause
@@ -87,6 +89,7 @@ class Application:
         self.name, self.env = name, env
         self.commands, flows, self.producers = APPLICATIONS[name]
         self.flows = {flow: Flow() for flow in flows}
+        self.jobs = self.flows.get("job", Flow())
         self.path = directory / f"{name}.out"
         self.path.write_bytes(b"")
         self.read_bytes = self.finished = self.restarts = self.closed = 0
@@ -143,18 +146,19 @@ class Application:
 
 
 class Applications(ExitStack):
-    """All applications, on one store.
+    """Applications on one store.
 
     ports       of the servers; without sentinels, the applications use the first one
     timeout_s   replaces the libraries' timeouts, and HANG_S
+    names       of the applications
     """
 
-    def __init__(self, directory, node_packages, ports, sentinels=(), timeout_s=None):
+    def __init__(self, directory, node_packages, ports, sentinels=(), timeout_s=None, names=APPLICATIONS):
         super().__init__()
         self.directory, self.ports, self.hang_s = directory, ports, timeout_s or HANG_S
         env = {**os.environ, "NODE_PATH": str(node_packages), "SIGNALS": str(directory), "REDIS_PORT": str(ports[0]),
                "SENTINEL_PORTS": " ".join(map(str, sentinels)), **({"TIMEOUT_S": str(timeout_s)} if timeout_s else {})}
-        self.all = [Application(name, directory, env) for name in APPLICATIONS]
+        self.all = [Application(name, directory, env) for name in names]
         self.begin_s = self.end_s = 0.0
 
     def start(self):
@@ -201,7 +205,7 @@ class Applications(ExitStack):
         """Stops the producers, and gives the workers so long for their last jobs. Returns {application: Counter}."""
         def is_settled(one):
             return not any(flow.missing(self.begin_s) for flow in one.flows.values()) and \
-                not unacked_jobs(port) & one.flows["job"].accepted.keys()
+                not unacked_jobs(port) & one.jobs.accepted.keys()
 
         self.end_s = time.time()
         self._count_closed()
@@ -211,7 +215,7 @@ class Applications(ExitStack):
         return {one.name: self._counts(one.read(), unacked_jobs(port)) for one in self.all}
 
     def _counts(self, one, unacked):
-        jobs, messages = one.flows["job"], one.flows.get("message", Flow())
+        jobs, messages = one.jobs, one.flows.get("message", Flow())
         missing = jobs.missing(self.begin_s)
         return Counter({
             "jobs": len(jobs.accepted), "errors": len(one.errors), "closed connections": one.closed,
@@ -245,7 +249,9 @@ class Nodes:
         pass
 
     def start(self, node):
-        node.start()
+        self.wait_whole(node.start())
+
+    def wait_whole(self, node):
         self.cluster.wait_linked(60)
         eventually(lambda: node.info()["leader_port_ready"] == "1", 60, f"{node.name} can vote")
         wait_voters(self.cluster, 60)

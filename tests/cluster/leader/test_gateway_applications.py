@@ -5,6 +5,7 @@ from kvtest import SLOWNESS
 from leadertest import start_cluster
 from unchanged import Application, Applications, Nodes, suffer
 
+NAMES = ("Sidekiq", "Celery", "BullMQ", "node-redis", "redis-py")
 TIMEOUT_S = 60 * SLOWNESS
 SLOW_NETWORK = "performing extremely poorly"  # Sidekiq's warning on a busy machine
 HARM = ("closed connections", "hangs", "lost jobs", "doubled jobs", "miscounted increments", "missed messages",
@@ -15,7 +16,7 @@ def test_applications_notice_neither_kills_nor_a_rolling_restart(kv, node_packag
     # With this timeout, the survivors stay together on a busy machine, too.
     cluster = start_cluster(kv, leader_timeout="20s")
     gateway = start_gateway(kv, cluster)
-    with Applications(tmp_path, node_packages, [gateway.port], timeout_s=TIMEOUT_S) as applications:
+    with Applications(tmp_path, node_packages, [gateway.port], timeout_s=TIMEOUT_S, names=NAMES) as applications:
         suffer(Nodes(cluster), applications.start(), kills=5, restarts=1)
         assert gateway.not_resumed() == {} and gateway.resumed() > 0
         counts = applications.finish(gateway.port, TIMEOUT_S)
