@@ -135,6 +135,7 @@ static void resume_here(struct route *r, struct moment now)
         r->input += buffer_size(&s->in);
         r->skips = 0;
         session_note_failure(s);
+        CHECK(s->failed || r->input == p->input);
     }
     passage_close(p, true);
 }

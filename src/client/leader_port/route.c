@@ -217,6 +217,7 @@ bool route_may_run(struct session *s, struct moment now)
         route_wait_for_step(s);
         return false;
     }
+    CHECK(r->state != ROUTE_RESUMES && r->skips == 0); /* or an earlier leader has run it */
     /* BUSY, and the reply to SCRIPT KILL, must not wait for the end of the script. */
     bool is_beside = mesh->replica->request.paused && s->clients->script_is_late;
     if (is_beside && !r->is_beside)
@@ -383,6 +384,7 @@ struct buffer *route_output(struct session *s, struct moment now)
         return none;
     if (r->checkpoint.is_set && !r->checkpoint.point.is_final)
         checkpoints_hand_over(r);
+    CHECK(r->older.bytes == buffer_size(&r->held));
     s->unsent -= r->older.bytes;
     r->older = (struct route_batch){.claim = r->older.claim};
     if (buffer_size(&s->out) > 0)

@@ -28,6 +28,7 @@ void passage_close(struct passage *p, bool drops_input)
 
 void passage_give_up(struct passage *p, enum obstacle obstacle)
 {
+    CHECK(p->state == PASSAGE_CUT && obstacle != OBSTACLE_NONE);
     p->counts->closed[obstacle]++;
     passage_close(p, true);
 }

@@ -143,6 +143,7 @@ void tunnel_take(struct tunnel *t)
 
 void tunnel_release(struct tunnel *t)
 {
+    CHECK(!t->released);
     t->released = true;
     list_remove(&t->changed);
     if (t->opened)
@@ -207,6 +208,7 @@ static size_t smaller(size_t a, size_t b)
 
 void tunnels_step(struct tunnels *carrier, uint64_t wall_ms)
 {
+    CHECK(tunnels_have_output(carrier));
     struct buffer *out = carrier->out;
     struct tunnel *t = container_of(carrier->sending.next, struct tunnel, sending);
     size_t size = smaller(buffer_size(&t->out), smaller(t->room, TUNNEL_PIECE_BYTES));
