@@ -497,7 +497,7 @@ static void tell_outage(struct sim *s, struct sim_node *leader)
     kill_leader(s, leader, 2 * ELECTION_MS);
     leader_block(s, a, b, true);
     network_reset(s, a->index, b->index);
-    callers_pass(s, 3 * (uint64_t)s->leader->timeout_ms);
+    callers_pass(s, s->leader->timeout_ms + a->config.max_clock_drift_ms / 2);
     network_heal(s);
     finish(s);
 }
@@ -510,8 +510,11 @@ static void tell_overtaken(struct sim *s, struct sim_node *leader)
         for (uint32_t i = 0; i < GATEWAYS && round % 2 == 1; i++)
             gateways_break(s, i, leader);
         callers_pass(s, 1);
-        for (uint32_t i = 0; i < GATEWAYS; i++)
+        for (uint32_t i = 0; i < GATEWAYS; i++) {
+            /* A new connection has no client id, by which the leader would know its two guests. */
+            dialogue_begin(s, GATEWAY_SEAT + i * SEATS)->must_stay = true;
             gateways_strand(s, i, REPLY_MS);
+        }
         ask_all(s, ASK_WRITE);
         callers_pass(s, 3 * (uint64_t)REPLY_MS);
         finish(s);

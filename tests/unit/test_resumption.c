@@ -150,6 +150,25 @@ PAIR_TEST(3, resumption_finds_the_log_whole_after_a_long_leader_timeout)
     session_close(&v.session);
 }
 
+PAIR_TEST(3, resumption_in_the_same_term_runs_a_write_once_that_no_follower_had)
+{
+    struct pair *p = *state;
+    struct visitor v;
+    pair_start_with_leader(p);
+    struct node *leader = p->nodes[OLD].node;
+    assert_true(visitor_open(&v, p, ENTRANCE));
+    visitor_ask(&v, "PING\n");
+    p->stalled[OLD][NEXT] = p->stalled[OLD][ENTRANCE] = true;
+    visitor_ask(&v, "INCR n\n");
+    pair_reset(p, OLD, ENTRANCE);
+    p->stalled[OLD][ENTRANCE] = false;
+    pair_run(p, 1000);
+    assert_string_equal(visitor_wait(&v), "1\n");
+    assert_string_equal(visitor_ask(&v, "INCR n\n"), "2\n");
+    assert_int_equal(leader->mesh.election.changes, 1);
+    session_close(&v.session);
+}
+
 PAIR_TEST(3, resumption_brings_an_item_that_was_taken_in_the_turn_in_which_the_link_broke)
 {
     struct pair *p = *state;
