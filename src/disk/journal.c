@@ -447,6 +447,18 @@ int storage_write(struct storage *s, struct moment now)
 
 /* --- what is due --------------------------------------------------------------------------- */
 
+static bool journal_agrees_on_shift(const struct storage *s)
+{
+    return s->marked_due == (s->replica->clock.due.by != 0);
+}
+
+int storage_mark_due_shift(struct storage *s, struct moment now)
+{
+    if (!journal_agrees_on_shift(s) && s->write_error == 0)
+        storage_note_outcome(s, write_batch(s, now), now);
+    return journal_agrees_on_shift(s) ? 0 : s->write_error;
+}
+
 /* True if a mark is needed without new records: the vector has come to cover records on the disk,
  * tombstones were dropped, a shift became due or obsolete, a restore has a new state, or the last records were synced.
  * Without this mark, damage to synced records would look like a torn tail. */
@@ -458,7 +470,7 @@ static bool mark_is_due(const struct storage *s, struct moment now)
         return false;
     if (s->records_end != 0 && s->synced >= s->records_end)
         return true;
-    if (s->marked_due != (replica->clock.due.by != 0))
+    if (!journal_agrees_on_shift(s))
         return true;
     if (!vector_covers_vector(&s->marked_dropped, &replica->dropped))
         return true;

@@ -51,7 +51,8 @@ struct stretch {
     uint64_t restored; /* older records come from a backup, whose vector need not cover them */
     struct rewind_cut oldest, newest, at; /* at: the newest one up to the target */
     uint64_t newest_records, at_early; /* the scan's `records` and `early` at these cuts */
-    uint64_t flushed[STORE_DATABASES]; /* the last flush in the first base or the journal */
+    /* The last flush in the first base or the journal. Its stamp is as in the store: a later shift can reorder flushes. */
+    uint64_t flushed[STORE_DATABASES];
 };
 
 struct scan {
@@ -306,9 +307,9 @@ static void scan_take_flush(struct scan *c, const struct record *rec, uint64_t s
     uint64_t bit = UINT64_C(1) << rec->database % 64;
     struct rewind_flush f = {0};
     /* The cuts have this flush already: the log or a peer has repeated it, or it came before the first mark of the base. */
-    if (c->s.base != NO_FILE && stamp <= c->s.flushed[rec->database])
+    if (c->s.base != NO_FILE && rec->stamp <= c->s.flushed[rec->database])
         return;
-    c->s.flushed[rec->database] = stamp_greater(stamp, c->s.flushed[rec->database]);
+    c->s.flushed[rec->database] = stamp_greater(rec->stamp, c->s.flushed[rec->database]);
     if (buffer_size(all) > c->marked_flushes)
         memcpy(&f, buffer_bytes(all).data + buffer_size(all) - sizeof f, sizeof f);
     if (f.origin == rec->origin && f.records == c->records &&
@@ -317,6 +318,8 @@ static void scan_take_flush(struct scan *c, const struct record *rec, uint64_t s
     } else {
         f = (struct rewind_flush){.origin = rec->origin,
                                   .stamp = stamp,
+                                  .position = c->s.position,
+                                  .journal_stamp = rec->stamp,
                                   .records = c->records,
                                   .is_committed = c->reads_note,
                                   .before = c->s.newest};
@@ -403,10 +406,15 @@ static void scan_shift_pending(const struct scan *c, struct vector *records,
     }
 }
 
-static int scan_take_shift(struct scan *c, const struct mark *m)
+static void scan_note_due(struct scan *c, const struct mark *m)
 {
     if (!mark_ends(m->type))
         c->due = m->shift.origin == 0 ? m->shift : (struct stamp_shift){0};
+}
+
+static int scan_take_shift(struct scan *c, const struct mark *m)
+{
+    scan_note_due(c, m);
     if (m->shift.origin == 0)
         return 0;
     scan_learn_shift(c, m->position, &m->shift);
@@ -414,6 +422,10 @@ static int scan_take_shift(struct scan *c, const struct mark *m)
     scan_shift_pending(c, &c->first_pending, &m->shift);
     shift_vector(&c->r->vector, &m->shift);
     shift_vector(&c->base_records, &m->shift);
+    for (uint32_t i = 0; i < STORE_DATABASES; i++) {
+        c->s.flushed[i] = stamp_shifted(&m->shift, c->s.flushed[i]);
+        c->base_flushed[i] = stamp_shifted(&m->shift, c->base_flushed[i]);
+    }
     int error = shift_dropped(&c->base_dropped, &m->shift);
     return error != 0 ? error : shift_dropped(&c->dropped, &m->shift);
 }
@@ -534,8 +546,11 @@ static int scan_read_base(struct scan *c, uint64_t *in_database, struct vector *
             scan_note_shard(c, rec);
             if (rec->flush)
                 c->base_flushed[rec->database] = rec->stamp;
+            /* A shift can move the greatest stamp below one that stays. */
+            c->base_stamp = stamp_greater(c->base_stamp, scan_corrected(c, rec->stamp));
             outcome = vector_advance(&c->base_records, rec->origin, rec->stamp);
         } else if (is_first) {
+            scan_note_due(c, &e.mark);
             outcome = mark_vectors(&e.mark, &c->base_vector, first_dropped);
             is_first = false;
         } else {
@@ -554,6 +569,7 @@ static int scan_base(struct scan *c, uint32_t index)
     uint64_t in_database[STORE_DATABASES] = {0};
     s->waiting = NO_FILE;
     c->base_records.count = c->base_records.advanced = 0;
+    c->base_stamp = 0;
     memset(c->base_flushed, 0, sizeof c->base_flushed);
     int error = scan_read_base(c, in_database, &c->mark_dropped);
     if (error != 0)
@@ -570,9 +586,6 @@ static int scan_base(struct scan *c, uint32_t index)
         s->first = index;
     }
     s->waiting = index;
-    c->base_stamp = scan_greatest(c, &c->base_records, 0);
-    for (uint32_t i = 0; i < STORE_DATABASES; i++)
-        c->base_flushed[i] = scan_corrected(c, c->base_flushed[i]);
     c->base_ms = scan_take_time(c, f);
     if (s->first != index)
         return 0;
@@ -635,7 +648,7 @@ static int scan_pass(struct scan *c, uint32_t count)
     r->at = r->nearest = (struct rewind_cut){0};
     r->heard.count = r->heard.advanced = c->runs.count = c->runs.advanced = 0;
     r->begun_ms = r->ended_ms = c->records = c->early = c->reader.done = c->reader.total = 0;
-    c->marked_flushes = c->marked_early = r->written = 0;
+    c->marked_flushes = c->marked_early = r->written = c->s.position = 0;
     c->again = r->has_inexact = r->ends_broken = false;
     memset(c->in_database, 0, sizeof c->in_database);
     for (uint32_t i = 0; i < count; i++)

@@ -180,7 +180,10 @@ static void write_slice(struct storage *s, struct moment now)
     uint64_t before = dump->bytes;
     if (!replica_take_store(s->replica))
         return;
-    int error = dump_file_write(dump, step_bytes(s, now));
+    /* The first mark tells whether a shift is due. If the journal disagreed, no later mark might correct either. */
+    int error = dump->dump.begun ? 0 : storage_mark_due_shift(s, now);
+    if (error == 0)
+        error = dump_file_write(dump, step_bytes(s, now));
     s->bytes_written += dump->bytes - before;
     if (error != 0)
         snapshot_abandon(s, error, now);

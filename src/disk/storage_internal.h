@@ -64,6 +64,8 @@ void storage_note_outcome(struct storage *s, int error, struct moment now);
 bool storage_may_try(struct storage *s, struct moment now);
 void storage_journal_tick(struct storage *s, struct moment now);
 void storage_journal_step(struct storage *s, struct moment now);
+/* Writes a mark at once if a shift has become due or obsolete since the last one. Returns 0 or an error. */
+int storage_mark_due_shift(struct storage *s, struct moment now);
 /* Writes the last mark of a clean stop as soon as everything else is done. */
 void storage_mark_stop(struct storage *s, struct moment now);
 

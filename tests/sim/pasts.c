@@ -21,8 +21,18 @@ struct past *pasts_of(const struct sim_node *n, size_t *count)
     return (struct past *)(void *)b->data;
 }
 
+static void put_stamp(struct buffer *stamps, uint64_t stamp)
+{
+    buffer_append(stamps, bytes_of(&stamp, sizeof stamp));
+}
+
+static size_t count_stamps(const struct sim_node *n)
+{
+    return buffer_size(&n->history.stamps) / sizeof(uint64_t);
+}
+
 void pasts_read(struct replica *r, const struct vector *unshifted, struct past *p,
-                struct buffer *records)
+                struct buffer *records, struct buffer *stamps)
 {
     struct store_cursor c;
     struct record rec;
@@ -36,6 +46,8 @@ void pasts_read(struct replica *r, const struct vector *unshifted, struct past *
         store_pass_begin(&c, r->store, STORE_RECORDS, i, i + 1);
         while (store_pass_next(&c, &work, UINT32_MAX, &rec)) {
             p->written = stamp_greater(p->written, rec.stamp);
+            if (stamps != NULL)
+                put_stamp(stamps, rec.stamp);
             if (!vector_covers(&r->vector, rec.origin, rec.stamp)) {
                 p->is_settled = false;
                 p->is_covered = p->is_covered && vector_covers(unshifted, rec.origin, rec.stamp);
@@ -75,11 +87,31 @@ static void read_from_disk(struct sim *s, struct sim_node *n, struct past *p,
     CHECK(storage != NULL);
     while (storage_recover(storage, sim_now(s, n)) > 0) {
     }
-    pasts_read(&other, &n->history.unshifted, p, records);
+    pasts_read(&other, &n->history.unshifted, p, records, &n->history.stamps);
     storage_free(storage);
     replica_close(&other);
     d->disk = disk;
     d->dials = dials;
+}
+
+/* The batch can have a record that the store has replaced already. */
+static void note_seen_stamps(struct sim_node *n)
+{
+    const struct replica *r = &n->node->replica;
+    struct buffer *stamps = &n->history.stamps;
+    struct bytes batch = buffer_bytes(&r->outbox.batch);
+    struct segment_entry e;
+    int64_t size;
+    for (; (size = segment_entry_decode(&e, batch)) > 0 && e.kind == ENTRY_RECORD;
+         batch = bytes_after(batch, (size_t)size)) {
+        if (e.record.origin != REPLICA_NOTE_ORIGIN)
+            put_stamp(stamps, e.record.stamp);
+    }
+    for (uint32_t i = 0; i < r->vector.count; i++)
+        put_stamp(stamps, r->vector.entries[i].stamp);
+    for (uint32_t i = 0; i < r->dropped.count; i++)
+        put_stamp(stamps, r->dropped.entries[i].stamp);
+    put_stamp(stamps, r->clock.stamps.last);
 }
 
 static void note_state(struct sim *s, struct sim_node *n, struct past p)
@@ -88,10 +120,14 @@ static void note_state(struct sim *s, struct sim_node *n, struct past p)
     struct vector *merged = &n->history.merged;
     struct buffer records;
     buffer_init(&records, &s->plain);
+    p.stamps_at = count_stamps(n);
     if (replica_is_paused(r) || r->log.is_open)
         read_from_disk(s, n, &p, &records);
     else
-        pasts_read(r, &n->history.unshifted, &p, &records);
+        pasts_read(r, &n->history.unshifted, &p, &records, &n->history.stamps);
+    p.stored_end = count_stamps(n);
+    note_seen_stamps(n);
+    p.stamps_end = count_stamps(n);
     for (uint32_t i = 0; i < r->outbox.appended.count; i++) {
         const struct vector_entry *e = &r->outbox.appended.entries[i];
         CHECK(e->origin == REPLICA_NOTE_ORIGIN || vector_advance(merged, e->origin, e->stamp) == 0);
@@ -186,6 +222,7 @@ static int64_t write_and_note(struct disk *disk, struct disk_file *file, uint64_
 void pasts_open(struct sim *s, struct sim_node *n)
 {
     buffer_init(&n->history.pasts, &s->plain);
+    buffer_init(&n->history.stamps, &s->plain);
     vector_init(&n->history.merged, &s->plain);
     vector_init(&n->history.vector, &s->plain);
     vector_init(&n->history.unshifted, &s->plain);
@@ -197,6 +234,7 @@ void pasts_open(struct sim *s, struct sim_node *n)
 void pasts_close(struct sim_node *n)
 {
     buffer_close(&n->history.pasts);
+    buffer_close(&n->history.stamps);
     vector_close(&n->history.merged);
     vector_close(&n->history.vector);
     vector_close(&n->history.unshifted);

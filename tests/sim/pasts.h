@@ -14,8 +14,12 @@ struct past {
     uint64_t sum; /* over the living records */
     uint64_t written; /* the greatest stamp in the store */
     uint64_t seen; /* the greatest stamp that the node knew of */
+    /* A shift can move the greatest stamp below one that stays. So sim_history.stamps has all that count for `seen`,
+     * from `stamps_at` to `stamps_end`. Those before `stored_end` are in the store. */
+    size_t stamps_at, stored_end, stamps_end;
     uint64_t flushed[PAST_DATABASES];
     struct stamp_shift shift; /* that has led to it; by = 0: none */
+    const struct past *next_shift; /* only in the copy of rewinds.c: the next state with a shift */
     bool is_ahead; /* the node knows that it must move its stamps */
     bool is_covered; /* the vector covers what the store has, or did before a shift */
     bool is_settled; /* it covers all that the node has ever merged */
@@ -36,9 +40,9 @@ void pasts_void(struct sim_node *n);
 struct past *pasts_of(const struct sim_node *n, size_t *count);
 
 /* Appends a struct past_record for each living record. Sets what *p says about the store.
- * unshifted: see struct sim_history. */
+ * unshifted: see struct sim_history. stamps: gets the stamp of each record, or is NULL. */
 void pasts_read(struct replica *r, const struct vector *unshifted, struct past *p,
-                struct buffer *records);
+                struct buffer *records, struct buffer *stamps);
 
 /* Returns past.sum for records from pasts_read(). */
 uint64_t pasts_sum(const struct buffer *records, uint64_t expired_ms);

@@ -36,37 +36,60 @@ static bool is_in_files(const struct trial *t, const struct past *p)
     return p->is_owed && p->position < t->files->position;
 }
 
-static void correct(struct past *p, const struct stamp_shift *shift)
+/* Applies the shifts that lie after the state, and before this position. */
+static uint64_t corrected(const struct past *p, uint64_t stamp, uint64_t position)
 {
-    p->written = stamp_shifted(shift, p->written);
-    p->seen = stamp_shifted(shift, p->seen);
-    for (uint32_t i = 0; i < PAST_DATABASES; i++)
-        p->flushed[i] = stamp_shifted(shift, p->flushed[i]);
+    for (const struct past *q = p->next_shift; q != NULL && q->position < position;
+         q = q->next_shift)
+        stamp = stamp_shifted(&q->shift, stamp);
+    return stamp;
+}
+
+/* seen: of the owed state before it. */
+static void correct(const struct trial *t, struct past *p, uint64_t seen)
+{
+    const uint64_t *stamps = (const void *)buffer_bytes(&t->node->history.stamps).data;
+    p->written = corrected(p, p->written, UINT64_MAX);
+    p->seen = stamp_greater(corrected(p, p->seen, UINT64_MAX), seen);
+    for (size_t i = p->stamps_at; p->is_owed && p->next_shift != NULL && i < p->stamps_end; i++) {
+        uint64_t stamp = corrected(p, stamps[i], UINT64_MAX);
+        p->written = stamp_greater(p->written, i < p->stored_end ? stamp : 0);
+        p->seen = stamp_greater(p->seen, stamp);
+    }
 }
 
 /* Returns false if the files may or may not have a shift, or end while one is due. */
 static bool correct_times(struct trial *t)
 {
-    bool is_ahead = false;
-    for (size_t i = 0; i < t->count; i++) {
+    bool is_ahead = false, knows_shifts = true;
+    size_t shifted = 0; /* a shift follows so many states */
+    for (size_t i = 0; i < t->count && knows_shifts; i++) {
         const struct past *p = &t->pasts[i];
         bool is_sure = is_in_files(t, p) && !t->files->has_gap;
         if (p->is_owed)
             is_ahead = p->is_ahead || (is_ahead && !is_sure);
         if (!p->is_owed || p->shift.by == 0)
             continue;
-        if (!is_sure)
-            return false;
-        for (size_t k = 0; k < i; k++)
-            correct(&t->pasts[k], &p->shift);
+        knows_shifts = is_sure;
+        while (is_sure && shifted < i)
+            t->pasts[shifted++].next_shift = p;
     }
-    return !is_ahead;
+    uint64_t seen = 0;
+    for (size_t i = 0; i < t->count && shifted > 0; i++) {
+        correct(t, &t->pasts[i], t->pasts[i].is_owed ? seen : 0);
+        seen = t->pasts[i].is_owed ? t->pasts[i].seen : seen;
+    }
+    return knows_shifts && !is_ahead;
 }
 
+/* A later shift can reorder flushes, so this compares the stamps that they had when the flush came. */
 static bool follows_flush(const struct past *p, const struct rewind_flush *flush)
 {
-    for (uint32_t i = 0; i < PAST_DATABASES && flush != NULL; i++) {
-        if ((flush->databases[0] >> i & 1) != 0 && p->flushed[i] >= flush->stamp)
+    if (flush == NULL || p->position >= flush->position)
+        return flush != NULL;
+    for (uint32_t i = 0; i < PAST_DATABASES; i++) {
+        if ((flush->databases[0] >> i & 1) != 0 &&
+            corrected(p, p->flushed[i], flush->position) >= flush->journal_stamp)
             return true;
     }
     return false;
@@ -162,7 +185,7 @@ static void check_cut(struct trial *t, const struct rewind_cut *cut, uint64_t wa
     if (s->plan.parts == PARTS_BANK && bank_sum(replica.store) != 0)
         sim_fail(s, 48, "%s has half of a request (at position %llu)", t->what,
                  (unsigned long long)cut->position);
-    pasts_read(&replica, &t->node->history.unshifted, &result, &records);
+    pasts_read(&replica, &t->node->history.unshifted, &result, &records, NULL);
     find_state(t, &records, cut, least_state(t, wanted_ms, flush), flush);
     s->uses[FEATURE_HISTORY]++;
     buffer_close(&records);

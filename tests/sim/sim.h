@@ -201,6 +201,7 @@ struct sim_history {
     bool was_void; /* the disk was ever damaged or replaced */
     bool chain_has_ended; /* by a failed link or a salvage, and no link has succeeded since */
     struct buffer pasts; /* of struct past */
+    struct buffer stamps; /* of uint64_t, for the pasts that are owed */
     struct vector merged; /* covers all records that any run has given to the journal */
     struct vector vector; /* the node's, in its last state */
     /* What the vector covered before shifts lowered it. These records have stayed, and their requests are whole. */

@@ -6,7 +6,8 @@
 
 #include <errno.h>
 
-#define PEER 77u
+#define PEER    77u
+#define HOUR_MS 3600000u
 
 struct past {
     struct stored t;
@@ -311,4 +312,72 @@ FIXTURE_TEST(rewind_takes_no_shift_for_the_end_of_a_catch_up)
                                 .origin = PEER + 1};
     assert_int_equal(storage_shift(p->t.storage, p->t.now, &shift), 0);
     assert_int_equal(keys_at(p, REWIND_LATEST), 1);
+}
+
+/* The node learns that its clock has been an hour ahead since this time. */
+static void doubt_clock_since(struct past *p, uint64_t ms)
+{
+    p->t.node->replica.clock.due =
+        (struct stamp_shift){.after = stamp_of_wall(ms + 1), .by = stamp_of_wall(HOUR_MS)};
+}
+
+FIXTURE_TEST(rewind_finds_a_due_shift_that_only_the_base_has)
+{
+    struct past *p = *state;
+    uint64_t first = set(p, 0);
+    p->t.now.wall_ms += HOUR_MS;
+    uint64_t second = set(p, 1) - HOUR_MS;
+    doubt_clock_since(p, first);
+    end_batch(p);
+    begin_snapshot(p);
+    stored_settle(&p->t);
+    assert_int_equal(keys_at(p, second + 5000), 2);
+}
+
+FIXTURE_TEST(rewind_applies_no_shift_that_became_obsolete_before_a_snapshot)
+{
+    struct past *p = *state;
+    struct memory_disk history;
+    uint64_t first = set(p, 0);
+    doubt_clock_since(p, first);
+    assert_int_equal(stored_write(&p->t, 1), 0);
+    begin_snapshot(p);
+    memory_disk_init(&history, 1);
+    memory_disk_add(&history, "journal-0000000000000001",
+                    memory_file_bytes(stored_file(&p->t, "journal", 1)));
+    assert_int_equal(stored_write(&p->t, 2), 0);
+    assert_int_equal(storage_write(p->t.storage, p->t.now), 0);
+    p->t.node->replica.clock.due.by = 0;
+    stored_settle(&p->t);
+    p->rewind.history = &history.disk;
+    assert_int_equal(keys_at(p, first + 500), 1);
+    memory_disk_close(&history);
+}
+
+FIXTURE_TEST(rewind_finds_a_flush_that_a_shift_moves_before_an_earlier_one)
+{
+    struct past *p = *state;
+    set(p, 0);
+    flush(p, 0);
+    doubt_clock_since(p, set(p, 1));
+    set(p, 2);
+    flush(p, 0);
+    assert_int_equal(keys_before_flush(p), 2);
+}
+
+FIXTURE_TEST(rewind_dates_a_base_by_a_stamp_that_stays_above_the_moved_ones)
+{
+    struct past *p = *state;
+    uint64_t first = set(p, 0);
+    receive(p, "stays", first + 3000);
+    receive(p, "moves", first + 1000 + HOUR_MS);
+    struct replica *r = &p->t.node->replica;
+    assert_int_equal(vector_advance(&r->vector, PEER, stamp_of_wall(first + 1000 + HOUR_MS)), 0);
+    begin_snapshot(p);
+    stored_settle(&p->t);
+    struct stamp_shift shift = {
+        .after = stamp_of_wall(first + 4000), .by = stamp_of_wall(HOUR_MS), .origin = PEER + 1};
+    assert_int_equal(storage_shift(p->t.storage, p->t.now, &shift), 0);
+    assert_int_equal(keys_at(p, first + 2000), -1);
+    assert_int_equal(keys_at(p, first + 3000), 3);
 }

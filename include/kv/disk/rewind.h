@@ -44,6 +44,8 @@ struct rewind_source {
 /* One FLUSHDB or FLUSHALL. */
 struct rewind_flush {
     uint64_t origin, stamp; /* of its first record */
+    uint64_t position,
+        journal_stamp; /* where its batch begins, and its stamp before later shifts */
     uint64_t databases[4]; /* a bit for each */
     uint64_t ended; /* records that these databases have got since their last flush */
     uint64_t records; /* of the whole chain before it, without flushes */
