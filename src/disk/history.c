@@ -485,8 +485,8 @@ void storage_history_step(struct storage *s, struct moment now)
 {
     struct history_state *h = s->history.state;
     char path[DISK_NAME_BYTES];
-    if (h != NULL && h->due_by != s->replica->clock.due.by) {
-        h->due_by = s->replica->clock.due.by;
+    if (h != NULL && h->due_by != history_due_by(s)) {
+        h->due_by = history_due_by(s);
         history_note_oldest(s);
     }
     if (h == NULL || !(s->history.is_due || s->stopping) || s->history.request.busy ||

@@ -72,6 +72,19 @@ static struct history_sums history_add_up(const struct history_state *h)
     return t;
 }
 
+uint64_t history_due_by(const struct storage *s)
+{
+    return s->marked_due ? s->replica->clock.due.by : 0;
+}
+
+/* A rewind corrects the stamps of a clock that was ahead, also before the node does. The earlier stamps stay. */
+static uint64_t history_corrected_ms(const struct storage *s, uint64_t stamp_ms)
+{
+    uint64_t after = s->replica->clock.due.after;
+    struct stamp_shift due = {.after = after, .by = history_due_by(s), .floor = after};
+    return stamp_wall_ms(stamp_shifted(&due, stamp_of_wall(stamp_ms)));
+}
+
 /* Only the spans after the last gap count. Without a span, a rewind has the files of the data directory. */
 void history_note_oldest(struct storage *s)
 {
@@ -90,9 +103,7 @@ void history_note_oldest(struct storage *s)
     s->history.oldest_ms = s->config.history_ms == 0    ? 0
                            : !has_span && h->chain != 0 ? h->snapshot.stamp_ms
                                                         : oldest_ms;
-    /* A rewind corrects the stamps of a clock that was ahead, also before the node does. */
-    s->history.oldest_ms =
-        stamp_wall_ms(stamp_shifted(&s->replica->clock.due, stamp_of_wall(s->history.oldest_ms)));
+    s->history.oldest_ms = history_corrected_ms(s, s->history.oldest_ms);
 }
 
 /* --- space --------------------------------------------------------------------------------- */
@@ -270,7 +281,8 @@ static void history_note_shortness(struct storage *s, struct moment now)
     s->history.is_short = h->lacks_space && s->config.history_ms != 0;
 }
 
-/* A span is needed until the next one covers the whole period. Before a gap, it is needed for a period after its end. */
+/* A span is needed until the next one covers the whole period. Before a gap, it is needed for a period after its end.
+ * So it is at the end of a chain: the next chain begins with the same old files, but may never get as far. */
 static bool first_span_is_needless(const struct storage *s, struct moment now)
 {
     const struct history_state *h = s->history.state;
@@ -279,10 +291,12 @@ static bool first_span_is_needless(const struct storage *s, struct moment now)
     size_t end = history_span_end(files, count, 0);
     if (s->config.history_ms == 0 || !span_is_usable(files, count, 0))
         return true;
-    if (files[end - 1].is_before_gap && is_a_period_ago(s, files[end - 1].ended_ms, now))
+    bool has_old_end = is_a_period_ago(s, files[end - 1].ended_ms, now);
+    if (files[end - 1].is_before_gap && has_old_end)
         return true;
     if (end < count)
-        return is_a_period_ago(s, files[end].since_ms, now);
+        return is_a_period_ago(s, files[end].since_ms, now) &&
+               (files[end].name.chain == files[0].name.chain || has_old_end);
     return files[0].name.chain != h->chain && is_a_period_ago(s, h->ended_ms, now);
 }
 

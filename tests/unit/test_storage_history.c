@@ -234,7 +234,7 @@ TEST(storage_history_reports_no_future_after_a_clock_that_was_ahead)
     stored_close(&t);
 }
 
-TEST(storage_history_reports_the_range_of_a_due_shift_only_while_it_is_due)
+TEST(storage_history_reports_the_range_of_a_due_shift_only_while_it_is_due_and_marked)
 {
     struct stored t;
     open_with_history(&t, PERIOD_MS);
@@ -243,7 +243,12 @@ TEST(storage_history_reports_the_range_of_a_due_shift_only_while_it_is_due)
     uint64_t oldest_ms = t.storage->history.oldest_ms;
     t.node->replica.clock.due = (struct stamp_shift){.after = 2, .by = stamp_of_wall(5000)};
     storage_step(t.storage, t.now);
+    assert_int_equal(t.storage->history.oldest_ms, oldest_ms);
+    live_for(&t, 1000);
     assert_int_equal(t.storage->history.oldest_ms, oldest_ms - 5000);
+    t.node->replica.clock.due.after = stamp_of_wall(oldest_ms - 1000); /* these stamps stay */
+    live_for(&t, 2000);
+    assert_int_equal(t.storage->history.oldest_ms, oldest_ms - 1000);
     t.node->replica.clock.due = (struct stamp_shift){0};
     storage_step(t.storage, t.now);
     assert_int_equal(t.storage->history.oldest_ms, oldest_ms);
