@@ -201,6 +201,8 @@ static int64_t write_and_note(struct disk *disk, struct disk_file *file, uint64_
 {
     struct sim_node *n = container_of(disk, struct sim_node, disk.memory.disk);
     const struct storage_segment *current = &n->disk.storage->current;
+    if (n->node != NULL)
+        pasts_shifted(n->history.sim, n); /* the tick with the shift can go on to write */
     int64_t written = n->history.write(disk, file, offset, bytes);
     uint64_t position = current->start + current->bytes;
     if (file == current->file || file == n->disk.storage->next)
@@ -250,6 +252,9 @@ void pasts_started(struct sim *s, struct sim_node *n)
 void pasts_shifted(struct sim *s, struct sim_node *n)
 {
     const struct stamp_shift *shift = &n->node->replica.clock.done;
+    if (shift->by == 0 || shift->origin == n->history.shift_origin)
+        return;
+    n->history.shift_origin = shift->origin;
     for (uint32_t i = 0; i < n->history.vector.count; i++) {
         const struct vector_entry *e = &n->history.vector.entries[i];
         uint64_t stamp = e->stamp < shift->after ? e->stamp : shift->after;

@@ -29,7 +29,7 @@ struct past {
 void pasts_open(struct sim *s, struct sim_node *n);
 void pasts_close(struct sim_node *n);
 
-/* The node has started, or moved its stamps. */
+/* The node has started, or may have moved its stamps. */
 void pasts_started(struct sim *s, struct sim_node *n);
 void pasts_shifted(struct sim *s, struct sim_node *n);
 

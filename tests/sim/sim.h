@@ -206,6 +206,7 @@ struct sim_history {
     struct vector vector; /* the node's, in its last state */
     /* What the vector covered before shifts lowered it. These records have stayed, and their requests are whole. */
     struct vector unshifted;
+    uint64_t shift_origin; /* of the last shift that `pasts` has */
     struct buffer files; /* of struct kept_file */
     uint64_t lead_ms,
         earlier_lead_ms; /* of stamps over the clock: the greatest, and of earlier runs */
