@@ -9,9 +9,9 @@
  * run between its sending and its reply, so the sequence respects real time. A wrong LAST_KEY hides nothing, because the
  * model then gives other replies than the clients get.
  *
- * While its client waits, a request may run on several leaders. All of the above then holds for each *run*, and at most one
- * run may count. The reply must be that of the run in the last term. No leader that was elected after the end of a
- * connection may write for it. */
+ * While its client waits, a request may run on several leaders. After a broken link, it may run again on the same one, unless it
+ * has written. All of the above then holds for each *run*, and at most one run may count. The reply must be that of the last run
+ * in the last term. No leader that was elected after the end of a connection may write for it. */
 #include "dialogues.h"
 
 #include "checker.h"
@@ -46,6 +46,8 @@ void history_close(struct history *h)
 /* A deposed leader can run a request after its successor has. A stand-in has no term. */
 static bool is_later(const struct request *a, const struct request *b)
 {
+    if (a->election == b->election)
+        return a->place > b->place;
     return a->term != 0 && b->term != 0 ? a->term > b->term : a->election > b->election;
 }
 
@@ -61,12 +63,16 @@ static uint32_t last_run(const struct history *h, uint32_t number, bool only_wri
     return last;
 }
 
-/* Returns 0 if the request has not run since this election. */
+/* Returns the last run since this election; 0 = there is none. */
 static uint32_t run_since(const struct history *h, uint32_t number, uint32_t election)
 {
-    while (number != 0 && h->requests[number].election != election)
-        number = h->requests[number].next_run;
-    return number;
+    uint32_t last = 0;
+    for (; number != 0; number = h->requests[number].next_run) {
+        const struct request *r = &h->requests[number];
+        if (r->election == election && (last == 0 || is_later(r, &h->requests[last])))
+            last = number;
+    }
+    return last;
 }
 
 static uint32_t add_run(struct history *h, uint32_t number)
@@ -372,13 +378,16 @@ static void run_request(struct sim *s, struct command_call *call,
     struct buffer *out = call->reply->out;
     uint32_t request = request_of(call->session);
     uint32_t number = run_since(h, request, s->leader->nodes[n->index].election);
-    number = number != 0 ? number : add_run(h, request);
+    const struct request *earlier = &h->requests[number];
+    if (number == 0 || (earlier->session != call->session->id && earlier->after == NULL))
+        number = add_run(h, request);
     struct request *r = &h->requests[number];
     if (r->after != NULL || (r->place != 0 && call->served == NULL)) {
         sim_fail(s, 28, "request %u runs twice", request);
         return;
     }
     take_place(s, n, number);
+    r->session = call->session->id;
     struct model model = *history_model(h, r->parent);
     struct model_call modelled = {.model = &model,
                                   .now_ms = call->now.wall_ms,

@@ -70,6 +70,7 @@ struct request {
     uint32_t closed; /* leader_run.elections when its connection was closed; 0 = it was not */
     uint32_t election; /* leader_node.election of the leader that ran it, and … */
     uint64_t term; /* … its term */
+    uint64_t session; /* at that leader. After a broken link, the connection gets another one */
     enum request_state state;
     uint64_t sent_ms;
     uint32_t commands, reply; /* in history.texts: what it sends, and what the model replies */
