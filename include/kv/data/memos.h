@@ -1,5 +1,5 @@
-/* Memos: what an entry of the log says beside its records, so that connections can outlive their leader. They reach the followers and
- * the journal with their entry, and never enter the store. docs/internals/files.md has their bodies.
+/* Memos: what an entry of the log says beside its records, so that connections can outlive their leader. They reach the followers
+ * with their entry. They never enter the store, and stay out of the journal. docs/internals/files.md has their bodies.
  *
  *     offset  bytes
  *          0      1  enum memo_kind
@@ -46,6 +46,12 @@ struct buffer *memos_begin(struct oplog *log, enum memo_kind kind, size_t body_b
 
 /* Notes whose records follow in the entry that is being written. author: 0 = no guest's. */
 void memos_name_author(struct oplog *log, uint64_t author);
+
+/* Names a guest that CLIENT KILL has closed. It counts as an author, and gets no receipt. */
+void memos_name_killed(struct oplog *log, uint64_t guest);
+
+/* True if memos_name_killed() has written one of these memos. */
+bool memos_have_kill(struct bytes memos);
 
 static inline bool memos_have_room(const struct oplog *log, size_t bytes)
 {

@@ -5,7 +5,7 @@
  *     S  state    the promised term (8), config.boot (8), and flags (1): 1 intact, 2 legacy, 4 --fsync always. Since
  *                 format 6: the position of the committed voters (16), the size of the identity (2), the identity, and the
  *                 roster of these voters (roster.h)
- *     E  entry    the bytes of an entry for the tail. A large entry takes several notes
+ *     E  entry    the bytes of an entry for the tail, usually without its memos. A large entry takes several notes
  *     M  merged   a position (16): the node has merged the records of the tail up to there
  *     P  passed   a position (16): the node has got the log up to there as ordinary records
  *     V  void     the tail is void, and the log ends at this position (16)

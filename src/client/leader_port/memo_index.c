@@ -1,6 +1,7 @@
 /* A hash table with chains of offsets into the log. It lives only while tickets come. */
 #include "memo_index.h"
 
+#include "kv/base/check.h"
 #include "kv/base/hash.h"
 #include "kv/client/logged_messages.h"
 #include "kv/data/replica.h"
@@ -45,6 +46,7 @@ static uint32_t *chain_of(struct memo_index *x, uint64_t key)
 
 static struct indexed *item_at(const struct memo_index *x, uint32_t link)
 {
+    CHECK(link > 0 && link <= buffer_size(&x->items) / sizeof(struct indexed));
     return (struct indexed *)(void *)x->items.data + (link - 1);
 }
 
@@ -146,6 +148,12 @@ static struct memo_index *update_index(struct clients *clients)
     return clients->receipts.index;
 }
 
+bool memo_index_update(struct clients *clients)
+{
+    CHECK(clients->replica->log.term != 0);
+    return update_index(clients) != NULL;
+}
+
 /* A position of another cluster has a term that this one does not know. */
 static bool reaches_back(const struct replica *r, struct oplog_position p)
 {
@@ -177,6 +185,9 @@ enum obstacle memo_index_cover(struct clients *clients, struct oplog_position af
 struct memo_search memo_index_search(struct clients *clients, uint64_t key,
                                      struct oplog_position after)
 {
+    const struct memo_index *x = clients->receipts.index;
+    const struct oplog *log = &clients->replica->log;
+    CHECK(x != NULL && x->term == log->term && x->end == log->offset + log->sealed_bytes);
     clients->receipts.work++;
     return (struct memo_search){clients, after, *chain_of(clients->receipts.index, key)};
 }

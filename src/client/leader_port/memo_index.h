@@ -31,7 +31,11 @@ struct memo_search {
  * OBSTACLE_NO_ROOM, OBSTACLE_DOUBT, or OBSTACLE_MESSAGE if it lacks only messages. */
 enum obstacle memo_index_cover(struct clients *clients, struct oplog_position after);
 
-/* The position must be covered. The search finds the memos of sealed entries after it. Some can have other keys. */
+/* Only brings the index of this leader up to date. False if out of memory. */
+bool memo_index_update(struct clients *clients);
+
+/* The index must be up to date. The search finds the memos of sealed entries after the position: all of them if it is covered.
+ * Some can have other keys. */
 struct memo_search memo_index_search(struct clients *clients, uint64_t key,
                                      struct oplog_position after);
 bool memo_index_next(struct memo_search *search, struct memo_match *match);

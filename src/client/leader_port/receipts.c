@@ -2,6 +2,7 @@
 #include "memo_index.h"
 #include "route_internal.h"
 
+#include "kv/base/check.h"
 #include "kv/client/logged_messages.h"
 #include "kv/data/replica_log.h"
 
@@ -158,8 +159,9 @@ void receipts_note_kill(struct session *s, struct moment now)
     if (!replica->request.logged || replica->request.paused || e->is_stalled || e->hides_tail ||
         replica->outbox.blocked)
         return;
-    replica->request.author = s->route->id;
-    (void)replica_extend_entry(replica, now);
+    replica->request.author = 0;
+    if (replica_extend_entry(replica, now) == 0)
+        memos_name_killed(&replica->log, s->route->id);
     replica->request.author = killer;
 }
 
@@ -235,6 +237,7 @@ static void apply_receipts(struct session *s, uint64_t output, struct bytes all,
     const struct receipt *receipts = (const void *)all.data;
     for (size_t i = all.size / sizeof *receipts; i > 0; i--) {
         const struct receipt *next = &receipts[i - 1];
+        CHECK(next->replies.size <= next->point.output);
         found->point = next->point;
         buffer_append(&found->news, next->state);
         s->clients->receipts.work += next->state.size / MEMO_INDEX_WORK_BYTES;
@@ -246,10 +249,10 @@ static void apply_receipts(struct session *s, uint64_t output, struct bytes all,
     }
 }
 
+/* The entry of a kill counts even if the log lacks the memos of other entries, as it does after a start. */
 bool receipts_show_kill(struct clients *clients, const struct ticket *ticket)
 {
-    enum obstacle cover = memo_index_cover(clients, ticket->point.position);
-    if (ticket->id == 0 || (cover != OBSTACLE_NONE && cover != OBSTACLE_MESSAGE))
+    if (ticket->id == 0 || clients->replica->log.term == 0 || !memo_index_update(clients))
         return false;
     struct memo_search search = memo_index_search(clients, ticket->id, ticket->point.position);
     for (struct memo_match m; memo_index_next(&search, &m);) {

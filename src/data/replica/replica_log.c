@@ -3,6 +3,7 @@
 
 #include "kv/base/check.h"
 #include "kv/base/hash.h"
+#include "kv/data/memos.h"
 #include "kv/data/walk.h"
 
 #include <errno.h>
@@ -43,6 +44,27 @@ static void note(struct replica *r, enum note kind, struct bytes value)
             bytes_of(value.data, value.size < PIECE_BYTES_MAX ? value.size : PIECE_BYTES_MAX);
         outbox_append(&r->outbox, &rec);
     }
+}
+
+/* Memos are for a next leader that has kept running, so the journal gets the entry without them. After a start, the entry is not
+ * complete, and leaves its guests in doubt. A killed guest may have nothing to be in doubt about, so such an entry stays whole.
+ * at: where the entry begins in the log. Its head changes for a moment, which saves a copy of its records. */
+static void note_entry(struct replica *r, size_t at)
+{
+    struct buffer *entries = &r->log.entries;
+    struct oplog_entry e;
+    uint8_t own_head[OPLOG_HEAD_BYTES], plain_head[OPLOG_HEAD_BYTES];
+    CHECK(at < r->log.sealed_bytes && oplog_read(bytes_after(buffer_bytes(entries), at), &e));
+    if (!r->outbox.open || e.memos.size == 0 || memos_have_kill(e.memos)) {
+        note(r, NOTE_ENTRY, e.whole);
+        return;
+    }
+    uint8_t *head = entries->data + entries->start + at;
+    memcpy(own_head, head, sizeof own_head);
+    oplog_plain_head(&e, plain_head);
+    memcpy(head, plain_head, sizeof plain_head);
+    note(r, NOTE_ENTRY, bytes_of(head, sizeof plain_head + e.records.size + e.roster.size));
+    memcpy(head, own_head, sizeof own_head);
 }
 
 static void note_position(struct replica *r, enum note kind, struct oplog_position p)
@@ -127,14 +149,17 @@ struct oplog_state replica_log_kept(const struct replica *r)
 int replica_note_log_again(struct replica *r)
 {
     struct oplog *log = &r->log;
-    struct bytes tail = oplog_bytes_from(log, log->offset + log->tail_at);
+    struct oplog_entry e;
     if (!replica_has_log(r))
         return 0;
     int error = set_state(r, log->now.promised, log->is_intact);
-    if (error == 0)
-        error = reserve(r, tail.size);
-    if (error == 0)
-        note(r, NOTE_ENTRY, tail);
+    for (size_t at = log->tail_at;
+         error == 0 && oplog_read(oplog_bytes_from(log, log->offset + at), &e);
+         at += e.whole.size) {
+        error = reserve(r, e.whole.size);
+        if (error == 0)
+            note_entry(r, at);
+    }
     return error;
 }
 
@@ -185,8 +210,10 @@ int replica_seal(struct replica *r)
     if (buffer_size(&log->entries) == log->sealed_bytes)
         return 0;
     int error = reserve(r, oplog_unsealed_bytes(log));
-    if (error == 0)
-        note(r, NOTE_ENTRY, oplog_seal(log));
+    if (error == 0) {
+        size_t size = oplog_seal(log).size;
+        note_entry(r, log->sealed_bytes - size);
+    }
     return error;
 }
 
@@ -230,7 +257,7 @@ int replica_accept(struct replica *r, const struct oplog_entry *e)
     if (error == 0)
         error = oplog_append(log, e);
     if (error == 0)
-        note(r, NOTE_ENTRY, e->whole);
+        note_entry(r, log->sealed_bytes - e->whole.size);
     return error;
 }
 
