@@ -294,15 +294,19 @@ static inline bool is_refused_by_closing(struct command_call *call)
     return !closing_is_idle(&call->clients->closing, call->session) && !closing_allows(call);
 }
 
-/* Receipts reach the journal. ACL, CONFIG and SLOWLOG can show passwords, and the error for an unknown command repeats its words. */
+/* Nodes of 0.5.0 write receipts to their journals. ACL, CONFIG and SLOWLOG can show passwords, and the error for an unknown command
+ * repeats its words. A change of users needs its receipt, so it hides its reply by itself if it must. */
 static inline void hide_secret_reply(const struct command_call *call)
 {
     const struct command *c = call->command;
     if (!call->session->is_guest)
         return;
-    if (c == NULL || (c->flags & COMMAND_ADMIN) != 0 ||
-        (c->subcommands != NULL && strcmp(c->name, "ACL") == 0))
+    if (c == NULL || (c->flags & COMMAND_ADMIN) != 0) {
         call->session->route->receipts.hides = true;
+    } else if (c->subcommands != NULL && strcmp(c->name, "ACL") == 0) {
+        const struct command *row = command_row_of(call);
+        call->session->route->receipts.hides |= row == NULL || (row->flags & COMMAND_REPEATS) == 0;
+    }
 }
 
 enum gate_verdict gate_check(struct command_call *call)

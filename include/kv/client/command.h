@@ -75,7 +75,8 @@ enum command_flag {
     COMMAND_PUBLISHES = 1 << 21, /* waits for the next turn after many messages */
     COMMAND_BLOCKS = 1 << 22, /* may wait for an item: blocking.h. For COMMAND INFO */
     COMMAND_NAME_LAST = 1 << 24, /* the last word names an element; only for prefetching */
-    COMMAND_REPEATS = 1 << 25, /* for admins, but changes only its connection: repeats.h */
+    COMMAND_REPEATS =
+        1 << 25, /* for admins, but changes only its connection or the log: repeats.h */
     COMMAND_DEADLINES = 1 << 26, /* unknown unless command_fields_expire() */
     /* Needs neither the number nor the order of a key's elements: see store_key_waits(). */
     COMMAND_BY_NAME = 1 << 23

@@ -89,16 +89,29 @@ void receipts_tick(struct session *s, struct moment now)
 
 /* --- writing --------------------------------------------------------------------------------- */
 
-/* Finds the end of the output that the receipt must have. Returns its size. */
-static size_t choose_replies(struct route *r, struct bytes pieces[3])
+/* What has gone into the tunnel, what is held back, the session's output, and a pending reply. */
+#define REPLY_PIECES 4u
+
+/* The reply to a change of users waits until the entrance has the entry. The next leader sends it its entries ahead of the reply. */
+static struct bytes final_pending_replies(const struct route *r)
 {
-    size_t left = at_most(output_end(r) - r->receipts.logged, RECEIPT_REPLY_BYTES), size = 0;
+    const struct session *s = r->session;
+    bool is_final = s->job == NULL && !r->receipts.hides && session_awaits_only_entrance(s);
+    return is_final ? buffer_bytes(&s->pending_text) : bytes_of(NULL, 0);
+}
+
+/* Finds the end of the output that the receipt must have. Returns its size. */
+static size_t choose_replies(struct route *r, struct bytes pieces[REPLY_PIECES])
+{
+    pieces[3] = final_pending_replies(r);
+    size_t left = at_most(output_end(r) + pieces[3].size - r->receipts.logged, RECEIPT_REPLY_BYTES),
+           size = 0;
     pieces[0] = last_bytes(buffer_bytes(&r->receipts.sent), untaken_bytes(r->tunnel));
     pieces[1] = buffer_bytes(&r->held);
     pieces[2] = buffer_bytes(&r->session->out);
     if (!memos_have_room(&r->session->clients->replica->log, left))
         left = 0;
-    for (size_t i = 3; i > 0; i--) {
+    for (size_t i = REPLY_PIECES; i > 0; i--) {
         pieces[i - 1] = last_bytes(pieces[i - 1], left - size);
         size += pieces[i - 1].size;
     }
@@ -108,20 +121,25 @@ static size_t choose_replies(struct route *r, struct bytes pieces[3])
 static void write_receipt(struct route *r)
 {
     struct session *s = r->session;
-    struct bytes pieces[3];
+    struct bytes pieces[REPLY_PIECES];
+    CHECK(r->id != 0 && s->clients->replica->log.term != 0);
     receipts_end_read(s);
+    size_t pending_bytes = final_pending_replies(r).size;
     struct checkpoint point = {.input = checkpoints_input(r),
-                               .output = output_end(r),
+                               .output = output_end(r) + pending_bytes,
                                .position = checkpoints_position(s->clients),
                                .state = session_state_number(s),
                                .obstacle = checkpoints_obstacle(r)};
     if (point.obstacle == OBSTACLE_ENDED) /* its output may have a hole */
         return;
+    if (point.obstacle == OBSTACLE_UNFINISHED && pending_bytes > 0)
+        point.obstacle = OBSTACLE_NONE;
     struct bytes news = session_state_public_news(s);
     size_t size = RECEIPT_HEAD_BYTES + news.size + choose_replies(r, pieces);
     struct buffer *out = memos_begin(&s->clients->replica->log, MEMO_RECEIPT, size);
     if (out == NULL)
         return;
+    size_t end = buffer_size(out) + size;
     frame_put_u64(out, r->id);
     checkpoint_put(out, &point);
     frame_put_u32(out, (uint32_t)news.size);
@@ -129,11 +147,12 @@ static void write_receipt(struct route *r)
         buffer_append(out, news);
         session_state_drop_public_news(s);
     }
-    for (size_t i = 0; i < 3; i++) {
+    for (size_t i = 0; i < REPLY_PIECES; i++) {
         if (pieces[i].size > 0)
             buffer_append(out, pieces[i]);
     }
-    r->receipts.logged = point.output;
+    CHECK(buffer_size(out) == end); /* otherwise the next leader would misread all later memos */
+    r->receipts.logged = output_end(r);
 }
 
 /* The receipts get a stamp of their own, so they come after every checkpoint that was made so far. */

@@ -156,6 +156,14 @@ bool session_is_waiting(const struct session *s)
     return session_has_pending(s) || (s->job != NULL && !s->job->reads) || route_is_remote(s);
 }
 
+bool session_awaits_only_entrance(const struct session *s)
+{
+    if (buffer_size(&s->pending) != sizeof(struct pending_reply))
+        return false;
+    const struct command_wait *wait = &first_pending(s)->wait;
+    return wait->at_entrance && wait->peers == 0 && !wait->synced;
+}
+
 void session_limit_pending(struct session *s, uint64_t deadline_mono_ms)
 {
     for (size_t at = s->pending.start; at < s->pending.end; at += sizeof(struct pending_reply)) {

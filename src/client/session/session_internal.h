@@ -92,6 +92,8 @@ void session_promise(struct session *s, uint64_t written, struct command_wait *w
 void session_settle(struct session *s, struct moment now, size_t before,
                     const struct command_wait *wait);
 void session_close_pending(struct session *s);
+/* True if there are pending replies, and they wait only until the entrance has a change of users. Then session.pending_text is final. */
+bool session_awaits_only_entrance(const struct session *s);
 /* Limits how long pending replies may wait, except for --ack-timeout. */
 void session_limit_pending(struct session *s, uint64_t deadline_mono_ms);
 

@@ -380,7 +380,7 @@ static void cmd_acl_help(struct command_call *call)
 static const struct command subcommands_acl[] = {
     {"CAT", cmd_acl_cat, .access = ACCESS_MONITOR, .arity = -2},
     {"DELUSER", cmd_acl_deluser, .access = ACCESS_ADMIN, .arity = -3,
-     .flags = ADMIN | ALL_KEYS | NO_MULTI, .info = "-no_multi"},
+     .flags = ADMIN | ALL_KEYS | NO_MULTI | COMMAND_REPEATS, .info = "-no_multi"},
     {"DRYRUN", cmd_acl_dryrun, .access = ACCESS_ADMIN, .arity = -4, .flags = ADMIN},
     {"GENPASS", cmd_acl_genpass, .access = ACCESS_MONITOR, .arity = -2},
     {"GETUSER", cmd_acl_getuser, .access = ACCESS_ADMIN, .arity = 3, .flags = ADMIN | ALL_KEYS},
@@ -390,7 +390,7 @@ static const struct command subcommands_acl[] = {
     {"LOG", cmd_acl_log, .access = ACCESS_ADMIN, .arity = -2, .flags = ADMIN},
     {"SAVE", cmd_acl_save, .access = ACCESS_ADMIN, .arity = 2, .flags = ADMIN},
     {"SETUSER", cmd_acl_setuser, .access = ACCESS_ADMIN, .arity = -3,
-     .flags = ADMIN | ALL_KEYS | NO_MULTI, .info = "-no_multi"},
+     .flags = ADMIN | ALL_KEYS | NO_MULTI | COMMAND_REPEATS, .info = "-no_multi"},
     {"STORED", cmd_acl_stored, .access = ACCESS_ADMIN, .arity = 2, .flags = ADMIN | ALL_KEYS},
     {"USERS", cmd_acl_users, .access = ACCESS_ADMIN, .arity = 2, .flags = ADMIN},
     {"WHOAMI", cmd_acl_whoami, .access = ACCESS_MONITOR, .arity = 2},

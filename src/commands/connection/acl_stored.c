@@ -98,6 +98,8 @@ static struct user *changed_user(struct command_call *call, const struct stored_
         user_apply(u, commands, call->words + 3, call->word_count - 3, &error))
         return u;
     user_free(u);
+    if (call->session->is_guest) /* the error quotes the rule, which may be a password */
+        call->session->route->receipts.hides = true;
     reply_error(call->reply, "%s",
                 error.is_out_of_memory ? "out of memory" : rule_error_text(&error, text));
     return NULL;
