@@ -160,9 +160,11 @@ static bool database_is_selected(const struct command_call *call)
  * can call no command that harms if it runs twice. Its session has no route. */
 static bool repeat_is_harmless(struct command_call *call)
 {
-    if (!route_repeats(call->session) || command_may_repeat(call))
+    enum obstacle obstacle =
+        route_repeats(call->session) ? command_repeat_obstacle(call) : OBSTACLE_NONE;
+    if (obstacle == OBSTACLE_NONE)
         return true;
-    route_refuse_repeat(call->session, OBSTACLE_REPEAT);
+    route_refuse_repeat(call->session, obstacle);
     return false;
 }
 

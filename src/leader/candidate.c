@@ -2,6 +2,7 @@
 #include "kv/leader/voting.h"
 
 #include "kv/base/check.h"
+#include "kv/leader/bypass.h"
 #include "kv/peer/catch_up.h"
 
 #include <errno.h>
@@ -274,6 +275,7 @@ static void begin_to_lead(struct mesh *mesh, struct moment now)
     struct replica *r = mesh->replica;
     struct roster roster;
     changes_first_roster(mesh, now, &roster);
+    bypass_begin_term(mesh);
     if (replica_lead(r, now, &roster) != 0)
         return;
     e->mode = ELECTION_IN_CLUSTER;

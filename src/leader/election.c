@@ -59,8 +59,11 @@ static void note_leader(struct mesh *mesh, struct moment now, struct link *from)
     struct election *e = &mesh->election;
     struct notices *notices = &mesh->replica->notices;
     const struct member *was = e->leader;
+    const struct member *is = e->began != 0 ? &e->self : from != NULL ? from->member : NULL;
+    if (was != NULL && is != was)
+        absent_subscribers_take(was->receiver);
     e->leader_link = e->began != 0 ? NULL : from;
-    e->leader = e->began != 0 ? &e->self : from != NULL ? from->member : NULL;
+    e->leader = is;
     if (e->leader != NULL)
         leadership_transfer_note_leader(mesh, now);
     if (e->leader == was)
@@ -249,6 +252,7 @@ void election_tick(struct mesh *mesh, struct moment now)
     e->due = e->quorum.is_stale = true;
     election_hurry(mesh);
     beat(mesh, now);
+    absent_subscribers_tick(mesh, now);
     /* A slow client must not delay the next leader for long. A leader that keeps running has time for its tail. */
     bool has_yielded = e->stage == ELECTION_YIELDS && !oplog_has_tail(&mesh->replica->log);
     if ((e->stage == ELECTION_RESIGNS || has_yielded) &&

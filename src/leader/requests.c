@@ -1,11 +1,13 @@
 /* The candidate's end of a link: sends requests, and notes the answers.
  *
  * CANDIDATE: round (8), term (8), merged (16), commits (8), wall clock (8), flags and reach (2), since 0.4.0: rank (4),
- *            since 0.5.0: healthy voters (2)
+ *            since 0.5.0: healthy voters (2), since 0.6.0: the last bypass (16)
  * VOTE:      round (8), number (8), promised (8), kept (8), merged (16), flags (2),
- *            the first time with VOTE_REPORTS: the last leader's clock (8), the voter's vector */
+ *            the first time with VOTE_REPORTS: the last leader's clock (8), the voter's vector,
+ *            and since 0.6.0: the last bypass (16) */
 #include "kv/leader/voting.h"
 
+#include "kv/leader/bypass.h"
 #include "kv/leader/election.h"
 
 /* A spare voter gets its entries in batches: after this time, or at this size. */
@@ -128,6 +130,7 @@ static void ask(struct link *l)
         frame_put_u32(&l->out, q.rank);
     if (l->member->format >= HEALTHY_VOTERS_FORMAT)
         frame_put_u16(&l->out, q.healthy_voters);
+    bypass_put_request(l);
     frame_end(&l->out, begun, FRAME_CANDIDATE);
     l->vote.told = q;
     l->vote.told_mono_ms = l->now.mono_ms;
@@ -165,8 +168,11 @@ static void read_report(struct link *l, struct moment now, struct frame_reader *
 {
     struct election *e = &l->mesh->election;
     uint64_t led_ms = frame_read_u64(payload);
-    if (link_read_vector(l, payload, &l->vote.vector) && link_vector_fits(l, now, &l->vote.vector))
-        e->led_ms = led_ms > e->led_ms ? led_ms : e->led_ms;
+    if (!link_read_vector(l, payload, &l->vote.vector) ||
+        !link_vector_fits(l, now, &l->vote.vector))
+        return;
+    e->led_ms = led_ms > e->led_ms ? led_ms : e->led_ms;
+    bypass_read_report(l, payload);
 }
 
 void link_on_vote(struct link *l, struct moment now, struct frame_reader *payload)

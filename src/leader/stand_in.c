@@ -5,6 +5,8 @@
  * that the stand-in has not merged. */
 #include "kv/leader/voting.h"
 
+#include "kv/leader/bypass.h"
+
 /* The first entry of a term usually repeats the voters. */
 static bool changes_nothing(const struct oplog *log, const struct oplog_entry *e)
 {
@@ -69,6 +71,7 @@ void stand_in_begin(struct mesh *mesh, struct moment now)
     e->began = clock_stamp(&mesh->replica->clock, now);
     e->shown = mesh->replica->log.merged;
     e->is_stalled = e->hides_tail = true;
+    bypass_begin_term(mesh);
     requests_next_round(e, true);
 }
 

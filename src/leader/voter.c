@@ -3,6 +3,7 @@
 #include "kv/leader/voting.h"
 
 #include "kv/data/acl_record.h"
+#include "kv/leader/bypass.h"
 #include "kv/peer/catch_up.h"
 
 /* If the log has waited for a sync for so many times --leader-timeout, the disk counts as failed. Clients then get errors
@@ -158,6 +159,7 @@ void link_on_candidate(struct link *l, struct moment now, struct frame_reader *p
     bool leads = (q.flags & CANDIDATE_LEADS) != 0;
     payload->failed =
         payload->failed || q.round == 0 || ((leads || q.term != 0) && q.term <= OPLOG_TERM_MARK);
+    bypass_read_request(l, &q, payload);
     if (payload->failed)
         return;
     if (q.term != l->candidacy.request.term)
@@ -247,6 +249,7 @@ void voter_answer(struct link *l)
         ((c->told.flags & VOTE_REPORTS) == 0 || a.promised != c->told.promised)) {
         frame_put_u64(&l->out, e->led_ms);
         vector_encode(&l->replica->vector, &l->out);
+        bypass_put_report(l);
     }
     frame_end(&l->out, begun, FRAME_VOTE);
     c->told = a;

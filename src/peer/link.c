@@ -72,8 +72,8 @@ static const struct rule rules[] = {
     {FRAME_FREQUENCIES, TO_RECEIVER, LINKED, 4, STORE_RISEN_BYTES + 3 + RECORD_KEY_BYTES_MAX,
      link_on_frequencies},
     {FRAME_BUSY, BOTH, LINKED, 0, 0, on_busy},
-    {FRAME_CANDIDATE, TO_RECEIVER, LINKED, 50, 56, link_on_candidate},
-    {FRAME_VOTE, TO_SENDER, LINKED, 50, 58 + VECTOR_BYTES_MAX, link_on_vote},
+    {FRAME_CANDIDATE, TO_RECEIVER, LINKED, 50, 72, link_on_candidate},
+    {FRAME_VOTE, TO_SENDER, LINKED, 50, 74 + VECTOR_BYTES_MAX, link_on_vote},
     {FRAME_ENTRIES, BOTH, LINKED, 11, 10 + LINK_FRAME_BYTES, link_on_entries},
     {FRAME_PROFILE, BOTH, LINKED, 58, PROFILE_BYTES_MAX, link_on_profile},
     {FRAME_COMPRESSED, BOTH, LINKED, 4, COMPRESSION_PAYLOAD_BYTES, link_on_compressed},
@@ -222,6 +222,7 @@ void link_dial_refused(struct mesh *mesh, struct address *a, struct moment now, 
 static void leave_election(struct link *l)
 {
     struct election *e = &l->mesh->election;
+    absent_subscribers_take(l);
     e->chosen = e->chosen == l ? NULL : e->chosen;
     e->leader_link = e->leader_link == l ? NULL : e->leader_link;
     e->due = e->quorum.is_stale = true;

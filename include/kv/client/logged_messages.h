@@ -2,7 +2,9 @@
  *
  * The log needs only the messages that a guest gets. But the leader does not know the subscriptions of a guest that is about to
  * resume. So it logs all messages for a while after its election, and after a guest has lost a subscription. Before it leaves
- * out the next one, it notes a gap. */
+ * out the next one, it notes a gap.
+ *
+ * While the log takes no entries, the messages bypass it (bypass.h). */
 #ifndef KV_CLIENT_LOGGED_MESSAGES_H
 #define KV_CLIENT_LOGGED_MESSAGES_H
 
@@ -23,8 +25,6 @@ struct logged_messages {
     uint64_t lost_stamp; /* the end of the log at the last loss */
     uint64_t all_until_mono_ms;
     uint64_t gap_term; /* the log has a gap of this term since it last got all messages */
-    bool has_stalled; /* a leader could publish without the log … */
-    struct oplog_position stalled_at; /* … which then ended here */
     uint64_t expired_mono_ms; /* when this node has last made an event of expiry; 0 = never */
 };
 
@@ -33,7 +33,7 @@ struct logged_message {
     bool lacks_text;
 };
 
-/* Call it before PUBLISH. Replies with an error and returns false if a guest would get no receipt. */
+/* Call it before PUBLISH. Replies with an error and returns false if the next leader could run it again for a guest. */
 bool logged_messages_admit(struct command_call *call);
 
 /* Call it for each message of a request that uses the log. publisher: may be NULL. */

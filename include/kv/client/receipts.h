@@ -18,6 +18,7 @@ struct receipts {
     struct buffer sent; /* the last bytes that have gone into the tunnel */
     bool has_sent; /* since the last tick */
     bool hides; /* the reply to its last command may show a password */
+    bool may_lack_publish; /* its repeated input may have published beside the log: bypass.h */
 };
 
 /* In struct clients. */

@@ -202,6 +202,7 @@ struct link {
     enum refusal refusal; /* the code of the REFUSED that was sent or received */
     bool finishing; /* close it only when its output has been sent */
     bool proven; /* a frame came after the handshake */
+    bool is_of_0_6; /* the other end has this version, or a later one */
     uint64_t origin; /* of the other end's run */
     struct moment now; /* of the last call that passed it */
     struct buffer in; /* an incomplete frame, or frames that wait for checks */

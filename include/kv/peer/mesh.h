@@ -5,6 +5,7 @@
 #include "kv/base/list.h"
 #include "kv/base/moment.h"
 #include "kv/data/store.h"
+#include "kv/peer/absent_subscribers.h"
 #include "kv/peer/expect.h"
 #include "kv/peer/members.h"
 #include "kv/peer/script_copies.h"
@@ -70,6 +71,7 @@ struct mesh {
     struct expiry_sweep sweep;
     struct tombstone_pass pass;
     struct topics topics; /* of this node's clients */
+    struct absent_subscribers absent;
     struct script_copies scripts;
     struct buffer arrived; /* messages from peers for them: messages_read() */
     struct election election;

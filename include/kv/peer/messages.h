@@ -38,7 +38,8 @@ bool messages_send_to(const struct member *member, struct moment now, const stru
 /* Copies a message to mesh->arrived. Returns false if out of memory. */
 bool messages_add_arrived(struct mesh *mesh, const struct message *m);
 
-/* Returns how many clients of the linked peers would get the message. */
+/* Returns how many clients of the linked peers would get the message. Like messages_clients() and messages_topics(), it includes
+ * absent_subscribers.h. */
 uint64_t messages_audience(const struct mesh *mesh, const struct message *m);
 
 /* Tells the peers how many clients of this node have subscribed to the topic now. */

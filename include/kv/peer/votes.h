@@ -198,6 +198,9 @@ struct election {
     uint64_t synced; /* the same for the node's writes outside of the log */
     uint64_t awake_mono_ms; /* when the event loop last ran */
     uint64_t led_ms; /* the latest time by the clock of a leader that this node has heard of */
+    struct oplog_position
+        bypassed; /* the latest end of a log beside which a leader has published */
+    bool knows_bypasses; /* also those from before its start: leader/bypass.c */
     enum election_mode mode;
     uint16_t expect; /* for this node's profile, like the order */
     struct operator_order order; /* of a client of this node, while it runs */

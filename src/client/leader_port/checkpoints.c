@@ -1,6 +1,8 @@
 /* Makes the checkpoints of the sessions that this node runs. */
 #include "route_internal.h"
 
+#include "kv/base/check.h"
+
 struct oplog_position checkpoints_position(const struct clients *clients)
 {
     const struct oplog *log = &clients->replica->log;
@@ -19,6 +21,9 @@ enum obstacle checkpoints_obstacle(const struct route *r)
     const struct session *s = r->session;
     if (s->closing || s->killed || s->failed || s->input_ended)
         return OBSTACLE_ENDED;
+    /* Its position may pass the bypass while such input waits behind a blocked command. */
+    if (r->receipts.may_lack_publish && r->input - buffer_size(&s->in) < r->repeated)
+        return OBSTACLE_DOUBT;
     enum obstacle obstacle = session_state_obstacle(s);
     return obstacle == OBSTACLE_NONE && route_is_in_command(s) ? OBSTACLE_UNFINISHED : obstacle;
 }
@@ -34,6 +39,7 @@ void checkpoints_make(struct route *r, bool is_final)
 {
     struct session *s = r->session;
     struct checkpoint_news *news = &r->checkpoint;
+    CHECK(r->state == ROUTE_LED);
     if (!checkpoints_are_true(r))
         return;
     session_state_write_news(s, news);
@@ -51,6 +57,7 @@ void checkpoints_make(struct route *r, bool is_final)
 void checkpoints_hand_over(struct route *r)
 {
     struct checkpoint_news *next = &r->tunnel->checkpoint;
+    CHECK(r->checkpoint.is_set && r->session->is_guest);
     checkpoint_news_move(next, &r->checkpoint);
     if (buffer_failed(&next->state)) {
         next->is_set = false;

@@ -6,6 +6,7 @@
 #include "kv/base/check.h"
 #include "kv/client/carriers.h"
 #include "kv/data/replica_log.h"
+#include "kv/client/pubsub.h"
 #include "kv/peer/link.h"
 
 struct guest {
@@ -21,6 +22,7 @@ static struct guest *guest_of(struct session *s)
 static void guest_free(struct session *s)
 {
     struct allocator *allocator = s->clients->replica->allocator;
+    pubsub_end(s); /* while the route still shows whether the client may resume */
     session_close(s);
     allocator_free(allocator, guest_of(s));
 }

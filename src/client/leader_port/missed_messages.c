@@ -5,6 +5,7 @@
 #include "kv/client/events.h"
 #include "kv/client/pubsub.h"
 #include "kv/data/replica_log.h"
+#include "kv/leader/bypass.h"
 #include "kv/peer/mesh.h"
 
 #include <stdlib.h>
@@ -148,20 +149,25 @@ static bool replay_unsealed(struct replay *p)
     return is_whole;
 }
 
-/* While nothing can be committed, the clients of the leader itself publish without the log. */
-static bool has_stalled_since(const struct clients *clients, struct oplog_position after)
+static void end_absence(const struct session *s)
 {
-    return clients->mesh->election.hides_tail ||
-           (clients->logged.has_stalled && !oplog_is_before(clients->logged.stalled_at, after));
+    for (enum topic_kind kind = TOPIC_CHANNEL; kind <= TOPIC_SHARD; kind++) {
+        const struct subscription *at = NULL;
+        for (const struct topic *t; (t = pubsub_next(s, kind, &at)) != NULL;)
+            absent_subscribers_subtract(s->clients->mesh, t);
+    }
 }
 
 enum obstacle receipts_resume(struct session *s, struct moment now,
                               const struct receipts_found *found)
 {
     struct replay p = {.session = s, .now = now, .after = found->point.position};
+    bool is_bypassed = bypass_may_follow(s->clients->mesh, p.after);
+    s->route->receipts.may_lack_publish = is_bypassed;
     if (!pubsub_is_subscribed(s))
         return OBSTACLE_NONE;
-    if (has_stalled_since(s->clients, p.after) || may_miss_removals(s, now) ||
+    end_absence(s);
+    if (is_bypassed || s->clients->mesh->election.hides_tail || may_miss_removals(s, now) ||
         memo_index_cover(s->clients, p.after) != OBSTACLE_NONE)
         return OBSTACLE_MESSAGE;
     buffer_init(&p.matches, s->clients->replica->allocator);

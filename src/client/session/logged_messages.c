@@ -4,7 +4,7 @@
 #include "kv/client/clients.h"
 #include "kv/data/memos.h"
 #include "kv/data/replica_log.h"
-#include "kv/peer/link.h"
+#include "kv/leader/bypass.h"
 #include "kv/peer/mesh.h"
 #include "kv/peer/messages.h"
 
@@ -35,6 +35,8 @@ bool logged_messages_admit(struct command_call *call)
         (!r->request.logged && !call->clients->mesh->election.stands_in))
         return true;
     if (!can_extend_log(call->clients) || !r->request.logged) {
+        if (bypass_is_understood(call->clients->mesh))
+            return true;
         if (call->clients->mesh->clock_disagrees)
             command_refuse_over_clock(call);
         else if (!command_refuse_unwritable(call))
@@ -47,12 +49,6 @@ bool logged_messages_admit(struct command_call *call)
     }
     note_publisher(caller != NULL ? caller : call->session);
     return true;
-}
-
-static void note_stall(struct clients *clients)
-{
-    clients->logged.has_stalled = true;
-    clients->logged.stalled_at = clients->replica->log.now.end;
 }
 
 static bool logs_all(const struct clients *clients, struct moment now)
@@ -87,8 +83,8 @@ void logged_messages_add(struct clients *clients, struct moment now, struct sess
     else if (!reaches_guest && logged->gap_term == log->term)
         return;
     if (!can_extend_log(clients) || replica_extend_entry(clients->replica, now) != 0) {
-        note_stall(clients);
-        log->lacks_memos = true; /* the next entry shows it */
+        bypass_note(clients->mesh);
+        log->lacks_memos = true; /* for nodes of 0.5.0 */
         return;
     }
     note_publisher(publisher);
@@ -111,15 +107,11 @@ void logged_messages_note_loss(struct clients *clients)
 void logged_messages_tick(struct clients *clients, struct moment now)
 {
     struct logged_messages *logged = &clients->logged;
-    const struct election *e = &clients->mesh->election;
     if (logged->has_lost_subscription) {
         logged->all_until_mono_ms = now.mono_ms + replica_resume_ms(clients->replica);
         logged->gap_term = 0;
     }
     logged->has_lost_subscription = false;
-    unsigned flags = e->leader_link != NULL ? e->leader_link->candidacy.request.flags : e->flags;
-    if ((flags & CANDIDATE_STALLED) != 0)
-        note_stall(clients);
 }
 
 struct oplog_position logged_messages_read_gap(struct bytes body, uint64_t term)

@@ -96,12 +96,24 @@ int pubsub_subscribe(struct session *s, enum topic_kind kind, struct bytes name)
     return error;
 }
 
+/* True if the session's term is over, or its tunnel is cut. It may then resume at this node. */
+static bool may_come_back(const struct session *s)
+{
+    const struct route *r = s->route;
+    if (r == NULL)
+        return false;
+    return r->began != s->clients->mesh->election.began ||
+           (r->has_checkpoints && r->tunnel->carrier == NULL && !r->tunnel->is_closed);
+}
+
 static void pubsub_remove(struct session *s, struct subscription *subscription)
 {
     struct allocator *allocator = s->clients->replica->allocator;
     struct topic *topic = subscription->topic;
     if (s->is_guest)
         logged_messages_note_loss(s->clients);
+    if (may_come_back(s))
+        absent_subscribers_add(s->clients->mesh, topic);
     HASH_DEL(s->subscriber->all[topic->kind], subscription);
     list_remove(&subscription->of_topic);
     allocator_free(allocator, subscription);

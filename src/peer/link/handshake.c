@@ -26,6 +26,7 @@
 #define HELLO_HAS_REGION 4096u
 #define HELLO_HAS_REALM  8192u
 #define HELLO_FORMAT_7   16384u
+#define HELLO_OF_0_6     32768u /* it is 0.6.0 or later, which has no format of its own */
 #define HELLO_HAS_TAIL                                                                             \
     512u /* its own entry in its vector confirms nothing: mesh_unsettled_stamp() */
 
@@ -59,14 +60,15 @@ void link_send_hello(struct link *l, struct moment now)
     l->distance.hello_mono_ms = now.mono_ms;
     l->searches_told = link_searches(l);
     frame_put_u16(&l->out, FRAME_PROTOCOL_VERSION);
-    frame_put_u16(
-        &l->out,
-        (uint16_t)((l->replica->config.keeps_disk ? HELLO_KEEPS_DISK : 0) |
-                   (l->replica->refilling ? HELLO_REFILLING : 0) |
-                   (l->mesh->is_new ? HELLO_IS_NEW : 0) | (l->searches_told ? HELLO_SEARCHES : 0) |
-                   HELLO_FORMAT_4 | HELLO_FORMAT_5 | HELLO_FORMAT_6 | HELLO_FORMAT_7 |
-                   (has_tail ? HELLO_HAS_TAIL : 0) | (realm != NULL ? HELLO_HAS_REALM : 0) |
-                   (expands ? HELLO_EXPANDS : 0) | (self->region[0] != 0 ? HELLO_HAS_REGION : 0)));
+    frame_put_u16(&l->out,
+                  (uint16_t)((l->replica->config.keeps_disk ? HELLO_KEEPS_DISK : 0) |
+                             (l->replica->refilling ? HELLO_REFILLING : 0) |
+                             (l->mesh->is_new ? HELLO_IS_NEW : 0) |
+                             (l->searches_told ? HELLO_SEARCHES : 0) | HELLO_FORMAT_4 |
+                             HELLO_FORMAT_5 | HELLO_FORMAT_6 | HELLO_FORMAT_7 | HELLO_OF_0_6 |
+                             (has_tail ? HELLO_HAS_TAIL : 0) |
+                             (realm != NULL ? HELLO_HAS_REALM : 0) | (expands ? HELLO_EXPANDS : 0) |
+                             (self->region[0] != 0 ? HELLO_HAS_REGION : 0)));
     frame_put_u64(&l->out, l->replica->origin);
     frame_put_u64(&l->out, now.wall_ms);
     frame_put_u64(&l->out, backlog_floor(&l->replica->backlog));
@@ -294,6 +296,7 @@ static bool handshake_admit(struct link *l, struct moment now, const struct hell
     l->member = m;
     l->origin = h->origin;
     l->floor = h->floor;
+    l->is_of_0_6 = (h->flags & HELLO_OF_0_6) != 0 && (h->flags & HELLO_FORMAT_7) != 0;
     l->compression.is_accepted = (h->flags & HELLO_EXPANDS) != 0;
     l->state = LINK_HOLD;
     l->replica->acks_arrived = l->replica->has_peers = l->replica->marks_first = true;

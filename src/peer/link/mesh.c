@@ -31,6 +31,7 @@ void mesh_init(struct mesh *mesh, struct replica *r)
     list_init(&mesh->links);
     mesh->scripts = (struct script_copies){.allocator = r->allocator};
     topics_init(&mesh->topics, r->allocator, hash_mix(r->config.random_seed, TOPIC_KINDS));
+    topics_init(&mesh->absent.topics, r->allocator, mesh->topics.seed);
     buffer_init(&mesh->arrived, r->allocator);
     list_init(&mesh->tunnels_changed);
     init_election(&mesh->election, r);
@@ -42,6 +43,7 @@ void mesh_close(struct mesh *mesh)
     store_cursor_close(&mesh->pass.cursor);
     members_close(&mesh->members);
     topics_close(&mesh->topics);
+    topics_close(&mesh->absent.topics);
     script_copies_close(&mesh->scripts);
     buffer_close(&mesh->arrived);
 }

@@ -130,14 +130,19 @@ void link_on_subscribers(struct link *l, struct moment now, struct frame_reader 
     payload->failed = payload->failed || kind >= TOPIC_KINDS || payload->rest.size > 0;
     if (payload->failed)
         return;
+    if ((l->candidacy.request.flags & CANDIDATE_LEADS) == 0)
+        absent_subscribers_take(l);
     struct topic *topic = clients > 0 ? topics_add(&l->topics, (enum topic_kind)kind, name)
                                       : topics_find(&l->topics, (enum topic_kind)kind, name);
+    bool has_more = topic != NULL && clients > topic->clients;
     if (topic != NULL && clients == 0)
         topics_remove(&l->topics, topic);
     else if (topic != NULL)
         topic->clients = clients;
     else if (clients > 0)
         link_fail(l, "out of memory");
+    if (has_more)
+        absent_subscribers_note_more(l, topic);
     if (l->topics.bytes > TOPICS_BYTES_MAX)
         link_fail(l, "its clients have subscribed to too many channels");
 }
@@ -193,10 +198,16 @@ static bool was_heard_lately(const struct link *l)
     return l != NULL && l->now.mono_ms < l->heard_mono_ms + l->replica->config.leader_timeout_ms;
 }
 
-/* The subscribers of a frozen leader have gone to the next one, long before its links end. */
-static const struct topics *topics_of_member(const struct mesh *mesh, uint32_t index)
+/* index: of a member, or members.count for the absent subscribers, which count at the leader. NULL if none count. The subscribers of
+ * a frozen leader have gone to the next one, long before its links end. */
+static const struct topics *topics_elsewhere(const struct mesh *mesh, uint32_t index)
 {
+    bool leads = mesh->election.began != 0;
+    if (index == mesh->members.count)
+        return leads ? &mesh->absent.topics : NULL;
     const struct member *m = mesh->members.list[index];
+    if (leads && m == mesh->absent.member)
+        return NULL;
     bool is_frozen = mesh->election.self.leader_port != 0 && !was_heard_lately(m->receiver) &&
                      !was_heard_lately(m->sender);
     return m->receiver == NULL || is_frozen ? NULL : &m->receiver->topics;
@@ -205,8 +216,8 @@ static const struct topics *topics_of_member(const struct mesh *mesh, uint32_t i
 uint64_t messages_clients(const struct mesh *mesh, enum topic_kind kind, struct bytes name)
 {
     uint64_t clients = 0;
-    for (uint32_t i = 0; i < mesh->members.count; i++) {
-        const struct topics *theirs = topics_of_member(mesh, i);
+    for (uint32_t i = 0; i <= mesh->members.count; i++) {
+        const struct topics *theirs = topics_elsewhere(mesh, i);
         const struct topic *topic = theirs == NULL ? NULL : topics_find(theirs, kind, name);
         clients += topic == NULL ? 0 : topic->clients;
     }
@@ -216,8 +227,8 @@ uint64_t messages_clients(const struct mesh *mesh, enum topic_kind kind, struct 
 uint64_t messages_audience(const struct mesh *mesh, const struct message *m)
 {
     uint64_t clients = 0;
-    for (uint32_t i = 0; i < mesh->members.count; i++) {
-        const struct topics *theirs = topics_of_member(mesh, i);
+    for (uint32_t i = 0; i <= mesh->members.count; i++) {
+        const struct topics *theirs = topics_elsewhere(mesh, i);
         clients += theirs == NULL ? 0 : topics_audience(theirs, m->kind, m->channel);
     }
     return clients;
@@ -228,7 +239,7 @@ static bool is_named_before(const struct mesh *mesh, const struct topic *topic, 
 {
     bool found = topics_find(&mesh->topics, topic->kind, topic_name(topic)) != NULL;
     for (uint32_t i = 0; i < end && !found; i++) {
-        const struct topics *theirs = topics_of_member(mesh, i);
+        const struct topics *theirs = topics_elsewhere(mesh, i);
         found = theirs != NULL && topics_find(theirs, topic->kind, topic_name(topic)) != NULL;
     }
     return found;
@@ -244,8 +255,8 @@ void messages_topics(const struct mesh *mesh, enum topic_kind kind, struct buffe
 {
     for (const struct topic *t = mesh->topics.all[kind]; t != NULL; t = t->hh.next)
         append_name(names, t);
-    for (uint32_t i = 0; i < mesh->members.count; i++) {
-        const struct topics *theirs = topics_of_member(mesh, i);
+    for (uint32_t i = 0; i <= mesh->members.count; i++) {
+        const struct topics *theirs = topics_elsewhere(mesh, i);
         for (const struct topic *t = theirs == NULL ? NULL : theirs->all[kind]; t != NULL;
              t = t->hh.next) {
             if (!is_named_before(mesh, t, i))

@@ -1,0 +1,34 @@
+/* Bypasses: messages that a leader has published beside its log, as it must while disks are full. The log then shows neither what
+ * a subscriber has missed, nor whether a PUBLISH has run. */
+#ifndef KV_LEADER_BYPASS_H
+#define KV_LEADER_BYPASS_H
+
+#include "kv/data/oplog.h"
+
+struct frame_reader;
+struct link;
+struct mesh;
+struct vote_request;
+
+/* Call it when this leader publishes beside its log, and before it asks for the confirmation of the message. */
+void bypass_note(struct mesh *mesh);
+
+/* True if all linked nodes would learn of a bypass. An older one could run a guest's PUBLISH again. */
+bool bypass_is_understood(const struct mesh *mesh);
+
+/* For a leader: true if a message may have bypassed the log at this position, or later. */
+bool bypass_may_follow(const struct mesh *mesh, struct oplog_position at);
+
+/* --- for the election --- */
+
+/* Call it when this node begins to lead, or to stand in. */
+void bypass_begin_term(struct mesh *mesh);
+
+/* Write and read the last field of a request, and of a report. */
+void bypass_put_request(struct link *l);
+void bypass_put_report(struct link *l);
+void bypass_read_request(struct link *l, const struct vote_request *q,
+                         struct frame_reader *payload);
+void bypass_read_report(struct link *l, struct frame_reader *payload);
+
+#endif
