@@ -12,6 +12,7 @@ add_library(sim STATIC bank.c bank_audit.c evictions.c excuses.c lives.c visits.
                        dialogue_checks.c dialogue_excuses.c dialogue_requests.c dialogues.c failover_stories.c gateways.c
                        leader.c leader_callers.c leader_history.c leader_limits.c leader_local.c leader_model.c
                        leader_operator.c leader_requests.c leader_stories.c leader_voters.c member_stories.c
+                       memo_stories.c
                        operator_chance.c operator_steps.c operator_stories.c round_trip_stories.c
                        messages.c mixed.c names.c network.c parts.c parts_applications.c parts_excuses.c
                        parts_commands.c parts_order.c parts_writes.c run.c shrink.c stories.c users.c workload.c world.c)

@@ -118,6 +118,19 @@ static void hear(struct sim *s, struct dialogue *d, struct bytes text)
     check_none_missed(s, d, number);
 }
 
+/* A subscriber that must stay gets the message, also if it has not resumed yet. */
+static void check_audience(struct sim *s, uint32_t number, uint64_t audience)
+{
+    struct dialogues *all = dialogues_of(s);
+    note_published(all, number);
+    for (uint32_t seat = 0; seat < ALL_SEATS && audience == 0; seat++) {
+        const struct dialogue *d = all->seats[seat];
+        if (d != NULL && d->must_stay && d->subscribed_beat != 0 &&
+            d->subscribed_beat < all->messages[number].sent_beat)
+            sim_fail(s, 52, "PUBLISH of message %u does not count dialogue %u", number, d->number);
+    }
+}
+
 static void note_pushed(struct dialogues *all, struct queued_job *job)
 {
     all->all[job->consumer]->jobs_pushed += !job->is_pushed;
@@ -199,7 +212,7 @@ static void learn(struct sim *s, struct dialogue *d, const struct awaited_reply 
     else if (a->kind == AWAITS_POP)
         check_pop(s, d, a, r);
     else if (a->kind == AWAITS_PUBLISH)
-        note_published(all, a->subject);
+        check_audience(s, a->subject, number);
     else if (a->kind == AWAITS_SUBSCRIBE)
         d->subscribed_beat = ++all->beat;
     else if (a->kind == AWAITS_LOGIN)
@@ -283,6 +296,16 @@ static void check_writer(struct sim *s, struct dialogue *d, const struct command
         sim_fail(s, 53, "the next leader takes dialogue %u with its old password", d->number);
 }
 
+/* A deposed leader can run it late, but that has no effect. */
+static void check_publish(struct sim *s, const struct command_call *call)
+{
+    const struct dialogues *all = dialogues_of(s);
+    uint64_t number = number_after(call->words[2], "");
+    if (number < all->message_count && all->messages[number].known_beat != 0 &&
+        call->replica->log.term == greatest_term(s))
+        sim_fail(s, 53, "message %u is published again", (uint32_t)number);
+}
+
 void dialogues_check_run(struct sim *s, const struct command_call *call)
 {
     struct dialogues *all = dialogues_of(s);
@@ -292,6 +315,9 @@ void dialogues_check_run(struct sim *s, const struct command_call *call)
     uint64_t outside = number_after(call->words[call->word_count - 1], "nowhere:");
     if (writer <= all->count)
         check_writer(s, all->all[writer], call);
+    if (bytes_equal(call->words[0], bytes_text("PUBLISH")) &&
+        bytes_equal(call->words[1], bytes_text("talk")))
+        check_publish(s, call);
     if (outside >= all->outside_count)
         return;
     if (all->has_acted[outside])

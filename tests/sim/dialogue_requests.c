@@ -20,9 +20,9 @@
 /* A leader that takes no writes refuses only these. Like Redis, it refuses PING, so that health checks notice. */
 static bool is_refusable(const char *text)
 {
-    static const char *const BEGINNINGS[] = {"APPEND", "MULTI",       "EVAL",       "LPUSH",
-                                             "BRPOP",  "XADD",        "SETBIT",     "PUBLISH",
-                                             "PING",   "ACL SETUSER", "ACL DELUSER"};
+    static const char *const BEGINNINGS[] = {"APPEND",      "MULTI",      "EVAL",   "LPUSH",
+                                             "BRPOP",       "XADD",       "SETBIT", "PING",
+                                             "ACL SETUSER", "ACL DELUSER"};
     for (size_t i = 0; i < sizeof BEGINNINGS / sizeof BEGINNINGS[0]; i++) {
         if (strncmp(text, BEGINNINGS[i], strlen(BEGINNINGS[i])) == 0)
             return true;
@@ -33,7 +33,8 @@ static bool is_refusable(const char *text)
 static void note_sent(const struct sim *s, struct dialogue *d, const char *text)
 {
     d->sent.first_ms = d->sent.first_ms != 0 ? d->sent.first_ms : s->now_ms;
-    d->sent.is_refusable = is_refusable(text);
+    d->sent.is_refusable = is_refusable(text) || (s->leader->upgrades_6 &&
+                                                  strncmp(text, "PUBLISH", strlen("PUBLISH")) == 0);
     d->sent.names_diary = strstr(text, "diary") != NULL;
 }
 
@@ -107,6 +108,17 @@ static void await_nil(struct sim *s, struct dialogue *d, char type)
         await_text(s, d, "_\r\n");
     else
         await_text(s, d, "%c-1\r\n", type);
+}
+
+void dialogue_say(struct sim *s, struct dialogue *d, const char *commands, const char *reply)
+{
+    say(s, d, "%s", commands);
+    for (const char *end = strchr(commands, ';'); end != NULL; end = strchr(end + 1, ';'))
+        await(s, d, AWAITS_ANY, 0);
+    if (reply != NULL)
+        await_bytes(s, d, bytes_text(reply));
+    else
+        await(s, d, AWAITS_ANY, 0);
 }
 
 /* --- the diary ------------------------------------------------------------------------------- */

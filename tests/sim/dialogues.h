@@ -216,6 +216,8 @@ void dialogue_serve(struct sim *s, struct dialogue *d);
 /* dialogue_requests.c */
 /* Appends a request to d->unsent. If it is not possible just now, a simpler one. */
 void dialogue_ask(struct sim *s, struct dialogue *d, enum ask ask);
+/* Appends commands of a story, parted by ';'. reply: to the last one. The others, and NULL, accept all but errors and numbers. */
+void dialogue_say(struct sim *s, struct dialogue *d, const char *commands, const char *reply);
 enum ask dialogue_draw(struct sim *s, uint32_t asks);
 
 /* dialogue_checks.c */
@@ -236,6 +238,11 @@ unsigned dialogue_excuses(const struct sim *s, const struct dialogue *d,
                           const struct awaited_reply *a, struct bytes error);
 /* Call it when the dialogue closes, while it still has its awaited replies. */
 void dialogue_note_unanswered(struct dialogues *all, struct dialogue *d);
+
+/* memo_stories.c */
+#define MEMO_SEED 44u /* of FAILOVER_SEEDS: its first story */
+/* Returns NULL behind the last one. */
+const struct operator_story *memo_story_at(uint64_t place);
 
 /* gateways.c */
 void gateways_open(struct sim *s);

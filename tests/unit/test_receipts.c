@@ -220,11 +220,12 @@ PAIR_TEST(3, receipts_have_no_reply_that_may_show_a_password)
     visitor_ask(&v, "AUHT swordfish\nINCR n\n");
     visitor_ask(&v, "MULTI\nCONFIG GET maxmemory\nACL WHOAMI\nINCR n\nEXEC\n");
     visitor_ask(&v, "ACL USERS\n");
+    visitor_ask(&v, "ACL SETUSER app swordfish\nINCR n\n");
     visitor_ask(&v, "ECHO harmless\nINCR n\n");
     const struct oplog *log = log_of(p, NEXT);
     assert_true(log_contains(log, "harmless"));
     assert_false(log_contains(log, "AUHT") || log_contains(log, "maxmemory") ||
-                 log_contains(log, "default"));
+                 log_contains(log, "default") || log_contains(log, "swordfish"));
     session_close(&v.session);
 }
 
@@ -462,6 +463,25 @@ PAIR_TEST(3, missed_messages_come_for_each_pattern_and_a_guest_publishes_once)
     session_close(&v.session);
 }
 
+PAIR_TEST(3, absent_subscribers_count_only_while_they_can_resume)
+{
+    struct visitor v;
+    struct pair *p = begin_with_subscriber(state, &v, "PING\n");
+    session_close(&v.session);
+    assert_true(visitor_open(&v, p, OLD));
+    visitor_ask(&v, "SUBSCRIBE a\n");
+    pair_reset(p, OLD, NEXT);
+    pair_cut(p, OLD, NEXT);
+    pair_cut(p, OLD, ENTRANCE);
+    session_close(&v.session);
+    fail_over(p);
+    assert_true(visitor_open(&v, p, NEXT));
+    assert_string_equal(visitor_ask(&v, "PUBLISH a 1\n"), "1\n");
+    pair_run(p, replica_resume_ms(&p->nodes[NEXT].node->replica) + NODE_TICK_MS);
+    assert_string_equal(visitor_ask(&v, "PUBLISH a 2\n"), "0\n");
+    session_close(&v.session);
+}
+
 PAIR_TEST(3, missed_messages_do_not_come_again_from_the_old_leader)
 {
     struct visitor v;
@@ -548,7 +568,7 @@ PAIR_TEST(3, missed_messages_close_a_subscriber_of_expiries_but_not_one_of_other
     session_close(&other.session);
 }
 
-PAIR_TEST(3, publish_of_a_guest_needs_the_log_and_that_of_other_clients_does_not)
+PAIR_TEST(3, publish_of_a_guest_needs_the_log_beside_a_node_of_0_5_and_that_of_others_does_not)
 {
     struct visitor v, own;
     struct pair *p = begin_with_guest(state, &v);
@@ -556,6 +576,7 @@ PAIR_TEST(3, publish_of_a_guest_needs_the_log_and_that_of_other_clients_does_not
     assert_true(visitor_open(&own, p, OLD));
     uint64_t last = log_of(p, OLD)->last;
     e->is_stalled = true;
+    pair_link(p, OLD, NEXT, LINK_SENDER)->is_of_0_6 = false;
     session_read(&own.session, pair_now(p, OLD), bytes_text("PUBLISH a 1\n"));
     session_read(&v.session, pair_now(p, ENTRANCE), bytes_text("PUBLISH a 2\n"));
     pair_deliver(p);

@@ -75,8 +75,7 @@ def test_connections_outlive_the_leader(kv, fault):
             counter.conn.close()
         with gateway.client() as producer:
             producer.value("SELECT", 2)
-            assert producer.value("LPUSH", "jobs", "job") == 1
-            producer.value("PUBLISH", "news", "hello")  # the count can include the subscriber of a frozen node
+            assert (producer.value("LPUSH", "jobs", "job"), producer.value("PUBLISH", "news", "hello")) == (1, 1)
         assert worker.reply().plain() == [b"jobs", b"job"]
         assert listener.reply().plain() == [b"message", b"news", b"hello"]
     gateway.wait_log(r"lost their leader: \d+ resumed, 0 closed")

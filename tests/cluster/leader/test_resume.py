@@ -73,7 +73,7 @@ def test_a_connection_keeps_its_state_from_leader_to_leader(kv):
             assert all(conn.ask("GET", "other").raw.startswith(b"-NOPERM") for conn in conns)
             with connect(target) as new:
                 assert new.value("CLIENT", "ID") not in [int(state["id"]) for state in before]
-                new.value("PUBLISH", "news", count)
+                assert new.value("PUBLISH", "news", count) == 3
             assert [one.reply().plain() for one in listeners] == [[b"pmessage", b"new?", b"news", b"%d" % count]] * 3
     assert resume_counts(cluster) == {"resumed": 18}
     cluster[0].wait_log(r"client connections that had lost their leader: \d resumed, 0 closed$")

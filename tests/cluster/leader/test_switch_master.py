@@ -58,7 +58,7 @@ def test_each_subscriber_gets_the_news_in_its_own_form_and_then_the_end(kv):
         assert (reply.kind, reply.plain()) == (">", [b"message", b"+switch-master", switch(old, new)])
         assert pattern.reply().plain()[:3] == [b"pmessage", b"+slave", b"+slave"]
         assert [conn.rest() for conn in (plain, pushed, pattern)] == [b""] * 3
-        gone.value("PUBLISH", "news", "next")
+        assert gone.value("PUBLISH", "news", "next") == 1
         assert other.reply().plain() == [b"message", b"news", b"next"]
 
 
