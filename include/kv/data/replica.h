@@ -77,6 +77,8 @@ struct replica_request {
     uint64_t write_before; /* `last_write` before that */
 };
 
+#define REPLICA_UNLOGGED_STAMPS 1024u
+
 struct replica {
     struct node_config config;
     uint64_t origin; /* of this run; all its writes get it */
@@ -112,6 +114,7 @@ struct replica {
     struct key_changes changes; /* hears of every key that changes */
     struct wrong_port wrong_port;
     struct eviction eviction;
+    uint64_t unlogged_stamps[REPLICA_UNLOGGED_STAMPS]; /* see replica_unlogged_stamp() */
 
     uint64_t memory_refused_mono_ms; /* when max_memory last refused a write; 0 = never */
     uint64_t memory_refused_bytes; /* how much that write would have needed */
@@ -286,6 +289,9 @@ int replica_receive(struct replica *r, const struct record *rec);
 /* Like replica_receive(), but for a scrub that fetches missing records: if the key has a live
  * record, merges the new one even if the vector covers it. */
 int replica_repair(struct replica *r, const struct record *rec);
+
+/* Returns an upper bound for the stamps of the key's changes that were not in the log, whichever node has made them. */
+uint64_t replica_unlogged_stamp(const struct replica *r, uint8_t database, struct bytes key);
 
 /* Like store_merge(), but also appends the record to the outbox if it wins. The bytes must not
  * point into the store. Can also return -ENOSPC. */

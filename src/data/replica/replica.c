@@ -3,6 +3,7 @@
 
 #include "kv/base/check.h"
 #include "kv/data/cluster_records.h"
+#include "kv/data/deadlines.h"
 #include "kv/data/headroom.h"
 #include "kv/data/memos.h"
 #include "kv/data/rdb_origin.h"
@@ -72,6 +73,22 @@ unsigned replica_refusals(const struct replica *r, struct moment now)
     return (r->outbox.blocked ? REPLICA_DISK_FAILS : 0) | (full ? REPLICA_MEMORY_FULL : 0);
 }
 
+/* --- changes outside the log --------------------------------------------------------------- */
+
+/* Only a leader asks for them, so a node without a leader port need not hash the key. */
+static inline void note_unlogged(struct replica *r, const struct record *rec)
+{
+    if (r->config.leader_port == 0 || oplog_is_term(rec->origin) || record_frees_field(rec))
+        return;
+    size_t index = record_hash(rec->database, rec->key) % REPLICA_UNLOGGED_STAMPS;
+    r->unlogged_stamps[index] = stamp_greater(r->unlogged_stamps[index], rec->stamp);
+}
+
+uint64_t replica_unlogged_stamp(const struct replica *r, uint8_t database, struct bytes key)
+{
+    return r->unlogged_stamps[record_hash(database, key) % REPLICA_UNLOGGED_STAMPS];
+}
+
 /* --- the disk ------------------------------------------------------------------------------ */
 
 int replica_replay(struct store *s, const struct record *rec)
@@ -87,6 +104,7 @@ int replica_restore_record(struct replica *r, const struct record *rec)
     int outcome = replica_replay(r->store, rec);
     if (outcome < 0)
         return outcome;
+    note_unlogged(r, rec);
     changes_report(&r->changes, CHANGE_WRITTEN, rec);
     stamp_observe(&r->clock.stamps, rec->stamp);
     return 0;
@@ -211,6 +229,7 @@ __attribute__((always_inline)) static inline int merge(struct replica *r, const 
         walks_note(r, rec);
     if (r->log.term != 0 && rec->origin != r->log.noted_term)
         oplog_note_beside_tail(&r->log, rec);
+    note_unlogged(r, rec);
     changes_report(&r->changes, CHANGE_WRITTEN, rec);
     return outcome;
 }
