@@ -12,11 +12,24 @@
 struct guest {
     struct session session;
     size_t sending_bytes; /* the part of session.unsent that is in the tunnel */
+    uint64_t input,
+        output; /* the offsets of the tunnel's next bytes; only for guest_is_in_step() */
 };
 
 static struct guest *guest_of(struct session *s)
 {
     return container_of(s, struct guest, session);
+}
+
+/* True if the route's offsets, from which checkpoints and receipts are made, agree with the bytes that have passed the tunnel. */
+static bool guest_is_in_step(struct session *s)
+{
+    const struct route *r = s->route;
+    const struct guest *guest = guest_of(s);
+    if (r->state != ROUTE_LED || s->closing || s->failed)
+        return true;
+    return r->input == guest->input + r->skips &&
+           r->output == guest->output + buffer_size(&r->held);
 }
 
 static void guest_free(struct session *s)
@@ -61,6 +74,8 @@ static struct session *guest_open(struct clients *clients, struct tunnel *t, str
         tunnel_release(t);
         return NULL;
     }
+    guest->input = ticket.point.input;
+    guest->output = ticket.output;
     struct session *s = &guest->session;
     session_init(s, clients);
     s->is_guest = true;
@@ -101,9 +116,11 @@ static void guest_read(struct session *s, struct moment now)
     if (r->state == ROUTE_RESUMES)
         return;
     if (guest_can_read(s)) {
+        CHECK(guest_is_in_step(s));
         CHECK(r->skips == 0 || (r->commands == 0 && buffer_size(&s->in) == 0));
         size_t skipped = r->skips < buffer_size(&t->in) ? (size_t)r->skips : buffer_size(&t->in);
         r->skips -= skipped;
+        guest_of(s)->input += buffer_size(&t->in);
         session_read(s, now, bytes_after(buffer_bytes(&t->in), skipped));
         tunnel_take(t);
     }
@@ -114,6 +131,7 @@ static void guest_read(struct session *s, struct moment now)
 static void guest_note_sent(struct session *s)
 {
     size_t left = buffer_size(&s->route->tunnel->out);
+    CHECK(left <= guest_of(s)->sending_bytes);
     s->unsent -= guest_of(s)->sending_bytes - left;
     guest_of(s)->sending_bytes = left;
 }
@@ -163,13 +181,16 @@ void guest_send(struct session *s, struct buffer *out)
     struct tunnel *t = s->route->tunnel;
     guest_note_sent(s);
     if (out != NULL && buffer_size(out) > 0) {
+        CHECK(buffer_size(&t->out) == 0);
         s->clients->replica->counters.client_bytes_sent += buffer_size(out);
         if (s->route->has_checkpoints)
             receipts_note_sent(s, buffer_bytes(out));
         s->unsent += buffer_size(out);
         s->unsent_capacity = out->capacity;
         guest_of(s)->sending_bytes = buffer_size(out);
+        guest_of(s)->output += buffer_size(out);
         buffer_move(&t->out, out);
+        CHECK(guest_is_in_step(s));
         t->awaits_room = true;
         tunnel_send(t);
     }
