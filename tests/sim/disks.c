@@ -381,14 +381,30 @@ void disk_damage_text(struct sim *s, struct sim_node *n, const char *text)
     leader_disk_void(s, n);
 }
 
-/* A node that has heard of the last run before the damage must repair the disk without the operator. But if the disk names
- * neither this run nor a record, a peer without data looks the same as one that has started empty. */
+static bool knows_a_writer(const struct replica *peer, struct store *remains)
+{
+    struct store_cursor c;
+    struct record rec;
+    uint32_t work = 0;
+    bool knows = false;
+    store_pass_begin(&c, remains, STORE_RECORDS, 0, STORE_PARTITIONS);
+    while (!knows && store_pass_next(&c, &work, UINT32_MAX, &rec))
+        knows = vector_get(&peer->vector, rec.origin) != 0;
+    store_cursor_close(&c);
+    return knows;
+}
+
+/* True if the peer must repair the disk without the operator. It is not enough that the peer has heard of the last run: its
+ * vector names a run from the first frame of the stream, even if no delta has brought the older data. */
 static bool must_repair(const struct replica *peer, const struct sim_node *n)
 {
     const struct replica *r = &n->node->replica;
-    bool is_known = r->has_remains || vector_get(r->before_damage, n->disk.harmed_origin) != 0;
-    return vector_get(&peer->vector, n->disk.harmed_origin) != 0 &&
-           (is_known || !store_is_empty(peer->store));
+    uint64_t last_run = n->disk.harmed_origin;
+    if (vector_get(&peer->vector, last_run) != 0 &&
+        (vector_get(r->before_damage, last_run) != 0 ||
+         (!r->has_remains && !store_is_empty(peer->store))))
+        return true;
+    return peer != r && knows_a_writer(peer, r->store);
 }
 
 void disk_salvage(struct sim *s, struct sim_node *n)
