@@ -310,6 +310,18 @@ static void move_stamps(struct node *n, struct moment now)
                (lead_ms + 500) / 1000, moved);
 }
 
+/* If the stamps of all nodes lead alike, none move. The node must still show what its wrong clock has hidden. */
+static void take_back_sweep(struct node *n, struct moment now)
+{
+    struct replica *r = &n->replica;
+    uint64_t sure_ms = now.wall_ms + r->config.max_clock_drift_ms;
+    if (store_swept_until_ms(r->store) <= sure_ms || !clocks_confirm_correction(&n->mesh, now) ||
+        !replica_take_store(r))
+        return;
+    store_take_back_sweep(r->store, sure_ms);
+    tracking_drop_all(&n->clients.tracking);
+}
+
 static void release_overdue(struct node *n, struct moment now)
 {
     list_for_each (item, &n->clients.waiting) {
@@ -360,6 +372,8 @@ static void tick(struct node *n, struct moment now)
     catch_up_tick(&n->mesh, now);
     if (clocks_check(&n->mesh, now))
         move_stamps(n, now);
+    else
+        take_back_sweep(n, now);
     mesh_forget_absent(&n->mesh, now);
     if (n->mesh.settings_noted != n->mesh.settings.generation)
         follow_settings(n);

@@ -392,6 +392,69 @@ TEST(node_lets_nothing_expire_for_good_by_a_clock_that_peers_object_to)
     pair_close(&p);
 }
 
+/* The stamps of all nodes then lead alike, so none move. */
+TEST(node_shows_again_what_its_wrong_clock_has_hidden_though_no_stamps_move)
+{
+    struct pair p;
+    pair_open(&p, 3);
+    pair_start_all(&p);
+    pair_run(&p, 3000);
+    pair_command(&p, 0, "RPUSH list a\nEXPIRE list 600\nINCR count\nEXPIRE count 600");
+    pair_command(&p, 0, "HSETEX fields EX 600 FIELDS 1 f v\nSETEX text 600 v");
+    pair_command(&p, 0, "SADD gone m\nEXPIRE gone 2");
+    pair_run(&p, 1000);
+    uint64_t origin = p.nodes[1].node->replica.origin;
+    pair_cut(&p, 0, 2);
+    pair_cut(&p, 1, 2);
+    p.nodes[0].clock_ahead_ms = p.nodes[1].clock_ahead_ms = HOUR_MS;
+    pair_run(&p, 20000);
+    p.nodes[2].clock_ahead_ms = HOUR_MS; /* too short for its sweep */
+    pair_run(&p, 200);
+    assert_string_equal(pair_command(&p, 1, "DBSIZE"), "0");
+    for (uint32_t i = 0; i < 3; i++)
+        p.nodes[i].clock_ahead_ms = 0;
+    pair_heal(&p, 0, 2);
+    pair_heal(&p, 1, 2);
+    pair_run(&p, CLOCK_SETTLED_UNSURE_MS + 15000);
+    assert_true(p.nodes[1].node->replica.origin == origin);
+    for (uint32_t i = 0; i < 3; i++) {
+        assert_string_equal(pair_command(&p, i, "LLEN list\nGET count\nHGET fields f\nGET text"),
+                            "1\n1\nv\nv");
+        assert_string_equal(pair_command(&p, i, "EXISTS gone\nDBSIZE"), "0\n4");
+    }
+    assert_true(pair_is_equal(&p));
+    p.now.wall_ms += 600000;
+    p.now.mono_ms += 600000;
+    pair_run(&p, 10000);
+    for (uint32_t i = 0; i < 3; i++)
+        assert_int_equal(store_live_count(p.nodes[i].node->replica.store), 0);
+    pair_close(&p);
+}
+
+/* Stamps that lead the clocks do not say how late it is. */
+TEST(one_wrong_clock_deletes_nothing_where_all_stamps_lead)
+{
+    struct pair p;
+    pair_open(&p, 3);
+    for (uint32_t i = 0; i < 3; i++)
+        p.nodes[i].clock_ahead_ms = HOUR_MS;
+    pair_start_all(&p);
+    pair_run(&p, 3000);
+    for (uint32_t i = 0; i < 3; i++)
+        p.nodes[i].clock_ahead_ms = 0;
+    pair_run(&p, 60000);
+    pair_command(&p, 0, "RPUSH list a\nEXPIRE list 600\nSETEX text 600 v");
+    pair_command(&p, 0, "HSETEX fields EX 600 FIELDS 1 f v");
+    pair_run(&p, 10000);
+    p.nodes[1].clock_ahead_ms = HOUR_MS;
+    pair_run(&p, 30000);
+    p.nodes[1].clock_ahead_ms = 0;
+    pair_run(&p, 60000);
+    for (uint32_t i = 0; i < 3; i++)
+        assert_string_equal(pair_command(&p, i, "LLEN list\nHGET fields f\nGET text"), "1\nv\nv");
+    pair_close(&p);
+}
+
 TEST(node_logs_what_is_refused_over_a_clock_once_a_minute)
 {
     struct pair p;

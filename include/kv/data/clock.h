@@ -38,6 +38,7 @@ struct clock {
     uint64_t steady_mono_ms; /* when the wall clock was last changed, or the node started */
     uint64_t doubt_mono_ms; /* until then, expired records are only hidden */
     uint64_t lead_ms; /* by how much stamps lead the wall clock; 0 = they do not */
+    uint64_t agreed_lead_ms; /* the lead when a majority last agreed with this clock */
     uint64_t leaps; /* how often the clock was set ahead; the mesh reconnects each time */
     bool agreed; /* at the last tick, a peer's clock agreed with this one */
     bool doubted; /* at the last tick, this clock was ahead of one that may be right */

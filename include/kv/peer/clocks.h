@@ -32,4 +32,7 @@ uint64_t clocks_expiry_ms(const struct mesh *mesh, struct moment now, bool needs
  * then the stamps made meanwhile may be moved back (shift.h). */
 bool clocks_check(struct mesh *mesh, struct moment now);
 
+/* Returns true if this node's clock was set back, and the peers confirm the new time, whether or not they refuse its stamps. */
+bool clocks_confirm_correction(const struct mesh *mesh, struct moment now);
+
 #endif

@@ -37,8 +37,8 @@ void link_refuse_clock(struct link *l, struct moment now, uint64_t ahead_ms);
 void link_clock_reason(const struct link *l, struct bytes name, uint64_t ahead_ms, char *reason);
 void link_warn_once(struct mesh *mesh, struct moment now, enum refusal code, struct bytes name,
                     const char *text);
-/* Notes that a link has ended over the clocks: see clocks.h. m: NULL if not known. */
-void link_note_clock(struct link *l, struct moment now, struct member *m);
+/* Notes that a link has ended over the clocks: see clocks.h. by_peer: the other end has refused this node. */
+void link_note_clock(struct link *l, struct moment now, bool by_peer);
 /* Returns the time of this node's stamps. Ends all links if the clock has jumped ahead. */
 uint64_t link_own_ms(struct mesh *mesh, struct moment now);
 /* Return false, and end the link, if a stamp from the other end is too far ahead. */

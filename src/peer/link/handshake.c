@@ -391,7 +391,7 @@ void link_on_refused(struct link *l, struct moment now, struct frame_reader *pay
         return;
     }
     if (code == REFUSED_CLOCK)
-        link_note_clock(l, now, l->member);
+        link_note_clock(l, now, true);
     snprintf(reason, sizeof reason, "refused by %s: %.*s",
              l->role == LINK_SENDER ? l->who : l->host,
              (int)(text.size < REASON_SHOWN_BYTES ? text.size : REASON_SHOWN_BYTES),

@@ -28,10 +28,13 @@ void link_warn_once(struct mesh *mesh, struct moment now, enum refusal code, str
                      "%s", text);
 }
 
-void link_note_clock(struct link *l, struct moment now, struct member *m)
+void link_note_clock(struct link *l, struct moment now, bool by_peer)
 {
+    struct member *m = l->member;
     if (m == NULL && l->address != NULL)
         m = l->address->member;
+    if (m != NULL && by_peer)
+        m->refuses_mono_ms = now.mono_ms;
     if (m != NULL)
         clocks_refused(l->mesh, m);
     if (m != NULL)
@@ -56,7 +59,7 @@ void link_refuse(struct link *l, struct moment now, enum refusal code, struct by
     link_fail(l, "%s", reason);
     l->finishing = true;
     if (code == REFUSED_CLOCK)
-        link_note_clock(l, now, l->member);
+        link_note_clock(l, now, false);
     if (code == REFUSED_SELF || code == REFUSED_LOADING)
         return;
     snprintf(text, sizeof text, "refused a link %s %s: %s",

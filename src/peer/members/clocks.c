@@ -23,6 +23,13 @@ struct opinions {
     bool doubted; /* ahead of a peer's clock that may be right */
 };
 
+/* Returns true if m->clock_difference_ms is recent, and from after the last change of this node's clock. */
+static bool has_told_of_late(const struct mesh *mesh, const struct member *m, struct moment now)
+{
+    return m->clock_told_mono_ms > mesh->replica->clock.steady_mono_ms &&
+           now.mono_ms - m->clock_told_mono_ms <= CLOCKS_TOLD_MS;
+}
+
 static struct opinions clocks_ask(const struct mesh *mesh, struct moment now)
 {
     struct opinions o = {0};
@@ -30,8 +37,7 @@ static struct opinions clocks_ask(const struct mesh *mesh, struct moment now)
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct member *m = mesh->members.list[i];
         int64_t ahead_ms = -m->clock_difference_ms;
-        if (m->forgotten_ms != 0 || m->clock_told_mono_ms <= mesh->replica->clock.steady_mono_ms ||
-            now.mono_ms - m->clock_told_mono_ms > CLOCKS_TOLD_MS)
+        if (m->forgotten_ms != 0 || !has_told_of_late(mesh, m, now))
             continue;
         if (ahead_ms <= limit_ms && ahead_ms >= -limit_ms) {
             o.agree++;
@@ -107,6 +113,12 @@ static bool is_confirmed(const struct mesh *mesh, struct moment now, const struc
            now.mono_ms - c->steady_mono_ms >= wait_ms;
 }
 
+bool clocks_confirm_correction(const struct mesh *mesh, struct moment now)
+{
+    struct opinions o = clocks_ask(mesh, now);
+    return mesh->replica->clock.lead_ms != 0 && is_confirmed(mesh, now, &o);
+}
+
 /* Returns true if the clocks ended a link recently and it was not replaced. */
 static bool refused_of_late(uint64_t refused_mono_ms, const struct link *sender, struct moment now)
 {
@@ -114,15 +126,30 @@ static bool refused_of_late(uint64_t refused_mono_ms, const struct link *sender,
            (sender == NULL || sender->state != LINK_LIVE);
 }
 
+/* Returns true if the member refuses this node, and neither clock explains it, so that the lead must be the reason. A member
+ * tells its clock before it refuses a link. */
+static bool refuses_lead(const struct mesh *mesh, const struct member *m, struct moment now)
+{
+    int64_t limit_ms = (int64_t)mesh->replica->config.max_clock_drift_ms;
+    bool differs = m->clock_difference_ms > limit_ms || m->clock_difference_ms < -limit_ms;
+    return refused_of_late(m->refuses_mono_ms, m->sender, now) &&
+           m->refuses_mono_ms > mesh->replica->clock.steady_mono_ms &&
+           m->refuses_mono_ms >= m->clock_told_mono_ms &&
+           !(has_told_of_late(mesh, m, now) && differs);
+}
+
 /* Refuses writes if most peers, and at least two, disagree with the clock: they would refuse them.
- * With one peer, it is unknown whose clock is wrong. Returns true if any peer disagrees. */
+ * With one peer, it is unknown whose clock is wrong. Returns true if a peer may refuse this node
+ * because of its stamps. */
 static bool compare(struct mesh *mesh, struct moment now)
 {
-    uint32_t disagree = 0, peers = members_expected(&mesh->members);
+    uint32_t disagree = 0, explained = 0, peers = members_expected(&mesh->members);
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct member *m = mesh->members.list[i];
-        disagree +=
-            m->forgotten_ms == 0 && refused_of_late(m->clock_refused_mono_ms, m->sender, now);
+        if (m->forgotten_ms != 0 || !refused_of_late(m->clock_refused_mono_ms, m->sender, now))
+            continue;
+        disagree++;
+        explained += !refuses_lead(mesh, m, now);
     }
     for (uint32_t i = 0; i < mesh->members.address_count; i++) {
         const struct address *a = mesh->members.addresses[i];
@@ -139,7 +166,7 @@ static bool compare(struct mesh *mesh, struct moment now)
         notice_add(&mesh->replica->notices, NOTICE_INFO,
                    "the clock agrees with most peers again; accepting writes");
     mesh->clock_disagrees = disagrees;
-    return disagree > 0;
+    return disagree > explained;
 }
 
 bool clocks_check(struct mesh *mesh, struct moment now)
@@ -150,6 +177,8 @@ bool clocks_check(struct mesh *mesh, struct moment now)
     struct opinions o = clocks_ask(mesh, now);
     c->agreed = o.agree > 0;
     c->doubted = o.doubted;
+    if (is_majority(mesh, &o))
+        c->agreed_lead_ms = c->lead_ms;
     if (c->lead_ms != 0)
         return refused && is_confirmed(mesh, now, &o);
     if (!o.doubted && o.agree > 0 && is_majority(mesh, &o))

@@ -16,6 +16,14 @@ static uint64_t last_contact(const struct replica *r, struct moment now, uint64_
     return stamp_of_wall(stamp_ms > ago_ms ? stamp_ms - ago_ms : 0);
 }
 
+/* Returns a stamp after which no member renews the key. A member accepts an EXPIRE by its clock, but its stamps follow the
+ * fastest clock, or lead all clocks. If only this node's clock jumps ahead, its own lead shrinks, and that of the members stays. */
+static uint64_t last_renewal(const struct replica *r, const struct record *expired)
+{
+    uint64_t lead_ms = stamp_greater(r->clock.lead_ms, r->clock.agreed_lead_ms);
+    return stamp_of_wall(expired->expires_ms + lead_ms + r->config.max_clock_drift_ms);
+}
+
 /* Returns the least `since` of the records that have expired. */
 static uint64_t life_begun(struct store *s, const struct record *expired)
 {
@@ -67,9 +75,7 @@ enum renewal renewals_unheard(const struct mesh *mesh, struct moment now,
                               const struct record *expired)
 {
     const struct replica *r = mesh->replica;
-    /* A member accepts an EXPIRE by its clock, but its stamps follow the fastest clock. */
-    uint64_t after =
-        stamp_of_wall(expired->expires_ms + r->clock.lead_ms + r->config.max_clock_drift_ms);
+    uint64_t after = last_renewal(r, expired);
     uint32_t unknown = members_expected(&mesh->members), heard = 1, unheard = 0;
     uint64_t last = 0, last_of_forgotten = 0, last_relay = 0, last_start = 0;
     uint64_t restarted = newest_run(&mesh->members);
