@@ -15,7 +15,8 @@ add_library(sim STATIC bank.c bank_audit.c evictions.c excuses.c lives.c visits.
                        memo_stories.c
                        operator_chance.c operator_steps.c operator_stories.c round_trip_stories.c
                        messages.c mixed.c names.c network.c parts.c parts_applications.c parts_excuses.c
-                       parts_commands.c parts_order.c parts_writes.c run.c shrink.c stories.c users.c workload.c world.c)
+                       parts_commands.c parts_order.c parts_writes.c run.c shrink.c stories.c users.c watch_stories.c
+                       workload.c world.c)
 # Of the server, it takes only the heap.
 target_link_libraries(sim PUBLIC kv_server memory_disk)
 

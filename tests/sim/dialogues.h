@@ -266,6 +266,11 @@ void gateways_strand(struct sim *s, uint32_t index, uint32_t ms);
 void gateways_strike(struct sim *s);
 void gateways_heal(struct sim *s);
 
+/* watch_stories.c */
+#define WATCH_SEED 47u /* of FAILOVER_SEEDS: its first story */
+/* Returns NULL behind the last one. */
+const struct operator_story *watch_story_at(uint64_t place);
+
 /* failover_stories.c */
 /* Returns NULL behind the last one. */
 const struct operator_story *failover_story_at(uint64_t place);

@@ -261,6 +261,8 @@ static const struct operator_story STORIES[] = {
 const struct operator_story *operator_story_of(const struct sim_plan *plan)
 {
     uint64_t place = plan->seed % OPERATOR_SEEDS;
+    if (plan->parts == PARTS_FAILOVER && plan->seed % FAILOVER_SEEDS >= WATCH_SEED)
+        return watch_story_at(plan->seed % FAILOVER_SEEDS - WATCH_SEED);
     if (plan->parts == PARTS_FAILOVER && plan->seed % FAILOVER_SEEDS >= MEMO_SEED)
         return memo_story_at(plan->seed % FAILOVER_SEEDS - MEMO_SEED);
     if (plan->parts == PARTS_FAILOVER)

@@ -3,6 +3,8 @@
 #include "visitor.h"
 
 #include "kv/client/pubsub.h"
+#include "kv/client/transaction.h"
+#include "kv/data/rdb_origin.h"
 
 #include <stdio.h>
 
@@ -227,9 +229,7 @@ TEST(state_that_no_leader_could_restore_closes_the_connection)
     static const struct {
         const char *lines;
         enum obstacle obstacle;
-    } cases[] = {{"WATCH k\n", OBSTACLE_TRANSACTION},
-                 {"WATCH k\nMULTI\n", OBSTACLE_TRANSACTION},
-                 {"MULTI\nNONSENSE\n", OBSTACLE_TRANSACTION},
+    } cases[] = {{"MULTI\nNONSENSE\n", OBSTACLE_TRANSACTION},
                  {"MULTI\nCONFIG RESETSTAT\n", OBSTACLE_TRANSACTION},
                  {"HELLO 3\nCLIENT TRACKING ON\r\n", OBSTACLE_OBSERVER},
                  {"MONITOR\n", OBSTACLE_OBSERVER},
@@ -314,6 +314,60 @@ PAIR_TEST(3, state_takes_no_old_commands_into_the_multi_of_a_receipt)
     visitor_ask(&v, "EXEC\nMULTI\nINCR other\n");
     fail_over(p);
     visitor_wait(&v);
+    assert_closed(&v, OBSTACLE_TRANSACTION);
+}
+
+/* --- watched keys ---------------------------------------------------------------------------- */
+
+PAIR_TEST(3, state_takes_a_watch_from_a_receipt)
+{
+    struct visitor v;
+    struct pair *p = begin_on(state, &v, ENTRANCE, "WATCH old\n");
+    p->stalled[OLD][ENTRANCE] = true;
+    visitor_ask(&v, "UNWATCH\nSET k 1\nWATCH k\nSET old 1\n");
+    fail_over(p);
+    visitor_wait(&v);
+    assert_int_equal(transaction_watch_count(guest_of(p, NEXT)->transaction), 1);
+    assert_last_reply(&v, "MULTI\nINCR k\nEXEC\n", "OK\nQUEUED\n1\n2\n");
+}
+
+/* The stamp is older than the WATCH, like one of an import, or of a node that was cut off. */
+PAIR_TEST(3, state_closes_a_watch_of_a_key_that_the_next_leader_has_in_another_form)
+{
+    struct visitor v;
+    struct pair *p = begin_on(state, &v, ENTRANCE, "HSET k a 1\nWATCH k\n");
+    struct record field = {.key = bytes_text("k"),
+                           .kind = RECORD_FIELD,
+                           .part = bytes_text("b"),
+                           .value = bytes_text("2"),
+                           .origin = 77,
+                           .stamp = RDB_STAMPS_END + 2};
+    assert_int_equal(replica_merge(&p->nodes[NEXT].node->replica, &field, false), STORE_MERGED);
+    fail_over(p);
+    assert_closed(&v, OBSTACLE_TRANSACTION);
+}
+
+/* A leader of 0.5.0 would refuse the items. */
+PAIR_TEST(3, state_has_no_trace_of_a_watch_that_has_ended)
+{
+    struct visitor v;
+    begin_on(state, &v, ENTRANCE, "PING\n");
+    const struct buffer *kept = &v.session.route->passage.last.state;
+    size_t size = buffer_size(kept);
+    visitor_ask(&v, "WATCH k\n");
+    assert_true(buffer_size(kept) > size);
+    visitor_ask(&v, "UNWATCH\n");
+    assert_int_equal(buffer_size(kept), size);
+    session_close(&v.session);
+}
+
+PAIR_TEST(3, state_has_no_room_for_thousands_of_watches)
+{
+    struct visitor v;
+    struct pair *p = begin_on(state, &v, ENTRANCE, "PING\n");
+    for (unsigned i = 0; i < 200; i++)
+        visitor_ask(&v, "WATCH a b c d e f g h i j\n");
+    fail_over(p);
     assert_closed(&v, OBSTACLE_TRANSACTION);
 }
 

@@ -8,6 +8,7 @@
 #include "kv/base/allocator.h"
 #include "kv/base/list.h"
 #include "kv/data/change.h"
+#include "kv/data/oplog.h"
 
 struct awaited_key;
 
@@ -60,9 +61,17 @@ void awaited_forget_stamps(struct awaited *a);
  * repeats: the record was open, and was rolled back. So clients of the leader port have seen the change before. */
 void awaited_count_change(struct awaited *a, const struct record *rec, bool repeats);
 
-/* Returns true if a change was counted since the watch began. If the key was missing then, deletes do not count.
- * *key: borrowed from the watch. */
-bool awaited_has_changed(const struct awaited_watch *watch, uint8_t *database, struct bytes *key);
+/* Returns true if a change was counted since the watch began. If the key was missing then, deletes do not count. */
+bool awaited_has_changed(const struct awaited_watch *watch);
+
+/* Returns the watched key, borrowed from the watch. */
+struct bytes awaited_name(const struct awaited_watch *watch);
+
+/* For a watch of the leader port that has changed: returns the origin and the stamp of the last change. */
+struct oplog_position awaited_last_change(const struct awaited_watch *watch);
+
+/* True if a new record of the watched key, or a flush of its database, counts as a change. outlives: as in awaited_watch(). */
+bool awaited_would_count(const struct record *rec, bool existed, uint64_t outlives);
 
 /* Adds a wait after the others for this key. Returns 0 or -ENOMEM. wait: its kind is set. */
 int awaited_add(struct awaited *a, struct awaited_wait *wait, uint8_t database, struct bytes key);

@@ -1,5 +1,5 @@
-/* The state of a session of the leader port, for the next leader: its login, settings, scripts and subscriptions, and the
- * commands after MULTI.
+/* The state of a session of the leader port, for the next leader: its login, settings, scripts, subscriptions and
+ * watched keys, and the commands after MULTI.
  *
  * The entrance keeps the bytes, and does not read them. state_news.h notes the changes. */
 #ifndef KV_CLIENT_SESSION_STATE_H

@@ -26,6 +26,7 @@ struct session_state {
     uint32_t sentinel_topics; /* subscriptions to Sentinel's news */
     bool is_told; /* `news` continues what the entrance has. Otherwise that must be replaced */
     bool is_logged_in; /* by AUTH or HELLO */
+    bool has_watches; /* the items so far leave keys watched */
     bool is_too_large, has_too_many_scripts;
     bool has_paused; /* it has sent CLIENT PAUSE, which ends with the term */
 };
@@ -45,6 +46,7 @@ bool state_news_of_newest_ids(struct session *s, struct bytes ids);
 
 /* --- only for sessions with route.has_checkpoints --- */
 
+/* Notes what has changed in the settings and the watched keys. Returns the number of the last change. */
 uint32_t session_state_number(struct session *s);
 
 /* For a receipt, right after session_state_number(): the latest changes that hold no secret. They are kept until they are

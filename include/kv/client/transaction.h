@@ -4,9 +4,23 @@
 #define KV_CLIENT_TRANSACTION_H
 
 #include "kv/base/buffer.h"
+#include "kv/client/awaited.h"
 #include "kv/client/command.h"
 
 struct resp_reader;
+
+/* A key as WATCH has found it. None of this depends on the node, so the next leader can go on with the watch. */
+struct watched_key {
+    struct bytes key; /* borrowed */
+    uint8_t database;
+    bool existed;
+    bool had_due_fields;
+    uint64_t wall_ms; /* of the WATCH */
+    uint64_t deadline_ms; /* when the next field of the key is due */
+    uint64_t outlives; /* as in awaited_watch() */
+    uint64_t log_stamp; /* of the last write in the log before the WATCH */
+    uint64_t digest; /* store_key_digest(); 0 = the key was missing */
+};
 
 struct transaction {
     bool open; /* between MULTI and EXEC */
@@ -20,6 +34,12 @@ struct transaction {
     struct buffer queue; /* per command: word count, then size and bytes of each word */
     struct buffer watches; /* struct watch, one after another */
     uint64_t watched_bytes; /* the same with their keys, for --max-query */
+
+    /* for the next leader */
+    struct oplog_position intact; /* up to here, the log has changed no watched key */
+    struct oplog_position change; /* the origin and the stamp of a record that has; 0, 0 = none */
+    size_t noted_watches; /* so many of them are in the session's state, … */
+    bool is_change_noted; /* … and `change` */
 };
 
 /* Returns the session's transaction, which is created if there is none. NULL when out of memory. */
@@ -34,6 +54,18 @@ void transaction_free(struct session *s);
 /* Watches a key of the call's database. Returns false if out of memory. */
 bool transaction_watch(struct transaction *t, const struct command_call *call, struct bytes key);
 void transaction_unwatch(struct transaction *t, struct clients *clients);
+
+/* Goes on with a watch that an earlier leader has begun. Only later changes count. Returns false if out of memory. */
+bool transaction_watch_again(struct transaction *t, struct clients *clients, struct moment now,
+                             const struct watched_key *w);
+
+size_t transaction_watch_count(const struct transaction *t);
+
+/* Returns a watch, which is borrowed until the next one begins. The oldest has the index 0. */
+const struct watched_key *transaction_watched(const struct transaction *t, size_t index);
+
+/* For the leader port: brings `intact` and `change` up to date. It does not use the store, which may lack the tail. */
+void transaction_follow_log(struct transaction *t, const struct oplog *log);
 
 /* True if a watched key has changed, even if it has only come and gone. */
 bool transaction_is_outdated(const struct transaction *t, const struct command_call *call);

@@ -18,7 +18,7 @@
 /* Why a connection is closed instead of resumed. Frames and the log carry these numbers. */
 enum obstacle {
     OBSTACLE_NONE,
-    OBSTACLE_TRANSACTION, /* inside MULTI, or after WATCH */
+    OBSTACLE_TRANSACTION, /* the state lacks it, or a watched key may have changed */
     OBSTACLE_UNFINISHED, /* a command has run, and its reply is not complete */
     OBSTACLE_NEWEST_ENTRY, /* XREAD waits with $ or + */
     OBSTACLE_OBSERVER, /* a tracker, its target, a monitor, or a subscriber of Sentinel's news */

@@ -77,7 +77,8 @@ bool checkpoints_catch_up(struct route *r)
     if (!is_quiet(r))
         return false;
     if (r->has_told && r->told.input == checkpoints_input(r) && r->told.output == r->output &&
-        r->told.obstacle == checkpoints_obstacle(r))
+        r->told.obstacle == checkpoints_obstacle(r) &&
+        r->told.state == session_state_number(r->session))
         return true;
     checkpoints_make(r, false);
     checkpoints_hand_over(r);

@@ -42,15 +42,14 @@ static bool is_of_tool(const struct session *s)
 static bool queue_is_carried(const struct session *s)
 {
     const struct transaction *t = s->transaction;
-    return t->open && !t->failed && !t->acts_outside_log && buffer_size(&t->watches) == 0 &&
+    return t->open && !t->failed && !t->acts_outside_log &&
            buffer_size(&t->queue) <= ITEM_QUEUE_BYTES_MAX && !s->is_sharded;
 }
 
-/* UNWATCH leaves an empty transaction. */
-static bool has_transaction(const struct session *s)
+static bool transaction_is_carried(const struct session *s)
 {
     const struct transaction *t = s->transaction;
-    return t != NULL && (t->open || t->failed || buffer_size(&t->watches) > 0);
+    return !t->failed && state_carries_watches(s) && (!t->open || queue_is_carried(s));
 }
 
 enum obstacle session_state_obstacle(const struct session *s)
@@ -64,7 +63,7 @@ enum obstacle session_state_obstacle(const struct session *s)
     if (subscriber != NULL &&
         (s->tracker != NULL || s->is_target || state->sentinel_topics > 0 || monitor_is_on(s)))
         return OBSTACLE_OBSERVER;
-    if (has_transaction(s) && !queue_is_carried(s))
+    if (s->transaction != NULL && !transaction_is_carried(s))
         return OBSTACLE_TRANSACTION;
     if (s->job != NULL && s->job->reads_from_now)
         return OBSTACLE_NEWEST_ENTRY;

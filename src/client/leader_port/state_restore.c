@@ -1,4 +1,5 @@
 /* Gives a resumed session its state back. A gateway may have made all of it up, so it gets only what its user could ask for. */
+#include "missed_changes.h"
 #include "route_internal.h"
 
 #include "../session/state_items.h"
@@ -23,6 +24,7 @@ struct restored {
     struct bytes settings; /* empty = those of a new connection */
     struct item login;
     struct bytes labels[SESSION_LABELS];
+    struct item_walk watches; /* begins after the last ITEM_UNWATCH */
 };
 
 /* --- reading --------------------------------------------------------------------------------- */
@@ -59,13 +61,18 @@ static bool next_item(struct item_walk *w, struct item *item)
     return false;
 }
 
+static bool database_is_valid(const struct session *s, unsigned database)
+{
+    return database < (s->is_sharded ? 1 : s->clients->replica->config.databases);
+}
+
 static bool settings_are_valid(const struct session *s, struct bytes text)
 {
     if (text.size != SETTINGS_BYTES)
         return false;
     const uint8_t *at = text.data + 8;
     return at[SETTINGS_FORM] <= REPLY_RESP3 && at[SETTINGS_REPLIES] <= SESSION_SILENT &&
-           at[SETTINGS_DATABASE] < (s->is_sharded ? 1 : s->clients->replica->config.databases) &&
+           database_is_valid(s, at[SETTINGS_DATABASE]) &&
            at[SETTINGS_WRONG_LOGINS] < ACCESS_WRONG_LOGINS_MAX;
 }
 
@@ -89,8 +96,14 @@ static bool note_restored(const struct session *s, struct restored *all, const s
     case ITEM_SUBSCRIBE:
     case ITEM_UNSUBSCRIBE:
         return item->detail < TOPIC_KINDS && item->text.size <= TOPIC_NAME_BYTES_MAX;
+    case ITEM_WATCH:
+        return database_is_valid(s, item->detail) && item->text.size >= ITEM_WATCH_HEAD_BYTES &&
+               item->text.size - ITEM_WATCH_HEAD_BYTES <= ITEM_WATCHED_BYTES_MAX;
+    case ITEM_CHANGE:
+        return item->text.size == ITEM_CHANGE_BYTES;
     default:
-        return item->type == ITEM_QUEUE || item->type == ITEM_NEWEST_IDS;
+        return item->type == ITEM_QUEUE || item->type == ITEM_NEWEST_IDS ||
+               item->type == ITEM_UNWATCH;
     }
 }
 
@@ -98,9 +111,12 @@ static bool note_restored(const struct session *s, struct restored *all, const s
 static bool read_restored(const struct session *s, struct item_walk w, struct restored *all)
 {
     struct item item;
+    all->watches = w;
     while (next_item(&w, &item)) {
         if (!note_restored(s, all, &item))
             return false;
+        if (item.type == ITEM_UNWATCH)
+            all->watches = w;
     }
     return !w.ticket.failed && w.number == w.last_number;
 }
@@ -166,15 +182,25 @@ static bool could_subscribe(const struct session *s, const struct item *item)
     return could_send(s, names[item->detail], item->text);
 }
 
+static bool could_select(const struct session *s, uint8_t database)
+{
+    char text[4];
+    snprintf(text, sizeof text, "%u", (unsigned)database);
+    return database == 0 || could_send(s, "SELECT", bytes_text(text));
+}
+
+static bool could_watch(const struct session *s, const struct watched_key *w)
+{
+    return could_select(s, w->database) && could_send(s, "WATCH", w->key);
+}
+
 /* Labels, the protocol and CLIENT REPLY give no rights. EXEC checks the queued commands. */
 static bool could_have_made_state(const struct session *s)
 {
-    char database[4];
-    snprintf(database, sizeof database, "%u", (unsigned)s->database);
-    return (s->database == 0 || could_send(s, "SELECT", bytes_text(database))) &&
+    return could_select(s, s->database) &&
            (!s->no_evict || could_send(s, "CLIENT", bytes_text("NO-EVICT"))) &&
            (!s->no_touch || could_send(s, "CLIENT", bytes_text("NO-TOUCH"))) &&
-           (s->transaction == NULL || could_send(s, "MULTI", bytes_of(NULL, 0)));
+           (transaction_queued(s) < 0 || could_send(s, "MULTI", bytes_of(NULL, 0)));
 }
 
 static bool has_rights_to_state(const struct session *s)
@@ -236,6 +262,58 @@ static bool restore_queue(struct session *s, struct moment now, const struct ite
     buffer_close(&words);
     buffer_close(&errors);
     return is_queued;
+}
+
+/* --- watched keys ---------------------------------------------------------------------------- */
+
+static struct watched_key read_watch(const struct item *item)
+{
+    struct frame_reader from = {.rest = item->text};
+    unsigned flags = frame_read_u16(&from);
+    struct watched_key w = {.database = (uint8_t)item->detail,
+                            .existed = (flags & ITEM_WATCH_EXISTED) != 0,
+                            .had_due_fields = (flags & ITEM_WATCH_HAD_DUE_FIELDS) != 0};
+    w.wall_ms = frame_read_u64(&from);
+    w.deadline_ms = frame_read_u64(&from);
+    w.outlives = frame_read_u64(&from);
+    w.log_stamp = frame_read_u64(&from);
+    w.digest = frame_read_u64(&from);
+    w.key = from.rest;
+    return w;
+}
+
+static enum obstacle restore_watch(struct session *s, struct moment now, const struct item *item)
+{
+    struct watched_key w = read_watch(item);
+    if (s->user == NULL || (state_is_from_gateway(s) && !could_watch(s, &w)))
+        return OBSTACLE_LOGIN;
+    if (transaction_of(s) == NULL || !transaction_watch_again(s->transaction, s->clients, now, &w))
+        return OBSTACLE_NO_ROOM;
+    s->route->state_notes.has_watches = true;
+    return state_carries_watches(s) ? OBSTACLE_NONE : OBSTACLE_TRANSACTION;
+}
+
+/* position: of the state. It comes after the queue, which begins a new transaction. */
+static enum obstacle restore_watches(struct session *s, struct moment now, struct item_walk w,
+                                     struct oplog_position position)
+{
+    struct oplog_position change = {0, 0}, intact = position;
+    enum obstacle obstacle = OBSTACLE_NONE;
+    struct item item;
+    while (obstacle == OBSTACLE_NONE && next_item(&w, &item)) {
+        const uint8_t *at = item.text.data;
+        if (item.type == ITEM_WATCH) {
+            obstacle = restore_watch(s, now, &item);
+        } else if (item.type == ITEM_CHANGE) {
+            change = (struct oplog_position){get_u64(at), get_u64(at + 8)};
+            intact = (struct oplog_position){get_u64(at + 16), get_u64(at + 24)};
+        }
+    }
+    if (obstacle != OBSTACLE_NONE || !s->route->state_notes.has_watches)
+        return obstacle;
+    s->transaction->change = change;
+    s->transaction->intact = intact;
+    return missed_changes_find(s, now);
 }
 
 /* --- all of it ------------------------------------------------------------------------------- */
@@ -307,6 +385,8 @@ enum obstacle session_state_restore(struct session *s, struct moment now,
     if (!restore_settings(s, &all))
         return OBSTACLE_NO_ROOM;
     enum obstacle obstacle = restore_items(s, now, walk, in_multi);
+    if (obstacle == OBSTACLE_NONE)
+        obstacle = restore_watches(s, now, all.watches, found->point.position);
     if (obstacle != OBSTACLE_NONE)
         return obstacle;
     if (all.settings.size > 0 &&

@@ -26,6 +26,7 @@ struct awaited_key {
     uint64_t writes[2]; /* those of the changes that are no tombstones */
     /* By sees_open: the bound that awaited_watch() got last. It also holds for earlier watches that are still intact. */
     uint64_t outlives[2];
+    struct oplog_position last_changes[2]; /* by awaited_watch.existed; for the leader port */
     uint8_t database;
     uint8_t name[];
 };
@@ -135,6 +136,19 @@ static bool deletes_nothing(const struct record *rec, uint64_t outlives)
            outlives != 0 && record_since(rec) <= outlives;
 }
 
+bool awaited_would_count(const struct record *rec, bool existed, uint64_t outlives)
+{
+    return existed ? !deletes_nothing(rec, outlives) : !rec->tombstone;
+}
+
+static void note_last_change(struct awaited_key *key, const struct record *rec)
+{
+    for (unsigned existed = 0; existed < 2; existed++) {
+        if (awaited_would_count(rec, existed, key->outlives[true]))
+            key->last_changes[existed] = (struct oplog_position){rec->origin, rec->stamp};
+    }
+}
+
 void awaited_count_change(struct awaited *a, const struct record *rec, bool repeats)
 {
     if (a->watches == 0)
@@ -148,14 +162,25 @@ void awaited_count_change(struct awaited *a, const struct record *rec, bool repe
             key->changes[true] += !repeats;
         key->writes[false] += !rec->tombstone;
         key->writes[true] += !rec->tombstone && !repeats;
+        if (!repeats)
+            note_last_change(key, rec);
     }
 }
 
-bool awaited_has_changed(const struct awaited_watch *watch, uint8_t *database, struct bytes *key)
+struct bytes awaited_name(const struct awaited_watch *watch)
 {
-    *database = watch->key->database;
-    *key = bytes_of(watch->key->name, watch->key->hh.keylen);
+    return bytes_of(watch->key->name, watch->key->hh.keylen);
+}
+
+bool awaited_has_changed(const struct awaited_watch *watch)
+{
     return changes_seen(watch) != watch->changes;
+}
+
+struct oplog_position awaited_last_change(const struct awaited_watch *watch)
+{
+    CHECK(watch->sees_open && changes_seen(watch) != watch->changes);
+    return watch->key->last_changes[watch->existed];
 }
 
 /* --- waits --------------------------------------------------------------------------------- */

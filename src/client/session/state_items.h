@@ -12,6 +12,9 @@
 /* The queue of a longer transaction is not carried. */
 #define ITEM_QUEUE_BYTES_MAX (64u << 10)
 
+/* Nor are the watches of a transaction with more transaction.watched_bytes. */
+#define ITEM_WATCHED_BYTES_MAX (64u << 10)
+
 enum item_type {
     ITEM_SETTINGS = 1,
     ITEM_LOGIN, /* detail: enum access_proof */
@@ -21,8 +24,18 @@ enum item_type {
     ITEM_SUBSCRIBE, /* detail: enum topic_kind, like the next one */
     ITEM_UNSUBSCRIBE,
     ITEM_NEWEST_IDS,
-    ITEM_QUEUE /* detail: 1 = it begins a transaction. Has no number, and is in no receipt */
+    ITEM_QUEUE, /* detail: 1 = it begins a transaction. Has no number, and is in no receipt */
+    ITEM_WATCH, /* detail: the database */
+    ITEM_CHANGE, /* of a watched key */
+    ITEM_UNWATCH
 };
+
+/* The text of ITEM_WATCH: flags (2), the five numbers of struct watched_key (8 each), and the key. */
+#define ITEM_WATCH_HEAD_BYTES 42u
+enum item_watch_flag { ITEM_WATCH_EXISTED = 1, ITEM_WATCH_HAD_DUE_FIELDS = 2 };
+
+/* The text of ITEM_CHANGE: transaction.change (16), and transaction.intact (16). */
+#define ITEM_CHANGE_BYTES 32u
 
 /* The text of ITEM_SETTINGS: the client id (8), then these bytes, up to 8. */
 enum { SETTINGS_FORM, SETTINGS_REPLIES, SETTINGS_DATABASE, SETTINGS_WRONG_LOGINS, SETTINGS_FLAGS };
@@ -44,6 +57,8 @@ static inline bool state_is_from_gateway(const struct session *s)
 
 /* state_news.c */
 void state_put_item(struct buffer *out, enum item_type type, unsigned detail, struct bytes text);
+/* False if the session has watches that its state must not have. */
+bool state_carries_watches(const struct session *s);
 /* Appends the items of the whole state, except for subscriptions and the queue. */
 void state_put_basics(struct buffer *out, const struct session *s);
 /* Overwrites the contents before it frees them. */

@@ -2,6 +2,7 @@
 #include "state_items.h"
 
 #include "../rights/user_internal.h"
+#include "kv/base/check.h"
 #include "kv/client/pubsub.h"
 #include "kv/client/transaction.h"
 
@@ -64,6 +65,37 @@ static void put_login(struct buffer *out, const struct session *s)
     buffer_append(out, secret);
 }
 
+static void put_watch(struct buffer *out, const struct watched_key *w)
+{
+    put_item_head(out, ITEM_WATCH, w->database, ITEM_WATCH_HEAD_BYTES + w->key.size);
+    frame_put_u16(out, (uint16_t)((w->existed ? ITEM_WATCH_EXISTED : 0) |
+                                  (w->had_due_fields ? ITEM_WATCH_HAD_DUE_FIELDS : 0)));
+    frame_put_u64(out, w->wall_ms);
+    frame_put_u64(out, w->deadline_ms);
+    frame_put_u64(out, w->outlives);
+    frame_put_u64(out, w->log_stamp);
+    frame_put_u64(out, w->digest);
+    buffer_append(out, w->key);
+}
+
+static struct bytes change_text(const struct transaction *t, uint8_t text[ITEM_CHANGE_BYTES])
+{
+    put_u64(text, t->change.term);
+    put_u64(text + 8, t->change.stamp);
+    put_u64(text + 16, t->intact.term);
+    put_u64(text + 24, t->intact.stamp);
+    return bytes_of(text, ITEM_CHANGE_BYTES);
+}
+
+static void put_watches(struct buffer *out, const struct transaction *t)
+{
+    uint8_t text[ITEM_CHANGE_BYTES];
+    for (size_t i = 0; i < t->noted_watches; i++)
+        put_watch(out, transaction_watched(t, i));
+    if (t->is_change_noted)
+        state_put_item(out, ITEM_CHANGE, 0, change_text(t, text));
+}
+
 void state_put_basics(struct buffer *out, const struct session *s)
 {
     const struct session_state *state = &s->route->state_notes;
@@ -83,6 +115,8 @@ void state_put_basics(struct buffer *out, const struct session *s)
         if (state->scripts.slots[i] != 0)
             state_put_item(out, ITEM_SCRIPT, 0, bytes_of(text, 8));
     }
+    if (s->transaction != NULL)
+        put_watches(out, s->transaction);
 }
 
 void state_wipe(struct buffer *secret)
@@ -118,23 +152,33 @@ static bool begin_change(const struct session *s, size_t size)
     return state->is_told;
 }
 
-static void note_item(const struct session *s, enum item_type type, unsigned detail,
-                      struct bytes text)
+/* Returns the buffer to which the item of the last change, of this size, must be added for the next receipt, or NULL. */
+static struct buffer *begin_public_item(const struct session *s, size_t item_bytes)
 {
-    struct session_state *state = &s->route->state_notes;
-    struct buffer *public_news = &state->public_news;
-    size_t size = 4 + ITEM_HEAD_BYTES + text.size;
-    if (begin_change(s, size))
-        state_put_item(&state->news, type, detail, text);
+    struct buffer *public_news = &s->route->state_notes.public_news;
+    size_t size = 4 + item_bytes;
     if (!s->route->has_checkpoints || size > SESSION_STATE_PUBLIC_BYTES)
-        return;
+        return NULL;
     while (buffer_size(public_news) + size > SESSION_STATE_PUBLIC_BYTES)
         buffer_consume(public_news,
                        4 + ITEM_HEAD_BYTES + get_u32(buffer_bytes(public_news).data + 4 + 2));
-    frame_put_u32(public_news, state->number);
-    state_put_item(public_news, type, detail, text);
-    if (buffer_failed(public_news))
+    if (buffer_reserve(public_news, size) == NULL) {
         buffer_close(public_news);
+        return NULL;
+    }
+    frame_put_u32(public_news, s->route->state_notes.number);
+    return public_news;
+}
+
+static void note_item(const struct session *s, enum item_type type, unsigned detail,
+                      struct bytes text)
+{
+    size_t size = ITEM_HEAD_BYTES + text.size;
+    if (begin_change(s, size))
+        state_put_item(&s->route->state_notes.news, type, detail, text);
+    struct buffer *public_news = begin_public_item(s, size);
+    if (public_news != NULL)
+        state_put_item(public_news, type, detail, text);
 }
 
 void state_news_of_login(struct session *s, const struct bytes *password)
@@ -209,6 +253,54 @@ bool state_news_of_newest_ids(struct session *s, struct bytes ids)
     return buffer_size(kept) == ids.size;
 }
 
+/* --- watched keys ---------------------------------------------------------------------------- */
+
+/* In a stall, WATCH does not see the tail that the position of a checkpoint includes. */
+bool state_carries_watches(const struct session *s)
+{
+    const struct transaction *t = s->transaction;
+    return transaction_watch_count(t) == 0 ||
+           (t->watched_bytes <= ITEM_WATCHED_BYTES_MAX && !s->clients->mesh->election.hides_tail);
+}
+
+static void note_watch(const struct session *s, const struct watched_key *w)
+{
+    size_t size = ITEM_HEAD_BYTES + ITEM_WATCH_HEAD_BYTES + w->key.size;
+    if (begin_change(s, size))
+        put_watch(&s->route->state_notes.news, w);
+    struct buffer *public_news = begin_public_item(s, size);
+    if (public_news != NULL)
+        put_watch(public_news, w);
+}
+
+/* A leader of 0.5.0 refuses a state with items of watches, even of earlier ones. So the state is replaced. */
+static void note_unwatch(const struct session *s)
+{
+    s->route->state_notes.has_watches = s->route->state_notes.is_told = false;
+    note_item(s, ITEM_UNWATCH, 0, bytes_of(NULL, 0));
+}
+
+/* Only now, because many watches begin and end within one batch. */
+static void note_watches(const struct session *s)
+{
+    struct session_state *state = &s->route->state_notes;
+    struct transaction *t = s->transaction;
+    uint8_t text[ITEM_CHANGE_BYTES];
+    if (state->has_watches && (t == NULL || t->noted_watches == 0))
+        note_unwatch(s);
+    if (t == NULL || transaction_watch_count(t) == 0 || !state_carries_watches(s))
+        return;
+    CHECK(t->noted_watches <= transaction_watch_count(t));
+    CHECK(state->has_watches == (t->noted_watches > 0));
+    while (t->noted_watches < transaction_watch_count(t))
+        note_watch(s, transaction_watched(t, t->noted_watches++));
+    state->has_watches = true;
+    transaction_follow_log(t, &s->clients->replica->log);
+    if (t->change.term != 0 && !t->is_change_noted)
+        note_item(s, ITEM_CHANGE, 0, change_text(t, text));
+    t->is_change_noted = t->change.term != 0;
+}
+
 /* --- for checkpoints and receipts ------------------------------------------------------------ */
 
 /* Settings change in many places, so they are compared instead. */
@@ -222,6 +314,7 @@ uint32_t session_state_number(struct session *s)
         state->client_id = s->route->client_id.value;
         note_item(s, ITEM_SETTINGS, 0, settings_text(s, text));
     }
+    note_watches(s);
     return state->number;
 }
 

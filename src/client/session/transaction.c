@@ -1,6 +1,7 @@
 /* Keeps the commands between MULTI and EXEC, and the keys that guard them. */
 #include "kv/client/transaction.h"
 
+#include "kv/base/check.h"
 #include "kv/client/clients.h"
 #include "kv/client/repeats.h"
 #include "kv/client/resp.h"
@@ -38,10 +39,12 @@ void transaction_free(struct session *s)
 
 /* --- watched keys -------------------------------------------------------------------------- */
 
+/* For --max-query, a watch counts as so many bytes more than its key. */
+#define WATCH_COUNTED_BYTES 40u
+
 struct watch {
     struct awaited_watch watch;
-    uint64_t wall_ms; /* of the WATCH */
-    uint64_t deadline_ms; /* when the next field of the key is due */
+    struct watched_key found; /* borrows its key from `watch` */
 };
 
 static bool key_exists(const struct command_call *call, uint8_t database, struct bytes key)
@@ -59,46 +62,89 @@ static uint64_t outlived_since(struct store *store, const struct record *key)
     return has_only_parts ? store_parts_oldest(store, key) : 0;
 }
 
-static bool take_watch(struct bytes *rest, struct watch *w)
+size_t transaction_watch_count(const struct transaction *t)
 {
-    if (rest->size == 0)
+    return buffer_size(&t->watches) / sizeof(struct watch);
+}
+
+static const struct watch *watch_at(const struct transaction *t, size_t index)
+{
+    CHECK(index < transaction_watch_count(t));
+    return (const struct watch *)(const void *)buffer_bytes(&t->watches).data + index;
+}
+
+const struct watched_key *transaction_watched(const struct transaction *t, size_t index)
+{
+    return &watch_at(t, index)->found;
+}
+
+static bool add_watch(struct transaction *t, struct awaited *awaited,
+                      const struct watched_key *found, bool sees_open)
+{
+    struct watch w = {.watch = {.sees_open = sees_open, .existed = found->existed},
+                      .found = *found};
+    if (buffer_reserve(&t->watches, sizeof w) == NULL ||
+        awaited_watch(awaited, &w.watch, found->database, found->key, found->outlives) != 0)
         return false;
-    memcpy(w, rest->data, sizeof *w);
-    *rest = bytes_after(*rest, sizeof *w);
+    w.found.key = awaited_name(&w.watch);
+    buffer_append(&t->watches, bytes_of(&w, sizeof w));
+    t->watched_bytes += WATCH_COUNTED_BYTES + found->key.size;
     return true;
 }
 
 bool transaction_watch(struct transaction *t, const struct command_call *call, struct bytes key)
 {
-    struct watch w = {.watch.sees_open = call->session->of_leader_port,
-                      .watch.existed = key_exists(call, call->database, key),
-                      .wall_ms = call->now.wall_ms};
-    struct record rec = {.key = key, .database = call->database};
-    uint64_t outlives = outlived_since(call->replica->store, &rec);
-    w.deadline_ms = store_next_deadline(call->replica->store, &rec, call->now.wall_ms);
-    if (buffer_reserve(&t->watches, sizeof w) == NULL ||
-        awaited_watch(&call->clients->awaited, &w.watch, call->database, key, outlives) != 0)
-        return false;
-    buffer_append(&t->watches, bytes_of(&w, sizeof w));
-    t->watched_bytes += sizeof w + key.size;
+    struct store *store = call->replica->store;
+    const struct oplog *log = &call->replica->log;
+    const struct record rec = {.key = key, .database = call->database};
+    struct watched_key w = {.key = key,
+                            .database = call->database,
+                            .existed = key_exists(call, call->database, key),
+                            .wall_ms = call->now.wall_ms,
+                            .log_stamp = log->last};
+    w.outlives = outlived_since(store, &rec);
+    w.deadline_ms = store_next_deadline(store, &rec, w.wall_ms);
+    if (w.existed && call->session->of_leader_port) {
+        w.had_due_fields = store_next_deadline(store, &rec, 0) <= w.wall_ms;
+        w.digest = store_key_digest(store, &rec);
+    }
+    if (transaction_watch_count(t) == 0)
+        transaction_follow_log(t, log);
     call->clients->awaited.watched_ms = w.wall_ms;
-    return true;
+    return add_watch(t, &call->clients->awaited, &w, call->session->of_leader_port);
+}
+
+bool transaction_watch_again(struct transaction *t, struct clients *clients, struct moment now,
+                             const struct watched_key *w)
+{
+    clients->awaited.watched_ms = now.wall_ms;
+    return add_watch(t, &clients->awaited, w, true);
 }
 
 void transaction_unwatch(struct transaction *t, struct clients *clients)
 {
-    struct watch w;
-    for (struct bytes rest = buffer_bytes(&t->watches); take_watch(&rest, &w);)
-        awaited_unwatch(&clients->awaited, &w.watch);
+    for (size_t i = 0; i < transaction_watch_count(t); i++)
+        awaited_unwatch(&clients->awaited, &watch_at(t, i)->watch);
     buffer_close(&t->watches);
-    t->watched_bytes = 0;
+    t->watched_bytes = t->noted_watches = 0;
+    t->intact = t->change = (struct oplog_position){0, 0};
+    t->is_change_noted = false;
+}
+
+void transaction_follow_log(struct transaction *t, const struct oplog *log)
+{
+    for (size_t i = 0; i < transaction_watch_count(t) && t->change.term == 0; i++) {
+        if (awaited_has_changed(&watch_at(t, i)->watch))
+            t->change = awaited_last_change(&watch_at(t, i)->watch);
+    }
+    if (t->change.term == 0 && log->term != 0)
+        t->intact = (struct oplog_position){log->term, log->last};
 }
 
 /* A field that was due at the WATCH is back if the clock has gone back before its deadline. */
-static bool has_field_again(const struct watch *w, const struct command_call *call,
-                            uint8_t database, struct bytes key)
+static bool has_field_again(const struct watched_key *w, const struct command_call *call)
 {
-    struct record rec = {.key = key, .database = database};
+    struct record rec = {.key = w->key, .database = w->database};
     return call->now.wall_ms < w->wall_ms &&
            store_next_deadline(call->replica->store, &rec, call->now.wall_ms) <= w->wall_ms;
 }
@@ -106,20 +152,17 @@ static bool has_field_again(const struct watch *w, const struct command_call *ca
 /* A key is gone at its time of expiry, before the sweep reports that. */
 bool transaction_is_outdated(const struct transaction *t, const struct command_call *call)
 {
-    struct watch w;
-    struct bytes key;
-    uint8_t database;
-    for (struct bytes rest = buffer_bytes(&t->watches); take_watch(&rest, &w);) {
-        bool changed = awaited_has_changed(&w.watch, &database, &key);
-        if (w.watch.existed) /* the fields of an expired key do not count */
-            changed = changed || w.deadline_ms <= call->now.wall_ms ||
-                      has_field_again(&w, call, database, key);
-        if (call->session->is_sharded && !shards_have(call->clients, key))
+    for (size_t i = 0; i < transaction_watch_count(t); i++) {
+        const struct watched_key *w = transaction_watched(t, i);
+        bool changed = awaited_has_changed(&watch_at(t, i)->watch);
+        if (w->existed) /* the fields of an expired key do not count */
+            changed = changed || w->deadline_ms <= call->now.wall_ms || has_field_again(w, call);
+        if (call->session->is_sharded && !shards_have(call->clients, w->key))
             return true;
-        if (changed || key_exists(call, database, key) != w.watch.existed)
+        if (changed || key_exists(call, w->database, w->key) != w->existed)
             return true;
     }
-    return false;
+    return t->change.term != 0;
 }
 
 /* --- queued commands ----------------------------------------------------------------------- */

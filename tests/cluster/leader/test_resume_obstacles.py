@@ -14,7 +14,7 @@ from resumetest import resume_counts
 from sentineltest import PATIENT
 
 # The reason, and commands of which each is answered.
-STATES = [("transaction", "WATCH n; MULTI; INCR n"), ("observer", "CLIENT TRACKING ON"), ("observer", "MONITOR"),
+STATES = [("transaction", "MULTI; INCR n; CONFIG RESETSTAT"), ("observer", "CLIENT TRACKING ON"), ("observer", "MONITOR"),
           ("message", "SET due v EX 3600; SUBSCRIBE __keyevent@0__:expired"), ("state", "TRANSFER STATUS"),
           ("state", "CLIENT PAUSE 600000 WRITE")]
 
