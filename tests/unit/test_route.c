@@ -76,7 +76,7 @@ PAIR_TEST(3, tunnel_of_a_client_that_does_not_read_fills_up_and_delays_no_other)
     session_close(&other.session);
 }
 
-PAIR_TEST(3, guest_goes_with_its_client_and_takes_no_item)
+PAIR_TEST(3, guest_without_a_tunnel_leaves_its_item_to_the_next_guest)
 {
     struct pair *p = *state;
     struct visitor v;
@@ -88,10 +88,9 @@ PAIR_TEST(3, guest_goes_with_its_client_and_takes_no_item)
     assert_string_equal(pair_command(p, 0, "RPUSH jobs first"), "1");
     assert_string_equal(pair_command(p, 0, "LLEN jobs"), "1");
     pair_run(p, 1000); /* the link returns, but in the same term */
-    assert_string_equal(visitor_wait(&v), "");
-    assert_true(session_finished(&v.session));
-    assert_string_equal(pair_command(p, 0, "LLEN jobs"), "1");
-    assert_int_equal(p->nodes[0].node->clients.session_count, 1);
+    assert_string_equal(visitor_wait(&v), "2\njobs\nfirst\n");
+    assert_string_equal(pair_command(p, 0, "LLEN jobs"), "0");
+    assert_int_equal(p->nodes[0].node->clients.session_count, 2);
     session_close(&v.session);
 }
 
