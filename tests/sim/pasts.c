@@ -171,6 +171,9 @@ static void note_snapshot(struct sim_node *n)
                (struct past){.position = last_position(&n->disk.storage->current)});
     struct past *all = pasts_of(n, &count);
     all[count - 1].is_settled = false;
+    /* The header has this time, and the clock may have gone back since. */
+    all[count - 1].wall_ms =
+        stamp_greater(all[count - 1].wall_ms, n->disk.storage->snapshot.begun.wall_ms);
 }
 
 static bool is_end_mark(struct bytes bytes)
