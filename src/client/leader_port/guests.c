@@ -5,8 +5,8 @@
 
 #include "kv/base/check.h"
 #include "kv/client/carriers.h"
-#include "kv/data/replica_log.h"
 #include "kv/client/pubsub.h"
+#include "kv/data/replica_log.h"
 #include "kv/peer/link.h"
 
 struct guest {
