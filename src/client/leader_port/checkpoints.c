@@ -12,8 +12,11 @@ struct oplog_position checkpoints_position(const struct clients *clients)
 uint64_t checkpoints_input(const struct route *r)
 {
     const struct session *s = r->session;
-    return r->input - buffer_size(&s->in) -
-           (s->job != NULL && s->job->waits ? r->blocked_bytes : 0);
+    uint64_t input =
+        r->input - buffer_size(&s->in) - (s->job != NULL && s->job->waits ? r->blocked_bytes : 0);
+    /* The offset never goes back. An entrance chooses where it begins, so it may wrap around. */
+    CHECK(!r->has_checkpoints || !r->has_told || input - r->told.input <= INT64_MAX);
+    return input;
 }
 
 enum obstacle checkpoints_obstacle(const struct route *r)
@@ -58,6 +61,7 @@ void checkpoints_hand_over(struct route *r)
 {
     struct checkpoint_news *next = &r->tunnel->checkpoint;
     CHECK(r->checkpoint.is_set && r->session->is_guest);
+    CHECK(r->checkpoint.point.is_final || r->checkpoint.point.output == r->output);
     checkpoint_news_move(next, &r->checkpoint);
     if (buffer_failed(&next->state)) {
         next->is_set = false;
@@ -74,6 +78,7 @@ static bool is_quiet(const struct route *r)
 
 bool checkpoints_catch_up(struct route *r)
 {
+    CHECK(r->has_checkpoints && buffer_size(&r->tunnel->out) == 0);
     if (!is_quiet(r))
         return false;
     if (r->has_told && r->told.input == checkpoints_input(r) && r->told.output == r->output &&
