@@ -206,6 +206,20 @@ CLIENT_TEST(rules_allow_and_refuse_calls)
          ACCESS_REFUSES_COMMAND},
         {"~* +backup +dbsize +info", "COUNT,PEERS,", "RESTORE,", ACCESS_REFUSES_COMMAND},
         {"+@all -@keyspace -@dangerous", "", "COUNT,PEERS,", ACCESS_REFUSES_COMMAND},
+        {"+@admin", "ACL SETUSER a,ACL GETUSER a,ACL DELUSER a,ACL LIST,ACL LOAD,", "BACKUP,",
+         ACCESS_REFUSES_KEY},
+        /* Twins */
+        {"~* &* +@all -psync", "SYNC,SNAPSHOT,", "BACKUP,RESTORE,", ACCESS_REFUSES_COMMAND},
+        {"~* +@all -sync -flushall", "TRANSFER CONFIRM,GATEWAY 1,TRANSFER FENCE a b,",
+         "BACKUP,TRANSFER FILL a b,TRANSFER OPEN,", ACCESS_REFUSES_COMMAND},
+        {"~* +backup +transfer +count -sync -flushall -dbsize", "BACKUP,TRANSFER FILL a b,COUNT,",
+         "", ACCESS_REFUSES_COMMAND},
+        {"~* +@all -sync +sync -bgsave", "BACKUP,", "SNAPSHOT,", ACCESS_REFUSES_COMMAND},
+        {"~* +@all -@write", "BACKUP,", "TRANSFER FILL a b,", ACCESS_REFUSES_COMMAND},
+        {"~* +@admin", "BACKUP,TRANSFER FILL a b,FORGET a,", "", ACCESS_REFUSES_COMMAND},
+        {"~* +@all -cluster -failover -client|pause", "RESHARD,RESHARD MAP,",
+         "FORGET a,RESHARD SWEEP 0,SENTINEL FAILOVER a,TRANSFER FENCE a b,",
+         ACCESS_REFUSES_COMMAND},
         {"+@pubsub", "SUBSCRIBE +switch-master,", "PUBLISH +switch-master a,",
          ACCESS_REFUSES_CHANNEL}};
     struct pair *p = start(state);

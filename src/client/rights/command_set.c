@@ -4,12 +4,13 @@
 #include "foreign.h"
 #include "kv/client/labels.h"
 #include "rule_words.h"
+#include "twins.h"
 
 #define UNKNOWN_COMMAND "Unknown command or category name in ACL"
 
 const char RULE_OUT_OF_MEMORY[] = "Out of memory";
 
-/* Commands that Redis lacks, and that tell no more than one of Redis. Its rules apply to them, too. */
+/* Commands that Redis lacks, and that tell no more than one of Redis. A rule that allows it allows them, too. */
 static const struct {
     const char *leader, *follower;
 } FOLLOWERS[] = {{"DBSIZE", "COUNT"}, {"INFO", "PEERS"}};
@@ -47,6 +48,7 @@ void command_set_reset(struct command_set *s, bool all)
 {
     command_set_close(s);
     memset(s->bits, all ? 0xff : 0, sizeof s->bits);
+    memset(s->barred, 0, sizeof s->barred);
     s->began_with_all = s->is_complete = s->writes = s->restores = all;
 }
 
@@ -121,6 +123,8 @@ bool command_set_has(const struct command_set *s, const struct command *row,
     const uint8_t *end;
     if ((row->flags & COMMAND_TAKES_OVER) != 0)
         return s->restores;
+    if ((s->barred[row->number / 64] >> row->number % 64 & 1) != 0 && !twins_spare(row, first))
+        return false;
     return has_bit(s, row) != (first != NULL && find_exception(s, row, first, &end) != NULL);
 }
 
@@ -152,8 +156,8 @@ static const char *apply_command(struct command_set *s, const struct command_ind
         return foreign_has_command(name) ? NULL : UNKNOWN_COMMAND;
     set_with_subcommands(s, row, allows);
     for (size_t i = 0; i < sizeof FOLLOWERS / sizeof FOLLOWERS[0]; i++) {
-        if (strcmp(row->name, FOLLOWERS[i].leader) == 0)
-            set_bit(s, command_find_original(commands, bytes_text(FOLLOWERS[i].follower)), allows);
+        if (allows && strcmp(row->name, FOLLOWERS[i].leader) == 0)
+            set_bit(s, command_find_original(commands, bytes_text(FOLLOWERS[i].follower)), true);
     }
     return NULL;
 }
@@ -238,7 +242,8 @@ const char *command_set_apply(struct command_set *s, const struct command_index 
 void command_set_finish(struct command_set *s, const struct command_index *commands)
 {
     const struct label *writing = label_find_category(bytes_text("write"));
-    s->is_complete = buffer_size(&s->exceptions) == 0;
+    bool bars_twins = twins_find_barred(buffer_bytes(&s->rules), commands, s->barred);
+    s->is_complete = !bars_twins && buffer_size(&s->exceptions) == 0;
     s->writes = false;
     for (size_t i = 0; i < commands->row_count; i++) {
         const struct command *row = &commands->rows[i];
@@ -247,7 +252,7 @@ void command_set_finish(struct command_set *s, const struct command_index *comma
         s->is_complete = s->is_complete && has_bit(s, row);
         s->writes = s->writes || (has_bit(s, row) && is_of_category(row, writing));
     }
-    s->restores = has_bit(s, command_find_original(commands, bytes_text("BACKUP"))) &&
+    s->restores = command_set_has(s, command_find_original(commands, bytes_text("BACKUP")), NULL) &&
                   has_bit(s, command_find_original(commands, bytes_text("RESTORE")));
 }
 

@@ -14,6 +14,7 @@ struct command_set {
     bool began_with_all; /* the last of +@all and -@all */
     struct buffer rules; /* those since then, each after a blank; a later one replaces its like */
     /* command_set_finish() sets these. */
+    uint64_t barred[(COMMAND_COUNT_MAX + 63) / 64]; /* forbidden in spite of `bits`: twins.h */
     bool is_complete; /* every command with every argument */
     bool writes; /* some command that writes */
     bool restores; /* RESTORE without arguments, which has no row in the index */

@@ -75,6 +75,10 @@ static size_t refused_key(const struct selector *s, const struct request *r)
 
 static bool lacks_all_keys(const struct selector *s, const struct request *r)
 {
+    /* Rules can forbid ACL by name. The users file cannot, so there prefixes do. */
+    if (r->row->parent != NULL && row_is(r->row->parent, "ACL") &&
+        r->user->source != USER_OF_USERS_FILE)
+        return false;
     return (r->row->flags & COMMAND_ALL_KEYS) != 0 &&
            !patterns_match_all(&s->keys,
                                (r->row->flags & COMMAND_READONLY) != 0 ? KEY_READ : KEY_READ_WRITE);

@@ -206,7 +206,7 @@ def test_our_own_commands_follow_their_categories(servers):
     assert allowed("reader", [*dangerous, "PEERS", "COUNT", "SENTINEL MASTERS"]) == \
         ["PEERS", "COUNT", "SENTINEL MASTERS"]
     assert allowed("some", ["BACKUP", "RESTORE", "FORGET x", *(name.replace("|", " ") for name in (
-        "randomkey", "flushall", "monitor", "acl|list", "acl|load"))]) == []
+        "randomkey", "flushall", "monitor", "acl|list", "acl|load"))]) == ["acl list", "acl load"]
 
 
 # --- the subcommands -------------------------------------------------------------------------------
