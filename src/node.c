@@ -231,6 +231,7 @@ void node_turn(struct node *n, struct moment now)
     clients_limit_replies(&n->clients, now);
     scripts_turn(&n->clients, now);
     closing_turn(&n->clients);
+    stored_users_turn(&n->clients, now);
     if (n->clients.pause.is_on)
         pause_turn(&n->clients, now);
     if (evict_some(&n->clients, now, NULL, 0) && n->sweep_mono_ms == 0)
@@ -420,6 +421,7 @@ uint64_t node_tick(struct node *n, struct moment now)
 
 void node_begin_stop(struct node *n, struct moment now)
 {
+    stored_users_stop(&n->clients, now);
     election_resign(&n->mesh, now);
 }
 

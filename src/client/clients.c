@@ -30,8 +30,11 @@ bool clients_init(struct clients *clients, struct replica *r, struct mesh *mesh,
     clients->mesh = mesh;
     clients->closing.changes = r->store == NULL ? NULL : cluster_records_changes(r->store);
     clients->stored.changes = clients->closing.changes;
+    clients->stored.seen = UINT64_MAX;
     clients->stored.log = &r->log;
     buffer_init(&clients->stored.table, r->allocator);
+    buffer_init(&clients->stored.replaced.notes, r->allocator);
+    buffer_init(&clients->stored.replaced.names, r->allocator);
     buffer_init(&clients->scratch, r->allocator);
     buffer_init(&clients->inline_scratch, r->allocator);
     buffer_init(&clients->reader.words, r->allocator);
@@ -250,6 +253,8 @@ void clients_close(struct clients *clients)
     CHECK(list_is_empty(&clients->sessions));
     tracking_close(&clients->tracking);
     buffer_close(&clients->stored.table);
+    buffer_close(&clients->stored.replaced.notes);
+    buffer_close(&clients->stored.replaced.names);
     buffer_close(&clients->scratch);
     buffer_close(&clients->expired);
     buffer_close(&clients->held.messages);

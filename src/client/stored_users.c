@@ -2,31 +2,11 @@
 #include "kv/client/stored_users.h"
 
 #include "kv/client/clients.h"
-#include "kv/data/acl_record.h"
 #include "kv/data/replica.h"
-
-/* --- the table -------------------------------------------------------------------------------- */
-
-struct stored_line stored_users_take_line(struct bytes *table)
-{
-    struct stored_line line = {.whole = *table};
-    line.rules = bytes_take_until(table, '\n');
-    line.whole.size -= table->size;
-    line.name = bytes_take_until(&line.rules, ' ');
-    line.birth = bytes_take_until(&line.rules, ' ');
-    return line;
-}
-
-struct stored_line stored_users_find_line(struct bytes table, struct bytes name)
-{
-    while (table.size > 0) {
-        struct stored_line line = stored_users_take_line(&table);
-        int order = bytes_compare(line.name, name);
-        if (order >= 0)
-            return order == 0 ? line : (struct stored_line){.whole = bytes_of(line.whole.data, 0)};
-    }
-    return (struct stored_line){.whole = table};
-}
+#include "kv/leader/election.h"
+#include "kv/leader/voting.h"
+#include "kv/peer/mesh.h"
+#include "kv/peer/versions.h"
 
 /* --- the users -------------------------------------------------------------------------------- */
 
@@ -36,8 +16,10 @@ static bool adopt_line(struct clients *clients, const struct stored_line *line)
     struct rule_error error = {.is_out_of_memory = true};
     char text[USER_ERROR_BYTES];
     struct user *u = user_new(clients->replica->allocator, line->name, USER_STORED);
-    if (u != NULL && user_apply_line(u, &clients->commands, line->rules, &error))
+    if (u != NULL && user_apply_line(u, &clients->commands, line->rules, &error)) {
+        u->replaces = line->replaces;
         return access_store(clients, u);
+    }
     user_free(u);
     if (error.is_out_of_memory)
         return false;
@@ -52,57 +34,66 @@ static bool adopt_line(struct clients *clients, const struct stored_line *line)
 /* Returns false if out of memory. */
 static bool adopt_changes(struct clients *clients, struct bytes before, struct bytes after)
 {
-    struct stored_line was = stored_users_take_line(&before), is = stored_users_take_line(&after);
+    struct stored_line was = stored_lines_take(&before), is = stored_lines_take(&after);
     while (was.whole.size > 0 || is.whole.size > 0) {
         int order = was.whole.size == 0  ? 1
                     : is.whole.size == 0 ? -1
                                          : bytes_compare(was.name, is.name);
-        if (order < 0 || (order == 0 && !bytes_equal(was.birth, is.birth)))
+        bool is_reborn = order == 0 && is.replaces == 0 && !bytes_equal(was.birth, is.birth);
+        if (order < 0 || is_reborn)
             access_delete_stored(clients, was.name);
         if (order >= 0 && !bytes_equal(was.whole, is.whole) && !adopt_line(clients, &is))
             return false;
         if (order <= 0)
-            was = stored_users_take_line(&before);
+            was = stored_lines_take(&before);
         if (order >= 0)
-            is = stored_users_take_line(&after);
+            is = stored_lines_take(&after);
     }
     return true;
 }
 
-static bool adopt_table(struct clients *clients, struct bytes table)
+/* table: taken; the caller closes what is left. Returns false if out of memory. */
+static bool adopt_table(struct clients *clients, struct buffer *table)
 {
-    struct buffer *kept = &clients->stored.table;
-    if (!adopt_changes(clients, buffer_bytes(kept), table))
+    struct stored_users *s = &clients->stored;
+    struct buffer old = s->table;
+    struct bytes before = buffer_bytes(&old);
+    bool had_table = s->has_table;
+    if (!adopt_changes(clients, before, buffer_bytes(table)))
         return false;
-    buffer_truncate(kept, 0);
-    buffer_append(kept, table);
-    return !buffer_failed(kept);
+    s->table = *table;
+    *table = old;
+    s->has_table = true;
+    return access_follow_table(clients, had_table ? &before : NULL);
 }
 
 /* No deleted user or revoked right may stay. The next call of stored_users_follow() tries again. */
 static void suspend_users(struct clients *clients)
 {
     clients->stored.are_missing = true;
+    clients->stored.has_table = false;
     access_replace_stored(clients, &(struct user_table){0});
     buffer_close(&clients->stored.table);
 }
 
 static bool files_hide_all(const struct clients *clients)
 {
-    for (struct bytes table = acl_record_get(clients->replica->store).value; table.size > 0;) {
-        if (user_table_find(&clients->users.of_files, stored_users_take_line(&table).name) == NULL)
+    const struct users *users = &clients->users;
+    for (const struct user *u = users->stored.oldest; u != NULL; u = u->newer) {
+        if (users_find(users, u->name) == u)
             return false;
     }
-    return true;
+    return !clients->stored.are_missing;
 }
 
 bool stored_users_refuse_save(struct command_call *call)
 {
     if (call->clients->storage != NULL || files_hide_all(call->clients))
         return false;
-    reply_error(call->reply,
-                "this node has no journal, so it cannot save the users of ACL SETUSER; copy the "
-                "lines of ACL STORED into the aclfile, or use --data-dir or appendonly yes");
+    reply_error(
+        call->reply,
+        "this node has no journal, so it cannot save the users that commands have set; copy the "
+        "lines of ACL STORED into the aclfile, or use --data-dir or appendonly yes");
     return true;
 }
 
@@ -120,14 +111,77 @@ void stored_users_update(struct clients *clients)
     }
     if (r->joining || is_open)
         return;
-    s->are_missing = false;
-    if (!bytes_equal(rec.value, buffer_bytes(&s->table))) {
+    struct buffer table;
+    buffer_init(&table, r->allocator);
+    s->form = acl_record_read(r->store, &table);
+    bool is_short = buffer_failed(&table);
+    if (!is_short && s->form != ACL_TORN &&
+        (!s->has_table || !bytes_equal(buffer_bytes(&table), buffer_bytes(&s->table)))) {
         /* The journal notes the commit at once. Otherwise a crash would bring the old users back. */
-        r->outbox.patient_records = 0;
-        s->are_missing = !adopt_table(clients, rec.value);
+        if (!bytes_equal(buffer_bytes(&table), buffer_bytes(&s->table)))
+            r->outbox.patient_records = 0;
+        is_short = !adopt_table(clients, &table);
     }
+    buffer_close(&table);
+    s->are_missing = is_short || !s->has_table;
     if (s->are_missing)
         suspend_users(clients);
     else
         s->seen = *s->changes;
+}
+
+/* --- writes ----------------------------------------------------------------------------------- */
+
+bool stored_users_may_write(const struct clients *clients, bool of_log)
+{
+    const struct replica *r = clients->replica;
+    return of_log ||
+           (!r->has_peers && (r->config.leader_port == 0 || !election_uses_log(clients->mesh)));
+}
+
+int stored_users_write(struct clients *clients, struct moment now, uint64_t version,
+                       struct bytes table)
+{
+    return acl_record_write(clients->replica, now, version, table,
+                            versions_find_before_0_6(clients->mesh, true) == NULL);
+}
+
+/* Writes the same table again, as one record. */
+static void join_pages(struct clients *clients, struct moment now)
+{
+    struct replica *r = clients->replica;
+    const struct election *e = &clients->mesh->election;
+    bool leads =
+        r->log.term != 0 && election_may_run(clients->mesh, now) && !e->hides_tail && !e->stands_in;
+    struct buffer table;
+    if (!stored_users_may_write(clients, leads) || r->joining || r->outbox.blocked ||
+        clients->mesh->clock_disagrees || replica_is_paused(r) || clients->script_session != NULL)
+        return;
+    buffer_init(&table, r->allocator);
+    if (acl_record_read(r->store, &table) != ACL_WHOLE && !buffer_failed(&table)) {
+        replica_begin(r);
+        if (leads)
+            replica_use_log(r, 0);
+        (void)acl_record_write(r, now, acl_record_next_version(r, now, true), buffer_bytes(&table),
+                               false);
+        (void)replica_commit(r);
+        (void)replica_take_store(r); /* as after a command that changes users */
+    }
+    buffer_close(&table);
+}
+
+void stored_users_turn(struct clients *clients, struct moment now)
+{
+    const struct stored_users *s = &clients->stored;
+    if (s->replaced.notes_are_due)
+        replaced_users_write_notes(clients, now);
+    if ((s->form == ACL_TORN && clients->mesh->delta_source == NULL) ||
+        (s->form == ACL_PAGED && versions_find_before_0_6(clients->mesh, true) != NULL))
+        join_pages(clients, now);
+}
+
+void stored_users_stop(struct clients *clients, struct moment now)
+{
+    if (clients->stored.form != ACL_WHOLE && !clients->replica->has_peers)
+        join_pages(clients, now);
 }

@@ -7,17 +7,27 @@
 #include "kv/client/pubsub.h"
 #include "kv/data/replica.h"
 
+enum user_change {
+    USERS_OF_FILES_CHANGE,
+    STORED_USERS_CHANGE,
+    STORED_USERS_ARRIVE /* they are older than the logins */
+};
+
 /* Returns the user as whom the session's login still counts, or NULL. Updates the index of its password. */
-static const struct user *renew_login(struct session *s, const struct users *users)
+static const struct user *renew_login(struct session *s, const struct users *users,
+                                      enum user_change change)
 {
     const struct user *was = s->user, *named = users_find(users, was->name), *is = NULL;
+    bool is_stored = named != NULL && named == user_table_find(&users->stored, was->name);
     bool had_password = s->password != USER_NO_PASSWORD;
+    if (is_stored && change == STORED_USERS_ARRIVE && !named->is_on)
+        return NULL;
     if (had_password)
         is = users_find_by_digest(users, was->name, user_digest(was, s->password), &s->password);
     if (is != NULL || named == NULL)
         return is;
     /* As in Redis, ACL SETUSER leaves connections working. */
-    if (was->source == USER_STORED && named->source == USER_STORED)
+    if (is_stored && change == STORED_USERS_CHANGE)
         return named;
     if (had_password)
         return NULL;
@@ -53,7 +63,7 @@ static void end_session(struct session *s)
     session_wake(s);
 }
 
-static void continue_session(struct session *s, const struct users *users)
+static void continue_session(struct session *s, const struct users *users, enum user_change change)
 {
     const struct user *was = s->user;
     if (was == NULL) {
@@ -63,32 +73,37 @@ static void continue_session(struct session *s, const struct users *users)
     }
     if (was == users_find(users, was->name) || was == users->cluster)
         return;
-    s->user = renew_login(s, users);
+    s->user = renew_login(s, users, change);
     if (s->user == NULL || !may_go_on_listening(s, was))
         end_session(s);
 }
 
 /* The replaced users must still exist. old_cluster: `cluster` before the change. */
-static void continue_sessions(struct clients *clients, const struct user *old_cluster)
+static void continue_sessions(struct clients *clients, const struct user *old_cluster,
+                              enum user_change change)
 {
-    const struct users *users = &clients->users;
+    struct users *users = &clients->users;
     struct session *script = clients->script_session;
+    users_settle(users);
     list_for_each (item, &clients->sessions)
-        continue_session(container_of(item, struct session, all), users);
+        continue_session(container_of(item, struct session, all), users, change);
     /* A script goes on as the new user of the same name. If there is none, its commands fail. */
     if (script != NULL && script->user != NULL)
         script->user =
             script->user == old_cluster ? users->cluster : users_find(users, script->user->name);
 }
 
-/* Returns the first user of `files` that `other` lacks, and whose name is stored, too; or NULL. */
+/* Returns the first user of `files` that `other` lacks, and that hides an ordinary stored user; or NULL. */
 static const struct user *find_twin(const struct user_table *files, const struct user_table *other,
                                     const struct user_table *stored)
 {
     const struct user *u = files->oldest;
-    while (u != NULL &&
-           (user_table_find(stored, u->name) == NULL || user_table_find(other, u->name) != NULL))
-        u = u->newer;
+    for (; u != NULL; u = u->newer) {
+        const struct user *twin = user_table_find(stored, u->name);
+        if (twin != NULL && twin->replaces == 0 && !u->yields &&
+            user_table_find(other, u->name) == NULL)
+            break;
+    }
     return u;
 }
 
@@ -116,6 +131,37 @@ static void warn_of_twins(struct clients *clients, const struct user_table *befo
             (int)shown->name.size, (const char *)shown->name.data);
 }
 
+/* A user of the users file has more channels than its rules say. It keeps them if a command changes it. */
+static bool settle_replaced(struct clients *clients, struct bytes before)
+{
+    struct users *users = &clients->users;
+    bool is_noted = replaced_users_decide(clients, before);
+    for (const struct user *u = users->of_files.oldest; u != NULL; u = u->newer) {
+        struct user *stored = u->yields ? user_table_find(&users->stored, u->name) : NULL;
+        if (stored != NULL && stored->replaces != 0) {
+            stored->source = u->source;
+            stored->file_class = u->file_class;
+        }
+    }
+    return is_noted;
+}
+
+bool access_follow_table(struct clients *clients, const struct bytes *before)
+{
+    const struct users *users = &clients->users;
+    bool is_noted =
+        settle_replaced(clients, before != NULL ? *before : buffer_bytes(&clients->stored.table));
+    continue_sessions(clients, users->cluster,
+                      before != NULL ? STORED_USERS_CHANGE : STORED_USERS_ARRIVE);
+    /* One warning stands for all hidden users. */
+    const struct user *hidden =
+        find_twin(&users->of_files, &(struct user_table){0}, &users->stored);
+    if (hidden != NULL &&
+        (before == NULL || stored_lines_find(*before, hidden->name).whole.size == 0))
+        warn_of_hidden(clients, hidden);
+    return is_noted;
+}
+
 void access_replace(struct clients *clients, struct users *users)
 {
     struct users old = clients->users;
@@ -123,7 +169,8 @@ void access_replace(struct clients *clients, struct users *users)
     clients->users.stored = old.stored;
     old.stored = users->stored;
     *users = (struct users){0};
-    continue_sessions(clients, old.cluster);
+    (void)settle_replaced(clients, buffer_bytes(&clients->stored.table));
+    continue_sessions(clients, old.cluster, USERS_OF_FILES_CHANGE);
     warn_of_twins(clients, &old.of_files);
     users_close(&old);
 }
@@ -133,7 +180,7 @@ void access_replace_stored(struct clients *clients, struct user_table *stored)
     struct user_table old = clients->users.stored;
     clients->users.stored = *stored;
     *stored = (struct user_table){0};
-    continue_sessions(clients, clients->users.cluster);
+    continue_sessions(clients, clients->users.cluster, STORED_USERS_CHANGE);
     user_table_close(&old);
 }
 
@@ -141,17 +188,13 @@ bool access_store(struct clients *clients, struct user *u)
 {
     const struct users *users = &clients->users;
     struct user *old = user_table_find(&users->stored, u->name);
-    /* One warning stands for all hidden users. */
-    if (user_table_find(&users->of_files, u->name) != NULL &&
-        find_twin(&users->of_files, &(struct user_table){0}, &users->stored) == NULL)
-        warn_of_hidden(clients, u);
     if (old != NULL)
         user_table_remove(&clients->users.stored, old);
     /* It needs no memory if it takes the place of `old`. */
     if (!user_table_add(&clients->users.stored, u))
         return false;
     if (old != NULL)
-        continue_sessions(clients, clients->users.cluster);
+        continue_sessions(clients, clients->users.cluster, STORED_USERS_CHANGE);
     user_free(old);
     return true;
 }
@@ -162,6 +205,6 @@ void access_delete_stored(struct clients *clients, struct bytes name)
     if (old == NULL)
         return;
     user_table_remove(&clients->users.stored, old);
-    continue_sessions(clients, clients->users.cluster);
+    continue_sessions(clients, clients->users.cluster, STORED_USERS_CHANGE);
     user_free(old);
 }

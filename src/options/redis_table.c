@@ -191,8 +191,6 @@ const char *options_advice(const char *name, size_t name_bytes)
     const struct redis_setting *s = redis_table_find(name, name_bytes);
     if (s == NULL)
         return NULL;
-    if (s->kind == REDIS_PASSWORD)
-        return "use --client-password-file, which the node reads again when it changes";
     if (s->kind == REDIS_KEPT && s->slot == REDIS_SLOT_APPENDONLY)
         return "a node journals every write if it was started with --data-dir, and none otherwise";
     return s->text != NULL

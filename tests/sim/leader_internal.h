@@ -158,6 +158,7 @@ struct leader_node {
 /* An ACL SETUSER or DELUSER that a leader has run. They have numbers from 1. */
 struct user_change {
     uint32_t name, password; /* 0 = it deletes the user */
+    uint32_t request; /* its number. A deposed leader can run it, too, but never commits it. */
     uint64_t origin, stamp;
     bool is_committed; /* a node's vector has covered it */
 };
@@ -334,6 +335,7 @@ void callers_close(struct sim *s, struct sim_node *n);
 
 /* users.c. They do nothing in other modes. */
 /* Now and then, a client sends a change to the node's leader port. The caller gives the node a turn. */
+void users_started(struct sim *s, struct sim_node *n);
 void users_step(struct sim *s, struct sim_node *n);
 /* Call it when a leader has run ACL. */
 void users_note_change(struct sim *s, const struct command_call *call);

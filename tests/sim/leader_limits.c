@@ -184,6 +184,7 @@ void leader_started(struct sim *s, struct sim_node *n)
     bool may_forget = ln->has_forgotten || ln->disk_void ||
                       (plan_has(&s->plan, FAULT_FAILED_SYNC) && !r->waits_for_sync);
     history_started(s, n);
+    users_started(s, n);
     if (n->is_old)
         profile_meet_legacy(&n->node->mesh);
     ln->has_forgotten = note_id(ln, r->log.identity.id) && may_forget && has_less(r, &ln->kept);

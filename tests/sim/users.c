@@ -1,20 +1,45 @@
 /* Invariant 47: each node has the stored users as a committed change has left them, and never goes back to earlier ones.
  *
  * A client of each leader port creates, changes and deletes users. Each password is used once, so a login shows which change
- * a node has. The checker notes the changes as the leaders run them, and knows nothing of the record that holds the users. */
+ * a node has. The checker notes the changes as the leaders run them, and knows nothing of the record that holds the users.
+ * user0 is in the ACL file of each node, with lines that differ between nodes. It is never deleted. */
 #include "leader_internal.h"
 
+#include "kv/client/acl_file.h"
 #include "kv/client/route.h"
 
 #define CHANGE_ONE_IN   3u /* steps of the node's other clients */
 #define LOGIN_ONE_IN    4u /* turns of a node */
 #define RECENT_CHANGES  8u /* logins use the passwords of these */
 #define SCARCE_MS       50u /* enough for a commit */
+#define FILE_PASSWORD   1000000000u /* of user0, until a command or the file changes it */
 #define LONG_RULE_BYTES (72u << 10) /* a reply can overtake an entry with two of them */
 
 static struct users_run *users_of(const struct sim *s)
 {
     return s->plan.parts == PARTS_USERS ? &s->leader->users : NULL;
+}
+
+static void load_acl_file(struct sim *s, struct sim_node *n, uint32_t password)
+{
+    struct clients *clients = &n->node->clients;
+    struct users users = {0};
+    struct acl_reader reader = {&users, clients->replica->allocator, &clients->commands};
+    const struct passwords none = {0};
+    uint64_t fail_one_in = s->allocator.fail_one_in;
+    char text[64];
+    s->allocator.fail_one_in = 0;
+    snprintf(text, sizeof text, "user user0 on >%u ~key%u", password, n->index % 2);
+    CHECK(acl_read_file(&reader, bytes_text(text)) &&
+          users_finish(&users, reader.allocator, &none, &none));
+    access_replace(clients, &users);
+    s->allocator.fail_one_in = fail_one_in;
+}
+
+void users_started(struct sim *s, struct sim_node *n)
+{
+    if (users_of(s) != NULL)
+        load_acl_file(s, n, FILE_PASSWORD);
 }
 
 /* --- the model ------------------------------------------------------------------------------- */
@@ -58,12 +83,12 @@ static void note_unmerged(struct sim *s, const struct sim_node *n)
 /* Returns the first change from `floor` on after which the login has this outcome, or UINT32_MAX. */
 static uint32_t explain(const struct users_run *run, uint32_t floor, struct login l, bool works)
 {
-    uint32_t password = 0;
+    uint32_t password = l.name == 0 ? FILE_PASSWORD : 0;
     for (uint32_t i = 0; i <= run->count; i++) {
         const struct user_change *c = &run->changes[i];
         if (i > 0 && !c->is_committed)
             continue;
-        password = c->name == l.name ? c->password : password;
+        password = i > 0 && c->name == l.name ? c->password : password;
         if (i >= floor && (password == l.password) == works)
             return i;
     }
@@ -111,6 +136,8 @@ static void log_in(struct sim *s, struct sim_node *n, struct login l)
     const struct replica *r = &n->node->replica;
     struct users_node *un = &users_of(s)->nodes[n->index];
     char line[48];
+    if (l.name == 0 && r->joining) /* it cannot know yet whether its file is outdated */
+        return;
     snprintf(line, sizeof line, "AUTH user%u %u", l.name, l.password);
     bool works = requests_ask(s, n, line) != NULL;
     const char *reply = (const char *)buffer_bytes(&s->scratch).data;
@@ -151,6 +178,8 @@ static struct login draw_login(struct sim *s)
     const struct users_run *run = users_of(s);
     uint32_t back = leader_draw(s, RECENT_CHANGES);
     const struct user_change *c = &run->changes[run->count > back ? run->count - back : 0];
+    if (c->name == 0 && (c->password == 0 || back % 2 == 1))
+        return (struct login){0, FILE_PASSWORD};
     return (struct login){c->name, c->password != 0 ? c->password : UINT32_MAX};
 }
 
@@ -170,7 +199,7 @@ static void write_change(struct sim *s, struct users_node *un, struct buffer *te
 {
     struct users_run *run = users_of(s);
     uint32_t name = leader_draw(s, USER_NAMES);
-    bool deletes = run->passwords[name] != 0 && leader_draw(s, 3) == 0;
+    bool deletes = run->passwords[name] != 0 && leader_draw(s, 3) == 0 && name > 0;
     un->number = ++run->requests;
     un->change = 0;
     run->passwords[name] = deletes ? run->passwords[name] : un->number;
@@ -226,6 +255,7 @@ void users_note_change(struct sim *s, const struct command_call *call)
     (void)bytes_parse_u64(bytes_after(call->words[3], 1), &number);
     c.name = (uint32_t)(call->words[2].data[strlen("user")] - '0');
     c.password = command_word_is(call, 1, "SETUSER") ? (uint32_t)number : 0;
+    c.request = (uint32_t)number;
     run->changes[++run->count] = c;
     sim_tell(s, "%s: runs change %u: user%u gets password %u", r->config.name, run->count, c.name,
              c.password);
@@ -242,6 +272,10 @@ static void take_ok(struct sim *s, struct sim_node *n)
     struct users_node *un = &run->nodes[n->index];
     if (un->change == 0 || s->leader->excused)
         return;
+    for (uint32_t i = un->change; i > 0 && !run->changes[un->change].is_committed; i--) {
+        if (run->changes[i].request == un->number && run->changes[i].is_committed)
+            un->change = i;
+    }
     if (!run->changes[un->change].is_committed)
         sim_fail(s, 47, "%s answers change %u before its commit", n->name, un->change);
     uint64_t wait_ms = s->plan.min_acks > 0 ? n->config.ack_timeout_ms : STORED_USERS_WAIT_MS;
@@ -317,11 +351,17 @@ void users_check_end(struct sim *s, struct sim_node *n)
     if (run == NULL)
         return;
     struct users_node *un = &run->nodes[n->index];
+    char line[48];
     for (un->floor = run->count; un->floor > 0 && !run->changes[un->floor].is_committed;)
         un->floor--;
     for (uint32_t i = 1; i <= run->count; i++) {
         if (run->changes[i].password != 0)
             log_in(s, n, (struct login){run->changes[i].name, run->changes[i].password});
     }
+    log_in(s, n, (struct login){0, FILE_PASSWORD});
     guest_close(un);
+    load_acl_file(s, n, FILE_PASSWORD + 1);
+    snprintf(line, sizeof line, "AUTH user0 %u", FILE_PASSWORD + 1);
+    if (requests_ask(s, n, line) == NULL)
+        sim_fail(s, 47, "%s refuses the password of its changed file", n->name);
 }

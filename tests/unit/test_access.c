@@ -9,6 +9,7 @@
 
 #define NOAUTH    "-NOAUTH Authentication required."
 #define WRONGPASS "-WRONGPASS invalid username-password pair or user is disabled."
+#define NEEDS_ALL NO_KEY ": this command needs all keys (~*)"
 #define NO_KEY    "-NOPERM No permissions to access a key"
 #define NO_COMMAND(user, name)                                                                     \
     "-NOPERM User " user " has no permissions to run the '" name "' command"
@@ -334,9 +335,9 @@ CLIENT_TEST(key_prefixes_hold_for_every_key)
     assert_resp(p, "SORT bob:3 GET o*",
                 "-ERR GET option of SORT denied due to insufficient ACL permissions.");
     assert_resp(p, "SORT bob:3 BY nothing STORE b2:3", ":0");
-    assert_resp(p, "RANDOMKEY", NO_KEY);
-    assert_resp(p, "FLUSHALL", NO_KEY);
-    assert_resp(p, "BACKUP", NO_KEY);
+    assert_resp(p, "RANDOMKEY", NEEDS_ALL);
+    assert_resp(p, "FLUSHALL", NEEDS_ALL);
+    assert_resp(p, "BACKUP", NEEDS_ALL);
     assert_null(strstr(client_send(p, "KEYS *"), "other"));
     assert_null(strstr(client_send(p, "SCAN 0 COUNT 100"), "other"));
     assert_resp(p, "MULTI", "+OK");
@@ -352,9 +353,10 @@ CLIENT_TEST(key_prefixes_keep_an_administrator_from_the_keys_and_clients_of_othe
     session_init(&other, &p->nodes[0].node->clients);
     session_read(&other, p->now, bytes_text("AUTH " SECRET "\nBLPOP jobs 0\n"));
     client_log_in(p, "bob");
-    assert_resp(p, "CONFIG SET maxmemory 1 maxmemory-policy allkeys-lru", NO_KEY);
-    assert_resp(p, "SHUTDOWN NOSAVE", NO_KEY);
-    assert_resp(p, "FORGET b", NO_KEY);
+    assert_resp(p, "CONFIG SET maxmemory 1 maxmemory-policy allkeys-lru", NEEDS_ALL);
+    assert_resp(p, "SHUTDOWN NOSAVE", NEEDS_ALL);
+    assert_resp(p, "FORGET b", NEEDS_ALL);
+    assert_resp(p, "ACL SETUSER root on ~* +@all", NEEDS_ALL);
     assert_resp(p, "CONFIG GET maxmemory", "*2\r\n$9\r\nmaxmemory\r\n$1\r\n0");
     snprintf(line, sizeof line, "CLIENT UNBLOCK %u", (unsigned)other.id);
     assert_resp(p, line, ":0");

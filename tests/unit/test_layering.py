@@ -25,6 +25,7 @@ SYMBOLS_OF = {  # … but for these files
     "base/decimal": {"strtod", "strtol"},
     "client/rights/access": {"strrchr"}, "client/rights/user": {"CRYPTO_memcmp"},
     "client/rights/rules": {"SHA256"}, "client/rights/users": {"SHA256"},
+    "data/replica/acl_pages": {"qsort"},
     "peer/sync/compare": {"qsort"}, "disk/files": {"qsort", "strrchr"}, "disk/rewind_files": {"qsort"},
     "client/leader_port/missed_messages": {"qsort"}, "client/leader_port/carriers": {"SHA256", "strrchr"},
     "client/protocol/command": {"qsort"}, "db/algebra": {"qsort"}, "db/elements_some": {"qsort"},

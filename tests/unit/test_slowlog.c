@@ -48,6 +48,7 @@ CLIENT_TEST(slowlog_keeps_no_value_of_a_refused_config_set)
     start(p, &clock)->threshold_us = 0;
     pair_command(p, 0, "CONFIG SET requirepass tiger\nCONFIG SET maxmemory 0 masterauth tiger");
     pair_command(p, 0, "CONFIG SET requirepass my tiger\nCONFIG SET maxmemory 123456");
+    pair_command(p, 0, "ACL SETUSER default nopass");
     pair_command(p, 0, "AUTH tiger\nHELLO 2 AUTH bob tiger\nACL SETUSER bob >tiger");
     const char *log = pair_command(p, 0, "SLOWLOG GET -1");
     assert_null(strstr(log, "tiger"));

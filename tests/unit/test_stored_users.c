@@ -2,6 +2,7 @@
 #include "client.h"
 
 #include "kv/data/acl_record.h"
+#include "kv/data/cluster_records.h"
 #include "kv/data/shift.h"
 
 #include <stdio.h>
@@ -119,6 +120,36 @@ CLIENT_TEST(stored_users_that_do_not_change_are_not_parsed_again)
     assert_in_range(p->allocator.calls - calls, 0, 100);
 }
 
+CLIENT_TEST(stored_users_write_only_the_page_of_a_change_and_become_whole_again)
+{
+    struct pair *p = *state;
+    struct buffer table;
+    pair_start(p, 0);
+    for (unsigned i = 0; i < 1000; i++)
+        assert_string_equal(create(p, i), "+OK");
+    uint64_t written = replica_of(p)->written_bytes;
+    assert_string_equal(create(p, 1000), "+OK");
+    assert_resp(p, "ACL DELUSER lease-100", ":1");
+    assert_in_range(replica_of(p)->written_bytes - written, 1, 4000);
+    assert_true(is_stored(p, "lease-1000") && !is_stored(p, "lease-100"));
+
+    buffer_init(&table, replica_of(p)->allocator);
+    assert_int_equal(acl_record_read(replica_of(p)->store, &table), ACL_PAGED);
+    node_begin_stop(p->nodes[0].node, p->now);
+    assert_true(bytes_equal(acl_record_get(replica_of(p)->store).value, buffer_bytes(&table)));
+    buffer_close(&table);
+}
+
+CLIENT_TEST(stored_users_refuse_oversized_rules_before_they_are_parsed)
+{
+    struct pair *p = *state;
+    static char line[64 + STORED_USERS_BYTES_MAX];
+    p->nodes[0].config.max_value_bytes = p->nodes[0].config.max_query_bytes = sizeof line * 2;
+    pair_start(p, 0);
+    snprintf(line, sizeof line, "ACL SETUSER u +nonsense ~%0*u", STORED_USERS_BYTES_MAX, 0u);
+    assert_non_null(strstr(client_send(p, line), "may take at most 1048576"));
+}
+
 /* --- tables from peers ------------------------------------------------------------------------ */
 
 static void receive_table(struct pair *p, uint64_t version, const char *table)
@@ -168,6 +199,27 @@ CLIENT_TEST(stored_users_stay_deleted_when_the_stamps_of_a_wrong_clock_move_back
     shift_apply(replica_of(p), p->now, &shift);
     receive_table(p, old, "gone 1 on\n");
     assert_false(is_stored(p, "gone"));
+}
+
+CLIENT_TEST(stored_users_of_a_torn_table_wait_until_it_is_written_again)
+{
+    struct pair *p = *state;
+    pair_start(p, 0);
+    struct replica *r = replica_of(p);
+    struct record page = {0};
+    for (unsigned i = 0; i < 100; i++)
+        assert_string_equal(create(p, i), "+OK");
+    for (size_t i = 0; !record_is_acl_page(&page); i++)
+        assert_true(cluster_records_at(r->store, i, &page));
+    page.value = bytes_text("of-a-fork 1 on\n");
+    page.since = leaders_version(p, true);
+    page.origin = 77;
+    page.stamp = clock_stamp(&r->clock, p->now);
+    assert_int_equal(replica_receive(r, &page), 0);
+    stored_users_follow(&p->nodes[0].node->clients.stored, &p->nodes[0].node->clients);
+    assert_false(is_stored(p, "of-a-fork"));
+    pair_run(p, 100);
+    assert_true(is_stored(p, "of-a-fork") && is_stored(p, "lease-99"));
 }
 
 CLIENT_TEST(stored_users_with_rules_of_a_later_version_cannot_log_in)

@@ -21,13 +21,17 @@ struct session;
 
 /* After each change, a session continues as the user of the same name, with its new rights. It is closed if
  * - that user is gone,
- * - the user no longer has the password of its login, unless it was and is a stored user, or
+ * - the user no longer has the password of its login, unless a command has changed the user, or
  * - it has lost a channel to which it has subscribed, the right to MONITOR, or a key pattern while it tracks keys.
  * Its `user` is then NULL. If its last command was ACL and it has no job, it gets its replies first.
  * Every other pointer to a replaced user becomes invalid. */
 
 /* Replaces the users of all files at once, and keeps the stored ones. users: finished; taken, and zeroed. */
 void access_replace(struct clients *clients, struct users *users);
+
+/* Call it when clients->stored.table is new. before: the last table; NULL = the node had none, so it may have accepted
+ * passwords that the table has replaced. Returns false if out of memory. */
+bool access_follow_table(struct clients *clients, const struct bytes *before);
 
 /* Replaces all stored users at once. stored: taken, and zeroed. */
 void access_replace_stored(struct clients *clients, struct user_table *stored);

@@ -14,6 +14,8 @@ struct acl_file {
     bool all_channels; /* acl-pubsub-default allchannels */
     /* Reads the file, and replaces the users. Returns false and an error, with nothing changed. */
     bool (*load)(void *owner, char error[ACCESS_ERROR_BYTES]);
+    /* Keeps replaced_users.names for the next start. names: borrowed. NULL = the node keeps nothing. */
+    void (*keep_replaced)(void *owner, struct bytes names);
     void *owner;
 };
 

@@ -146,6 +146,19 @@
     X(OPEN, WARNING, BOTH, "", "Everybody can read and change all data", "",                       \
       "Other machines can reach this node, and it needs no password. Create one with "             \
       "`./kv-cli.sh secret FILE`, and give it to all nodes with `--password-file FILE`.")          \
+    X(USERS_LEFT, WARNING, BOTH, "", "Stored users outlive the ACL file",                          \
+      "stored users that the ACL file lacks still exist ({n}): {detail}",                          \
+      "A load of the file keeps the users of `ACL SETUSER`: {detail}. `ACL STORED` lists them. "   \
+      "Delete each one with `ACL DELUSER`, or confirm it with `ACL SETUSER NAME`.")                \
+    X(USERS_DIFFER, WARNING, BOTH, "", "The nodes have different users",                           \
+      "the files of users differ from those of {detail}",                                          \
+      "A login can work here and fail on {detail}, or the reverse. Give all nodes the same users " \
+      "and passwords of applications. If they are the same, a command's change holds on only "     \
+      "some nodes: compare `ACL STORED`, and send the change again.")                              \
+    X(USERS_IGNORED, WARNING, BOTH, "", "{node} accepts replaced passwords",                       \
+      "{node} is older than 0.6.0, and accepts the replaced passwords of its files",               \
+      "It is older than 0.6.0, and ignores what commands have changed in the users of its files. " \
+      "Upgrade it, or copy those lines of `ACL STORED` into its files.")                           \
     X(SETTING, WARNING, BOTH, "common-problems", "A setting has no effect", "{detail}",            \
       "{detail}. Correct or remove the setting, and restart the node.")                            \
     X(TIMEOUT, WARNING, BOTH, "", "A timeout is too short for the distance to {node}",             \

@@ -1,16 +1,11 @@
-/* Stored users: those of ACL SETUSER. One record has all of them (data/acl_record.h), and each node keeps its users equal
- * to the newest record that is committed.
- *
- * The record has a line for each user, in the order of the names:
- *
- *     NAME BIRTH RULES\n
- *
- * RULES are those of user_describe(), with hashes for passwords. BIRTH is the version of the record that has created the
- * user, in decimal digits. A node can skip versions, and must still notice that a name was deleted and used again. */
+/* Stored users: those of ACL SETUSER. One table has all of them (stored_lines.h, data/acl_record.h), and each node keeps its
+ * users equal to the newest table that is committed. */
 #ifndef KV_CLIENT_STORED_USERS_H
 #define KV_CLIENT_STORED_USERS_H
 
-#include "kv/base/buffer.h"
+#include "kv/client/replaced_users.h"
+#include "kv/client/stored_lines.h"
+#include "kv/data/acl_record.h"
 #include "kv/data/oplog.h"
 
 #define STORED_USERS_BYTES_MAX (1u << 20)
@@ -25,21 +20,25 @@ struct stored_users {
     const uint64_t *changes; /* cluster_records_changes() */
     uint64_t seen; /* *changes when the users were made */
     const struct oplog *log; /* borrowed */
-    struct buffer table; /* the value of the record from which the users were made */
+    struct buffer table; /* from which the users were made */
+    bool has_table; /* false until the node has joined, and while are_missing */
+    enum acl_form form; /* of the records */
+    struct replaced_users replaced;
     bool are_missing; /* memory has run out, so the node has no stored users for now */
 };
 
-/* A line of the table. All of it is borrowed. */
-struct stored_line {
-    struct bytes whole; /* with its \n */
-    struct bytes name, birth, rules;
-};
+/* True if no other node can write a table now. of_log: this node would write it to the log. */
+bool stored_users_may_write(const struct clients *clients, bool of_log);
 
-/* Takes the first line from a table. If the table is empty, so is the line. */
-struct stored_line stored_users_take_line(struct bytes *table);
+/* Writes a table in the running request. Returns the result of replica_write(). */
+int stored_users_write(struct clients *clients, struct moment now, uint64_t version,
+                       struct bytes table);
 
-/* Finds a user's line. If there is none, `whole` is empty, and points to where the line belongs. */
-struct stored_line stored_users_find_line(struct bytes table, struct bytes name);
+/* Writes what the node owes: its notes; and as the leader, a table that is torn, or that a member cannot read. */
+void stored_users_turn(struct clients *clients, struct moment now);
+
+/* A lone node that stops leaves its table whole, so that 0.5.0 can start from its disk. */
+void stored_users_stop(struct clients *clients, struct moment now);
 
 /* For commands that promise to save the users. If no journal has them, replies with an error and returns true. */
 bool stored_users_refuse_save(struct command_call *call);

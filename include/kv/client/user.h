@@ -10,6 +10,7 @@
 #define USER_DEFAULT      "default"
 #define USER_DIGEST_BYTES 32u /* SHA-256 */
 #define USER_ERROR_BYTES  320u
+#define USER_NO_LINES     1u /* user.lines of a user that no word has described */
 
 struct command;
 struct command_index;
@@ -42,6 +43,11 @@ struct user {
     bool nopass; /* any password is right */
     bool skips_sanitizing; /* skip-sanitize-payload: only shown, because RESTORE always checks */
     bool begins_with_all_channels; /* see user_begin_with_all_channels() */
+    bool yields; /* a user of the files: the stored one of its name counts instead */
+    bool outlives_files; /* a stored user: see user_reports.h */
+    /* A hash of the words that have described the user. Disks keep it, so no later version may compute another one. */
+    uint64_t lines;
+    uint64_t replaces; /* a stored user: as in stored_lines.h */
     enum user_source source;
     enum access_class file_class; /* USER_OF_USERS_FILE: for the texts of errors */
     struct bytes name; /* in the user's own memory */

@@ -60,10 +60,13 @@ void user_table_remove(struct user_table *t, struct user *u);
  * pass it to access_replace(). After an error, call users_close() instead: nothing else has changed. */
 struct users {
     struct user_table of_files; /* after users_finish(), with "default" */
-    struct user_table stored; /* a user of the files hides the one of the same name here */
-    struct user *standard; /* "default", in `of_files` */
+    struct user_table
+        stored; /* a user of the files hides the one of its name here, unless it yields */
+    struct user
+        *standard; /* "default". If it yields to a user that is absent, that of `of_files`. */
     struct user *cluster; /* owned: who logs in with the cluster password. No list shows it. */
     bool closed; /* connections have to log in */
+    bool closed_by_files; /* they would without stored users, too. No command changes this. */
 };
 
 void users_close(struct users *u);
@@ -84,6 +87,9 @@ bool users_read_file(struct users *u, struct allocator *allocator,
  * password. Returns false if out of memory. */
 bool users_finish(struct users *u, struct allocator *allocator, const struct passwords *cluster,
                   const struct passwords *clients);
+
+/* Renews `standard` and `closed`. Call it after a change of the stored users, or of user.yields. */
+void users_settle(struct users *u);
 
 /* NULL if there is no such user. Never returns `cluster`. */
 const struct user *users_find(const struct users *u, struct bytes name);

@@ -212,7 +212,8 @@ struct link {
     uint64_t heard_mono_ms;
     uint64_t members_told; /* members.generation last sent */
     uint64_t settings_told; /* settings.generation last sent */
-    uint64_t limit_bytes, option_limit_bytes; /* of the other end, as in struct settings */
+    uint64_t limit_bytes, option_limit_bytes,
+        users_digest; /* of the other end, as in struct settings */
     uint64_t profile_told; /* a sum of generations: profile_send() */
     struct profile profile; /* of the other end */
     bool searches_told; /* whether this node searches, as last sent: join.h */

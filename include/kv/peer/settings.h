@@ -57,7 +57,12 @@ struct settings {
     bool limit_is_trusted; /* the node may evict all that exceeds its maxmemory: client/evict.h */
     uint64_t limit_bytes; /* its maxmemory; UINT64_MAX = none; 0 = no CONFIG SET has concerned it */
     uint64_t option_limit_bytes; /* its --max-memory; 0 = none */
+    uint64_t users_digest; /* of the users in its files; 0 = none */
+    bool has_had_users; /* the digest was not always 0 */
 };
+
+/* Tells the peers which users this node's files have. */
+void settings_tell_users(struct settings *s, uint64_t digest);
 
 /* Tells the peers this node's maxmemory. bytes: 0 = it has none. */
 void settings_tell_limit(struct settings *s, uint64_t bytes);

@@ -1,4 +1,4 @@
-/* Nodes of 0.3.0 and of later versions in one cluster. Peers cannot tell 0.5.0 from 0.6.0: both have format 7.
+/* Nodes of 0.3.0 and of later versions in one cluster. 0.5.0 and 0.6.0 both have format 7.
  *
  * HELLO shows which format a node can store (member.format), and two rules keep the data of all nodes equal:
  *
@@ -17,6 +17,7 @@
 /* The oldest format that a peer must be able to store. */
 #define VERSIONS_FORMAT_MIN 5u
 
+struct member;
 struct mesh;
 
 /* Returns true if clients may write records of this format: record_format(). If not, `reason` names a member that could
@@ -26,6 +27,9 @@ bool versions_allow(const struct mesh *mesh, unsigned format, char *reason, size
 /* Returns true if a member is known to be unable to store this format. Unlike versions_allow(), it ignores the members that
  * this node has never met. Use it if the older form of a write can lose data. */
 bool versions_know_older(const struct mesh *mesh, unsigned format);
+
+/* Returns a member that may have a version before 0.6.0, or NULL. only_met: ignores those that this node has never met. */
+const struct member *versions_find_before_0_6(const struct mesh *mesh, bool only_met);
 
 /* Returns true if this node may be linked to another one that can store this format. Otherwise, `reason` says why not.
  * name: the other node's. */

@@ -34,7 +34,7 @@ static void access_warn(struct clients *clients, const struct denial *d)
 static bool has_secrets(const struct users *users)
 {
     return !users->standard->nopass || user_password_count(users->cluster) > 0 ||
-           users->of_files.count + users->stored.count > 1;
+           users->of_files.count > 1 || users->stored.count > (users->standard->replaces != 0);
 }
 
 void access_denied(struct clients *clients, const struct denial *d)
@@ -57,25 +57,33 @@ void access_log_out(struct session *s)
     state_news_of_logout(s);
 }
 
+/* The change that the node lacks the memory for may be a new password of any user. */
+static bool may_be_replaced(const struct clients *clients, const struct user *u)
+{
+    return clients->stored.are_missing && u != clients->users.cluster;
+}
+
 bool access_log_in(struct command_call *call, struct bytes name, struct bytes password)
 {
     struct session *s = call->session;
     const struct users *users = &call->clients->users;
     uint32_t found;
     const struct user *user = users_check(users, name, password, &found);
-    if (user != NULL) {
+    bool is_unsure = call->replica->joining || call->clients->stored.are_missing;
+    if (user != NULL && !may_be_replaced(call->clients, user)) {
         s->user = user;
         s->password = found;
         state_news_of_login(s, &password);
         return true;
     }
     /* The user may be stored in the cluster. Clients try again after LOADING, but not after WRONGPASS. */
-    if ((call->replica->joining || call->clients->stored.are_missing) &&
-        users_find(users, name) == NULL) {
+    if (is_unsure && (user != NULL || users_find(users, name) == NULL)) {
         command_refuse_loading(call);
         return false;
     }
-    reply_known_error(call->reply, "WRONGPASS invalid username-password pair or user is disabled.",
+    reply_known_error(call->reply,
+                      is_unsure ? "LOADING wrong password, or one that this node does not know yet"
+                                : "WRONGPASS invalid username-password pair or user is disabled.",
                       "wrong user name or password");
     access_denied(call->clients, &(struct denial){.reason = ACCESS_REFUSES_LOGIN,
                                                   .object = call->words[0],
@@ -114,6 +122,8 @@ bool access_log_in_again(struct session *s, struct moment now, struct bytes name
     const struct user *user = proof == ACCESS_BY_DIGEST && !is_trusted
                                   ? NULL
                                   : user_of_proof(&clients->users, name, proof, secret, &found);
+    if (user != NULL && may_be_replaced(clients, user))
+        return false;
     if (user != NULL) {
         s->user = user;
         s->password = found;
@@ -203,6 +213,8 @@ void access_explain(struct buffer *out, const struct user *u, const struct verdi
         buffer_append(out, v->word != 0 ? words[v->word] : bytes_text("*"));
         buffer_printf(out, "' %s", kind);
     }
+    if (v->refusal == ACCESS_REFUSES_KEY && v->word == 0)
+        buffer_append_text(out, ": this command needs all keys (~*)");
 }
 
 const char *access_refusal_text(const struct command_call *call, const struct verdict *v,

@@ -1,6 +1,8 @@
 /* Keeps patterns for keys or channels, and matches names against them. */
 #include "patterns.h"
 
+#include "kv/base/hash.h"
+
 void patterns_init(struct patterns *p, struct allocator *allocator)
 {
     p->all = false;
@@ -68,6 +70,33 @@ bool patterns_copy(struct patterns *to, const struct patterns *from)
         if (!patterns_append(to, patterns_at(from, i)->text, patterns_at(from, i)->rights))
             return false;
     }
+    return true;
+}
+
+/* A user can have tens of thousands of patterns, so a hash table finds the equal ones. */
+bool patterns_merge_equal(struct patterns *p)
+{
+    size_t count = patterns_count(p), slot_count = 2 * count, kept = 0;
+    if (count < 2)
+        return true;
+    struct pattern **slots = allocator_zalloc(p->list.allocator, slot_count * sizeof(void *));
+    if (slots == NULL)
+        return false;
+    for (size_t i = 0; i < count; i++) {
+        struct pattern next = *patterns_at(p, i);
+        size_t at = hash_key(next.text) % slot_count;
+        while (slots[at] != NULL && !bytes_equal(slots[at]->text, next.text))
+            at = (at + 1) % slot_count;
+        if (slots[at] == NULL) {
+            slots[at] = patterns_at(p, kept++);
+            *slots[at] = next;
+        } else {
+            slots[at]->rights |= next.rights;
+            pattern_close(&next, p->list.allocator);
+        }
+    }
+    buffer_truncate(&p->list, kept * sizeof(struct pattern));
+    allocator_free(p->list.allocator, (void *)slots);
     return true;
 }
 

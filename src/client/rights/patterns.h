@@ -40,6 +40,9 @@ struct pattern *patterns_find(const struct patterns *p, struct bytes text);
 bool patterns_append(struct patterns *p, struct bytes text, unsigned rights);
 bool patterns_copy(struct patterns *to, const struct patterns *from);
 
+/* Merges the patterns that have the same text into the first one. Returns false if out of memory. */
+bool patterns_merge_equal(struct patterns *p);
+
 /* True if one pattern gives all these rights on the name. */
 bool patterns_match(const struct patterns *p, struct bytes name, unsigned rights);
 

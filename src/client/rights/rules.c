@@ -194,6 +194,13 @@ bool user_apply(struct user *u, const struct command_index *commands, const stru
             return false;
         }
     }
+    for (size_t i = 0; i < count; i++)
+        user_note_word(u, rules[i]);
+    for (size_t i = 0; i < user_selector_count(u); i++) {
+        struct selector *s = user_selector(u, i);
+        if (!patterns_merge_equal(&s->keys) || !patterns_merge_equal(&s->channels))
+            return refuse_rule(error, RULE_OUT_OF_MEMORY, bytes_text(""));
+    }
     command_set_finish(&user_selector(u, 0)->commands, commands);
     user_summarize(u);
     return true;

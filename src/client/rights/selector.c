@@ -29,12 +29,9 @@ bool selector_copy(struct selector *to, const struct selector *from)
 
 static const char *add_pattern(struct patterns *p, struct bytes text, unsigned rights)
 {
-    struct pattern *known = patterns_find(p, text);
     if (!rule_is_one_word(text))
         return RULE_SYNTAX_ERROR;
-    if (known != NULL)
-        known->rights |= rights;
-    return known != NULL || patterns_append(p, text, rights) ? NULL : RULE_OUT_OF_MEMORY;
+    return patterns_append(p, text, rights) ? NULL : RULE_OUT_OF_MEMORY;
 }
 
 /* ~pattern, %R~pattern, %W~pattern or %RW~pattern */

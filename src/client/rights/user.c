@@ -2,6 +2,7 @@
 #include "kv/client/user.h"
 
 #include "../protocol/line.h"
+#include "kv/base/hash.h"
 #include "user_internal.h"
 
 #include <openssl/crypto.h>
@@ -32,7 +33,8 @@ struct user *user_new(struct allocator *allocator, struct bytes name, enum user_
     struct user *u = allocator_alloc(allocator, sizeof *u + name.size);
     if (u == NULL)
         return NULL;
-    *u = (struct user){.source = source, .name = bytes_of(u + 1, name.size)};
+    *u =
+        (struct user){.lines = USER_NO_LINES, .source = source, .name = bytes_of(u + 1, name.size)};
     bytes_copy(name, (uint8_t *)(u + 1));
     buffer_init(&u->digests, allocator);
     buffer_init(&u->selectors, allocator);
@@ -86,6 +88,11 @@ void user_free(struct user *u)
 bool user_name_is_valid(struct bytes name)
 {
     return rule_is_one_word(name);
+}
+
+void user_note_word(struct user *u, struct bytes word)
+{
+    u->lines = hash_mix(u->lines, hash_key(word));
 }
 
 void user_summarize(struct user *u)

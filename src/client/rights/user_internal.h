@@ -15,6 +15,9 @@ struct selector *user_add_selector(struct user *u);
 /* Frees all selectors but the first `count`. */
 void user_keep_selectors(struct user *u, size_t count);
 
+/* Adds a word to u->lines. */
+void user_note_word(struct user *u, struct bytes word);
+
 /* Sets the fields of a user that follow from its selectors. Call it after changing one. */
 void user_summarize(struct user *u);
 

@@ -30,6 +30,7 @@ static bool add_passwords(struct user *u, const struct passwords *passwords)
     uint8_t digest[USER_DIGEST_BYTES];
     for (uint32_t i = 0; i < passwords->count; i++) {
         SHA256(passwords->list[i].data, passwords->list[i].size, digest);
+        user_note_word(u, bytes_of(digest, sizeof digest));
         if (!user_add_digest(u, digest))
             return false;
     }
@@ -50,31 +51,44 @@ bool users_finish(struct users *u, struct allocator *allocator, const struct pas
         u->closed = cluster->count > 0 && !cluster->none;
     }
     u->standard = standard;
+    u->closed_by_files = u->closed;
     u->cluster = new_with_all_rights(allocator);
     return u->cluster != NULL && add_passwords(u->cluster, cluster) &&
            (standard->nopass || add_passwords(standard, clients));
 }
 
+void users_settle(struct users *u)
+{
+    struct user *of_file = user_table_find(&u->of_files, bytes_text(USER_DEFAULT));
+    struct user *stored = user_table_find(&u->stored, of_file->name);
+    u->standard = of_file;
+    u->closed = u->closed_by_files || of_file->yields;
+    if (!of_file->yields || stored == NULL)
+        return;
+    /* As for the rules of a file, "nopass" has no effect on a node that has a password. */
+    stored->nopass = stored->nopass && of_file->nopass && !u->closed_by_files;
+    u->standard = stored;
+    u->closed = u->closed_by_files || !stored->is_on || user_password_count(stored) > 0 ||
+                (of_file->nopass && !stored->nopass);
+}
+
 const struct user *users_find(const struct users *u, struct bytes name)
 {
     const struct user *of_file = user_table_find(&u->of_files, name);
-    return of_file != NULL ? of_file : user_table_find(&u->stored, name);
+    if (of_file != NULL && !of_file->yields)
+        return of_file;
+    const struct user *stored = user_table_find(&u->stored, name);
+    return of_file == NULL && stored != NULL && stored->replaces != 0 ? NULL : stored;
 }
 
 const struct user *users_next(const struct users *u, const struct user *after)
 {
-    if (after == NULL)
-        return u->standard;
-    const struct user *next = after == u->standard ? u->of_files.oldest : after->newer;
-    bool in_files = user_table_find(&u->of_files, after->name) == after;
-    if (next == u->standard)
-        next = next->newer;
-    if (in_files && next != NULL)
-        return next;
-    next = in_files ? u->stored.oldest : next;
-    while (next != NULL && users_find(u, next->name) != next)
-        next = next->newer;
-    return next;
+    do {
+        after = after == NULL                 ? u->of_files.oldest
+                : after == u->of_files.newest ? u->stored.oldest
+                                              : after->newer;
+    } while (after != NULL && users_find(u, after->name) != after);
+    return after;
 }
 
 const struct user *users_find_by_digest(const struct users *u, struct bytes name,
@@ -82,7 +96,7 @@ const struct user *users_find_by_digest(const struct users *u, struct bytes name
 {
     const struct user *user = users_find(u, name);
     *found = user_find_digest(u->cluster, digest);
-    if (user == u->standard && *found != USER_NO_PASSWORD)
+    if (bytes_equal(name, u->cluster->name) && *found != USER_NO_PASSWORD)
         return u->cluster;
     *found = user == NULL ? USER_NO_PASSWORD : user_find_digest(user, digest);
     return *found == USER_NO_PASSWORD ? NULL : user;

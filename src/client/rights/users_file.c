@@ -124,6 +124,7 @@ static bool give_rights(struct users_file *f, struct user *u, struct bytes prefi
     bool has_keys = u->file_class != ACCESS_MONITOR;
     for (struct bytes prefix; has_keys && (prefix = take_field(&prefixes)).size > 0;) {
         warn_of_mistake(f, prefix);
+        user_note_word(u, prefix);
         if (!add_prefix(s, prefix))
             return false;
     }
@@ -179,6 +180,8 @@ static bool read_user_line(struct users_file *f, struct bytes rest)
         return text_file_fail(error, "out of memory");
     u->is_on = true;
     u->file_class = file_class;
+    user_note_word(u, class_name);
+    user_note_word(u, bytes_of(digest, sizeof digest));
     return (user_add_digest(u, digest) && give_rights(f, u, rest)) ||
            text_file_fail(error, "out of memory");
 }

@@ -89,10 +89,11 @@ static bool is_call_of(const struct command_call *call, const char *name)
 }
 
 /* True if the words after the third may be secrets. ACL DRYRUN may ask about AUTH, and TRANSFER USERS has hashes of
- * passwords. A refused CONFIG SET is often one of requirepass, and an accepted one may name one of SECRETS. */
+ * passwords. A refused CONFIG SET may have a misspelled name, and an accepted one may name one of SECRETS. */
 static bool has_secret_values(const struct command_call *call)
 {
-    static const char *const SECRETS[] = {"masterauth", "primaryauth", "tls-client-key-file-pass"};
+    static const char *const SECRETS[] = {"masterauth", "primaryauth", "requirepass",
+                                          "tls-client-key-file-pass"};
     if (call->word_count > 3 && is_call_of(call, "ACL"))
         return command_word_is(call, 1, "DRYRUN");
     if (call->word_count > 3 && is_call_of(call, "TRANSFER"))

@@ -336,7 +336,7 @@ static void cmd_acl_load(struct command_call *call)
         reply_ok(call->reply);
 }
 
-/* There is nothing to save: the users of files never change, and a journal has the stored ones. */
+/* There is nothing to save: a journal has the users that commands have set. */
 static void cmd_acl_save(struct command_call *call)
 {
     if (!stored_users_refuse_save(call))
@@ -365,7 +365,7 @@ static void cmd_acl_help(struct command_call *call)
         "SAVE",
         "    Fail if no journal has the stored users. The node never writes the ACL file.",
         "SETUSER <username> [<rule> ...]",
-        "    Create or change a stored user on all nodes. A cluster takes this on its leader port.",
+        "    Create or change a user on all nodes. A cluster takes this on its leader port.",
         "STORED",
         "    Like LIST, but only the users of SETUSER.",
         "USERS",
@@ -376,7 +376,7 @@ static void cmd_acl_help(struct command_call *call)
     subcommand_help(call, lines, sizeof lines / sizeof lines[0]);
 }
 
-/* GETUSER and LIST need all keys: with a hash, a user could guess the password of a user that has more rights. */
+/* Here, ALL_KEYS concerns only the users file. With a hash, its user could guess the password of one without prefixes. */
 static const struct command subcommands_acl[] = {
     {"CAT", cmd_acl_cat, .access = ACCESS_MONITOR, .arity = -2},
     {"DELUSER", cmd_acl_deluser, .access = ACCESS_ADMIN, .arity = -3,

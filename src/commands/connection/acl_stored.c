@@ -6,7 +6,8 @@
 #include "kv/client/gate.h"
 #include "kv/data/acl_record.h"
 #include "kv/data/replica.h"
-#include "kv/leader/voting.h"
+#include "kv/peer/members.h"
+#include "kv/peer/versions.h"
 
 #include <inttypes.h>
 
@@ -20,8 +21,7 @@ static bool is_only_writer(struct command_call *call)
 {
     const struct replica *r = call->replica;
     unsigned port = r->config.leader_port;
-    if (r->request.logged ||
-        (!r->has_peers && (port == 0 || !election_uses_log(call->clients->mesh))))
+    if (stored_users_may_write(call->clients, r->request.logged))
         return true;
     if (port != 0)
         reply_error(
@@ -39,36 +39,45 @@ bool acl_stored_may_change(struct command_call *call)
     return gate_state_allows(call, COMMAND_WRITE) && is_only_writer(call);
 }
 
-static bool is_of_files(const struct command_call *call, struct bytes name)
+bool acl_stored_read(struct command_call *call, struct buffer *table)
 {
-    return user_table_find(&call->clients->users.of_files, name) != NULL;
+    buffer_init(table, call->replica->allocator);
+    (void)acl_record_read(call->replica->store, table);
+    if (buffer_failed(table))
+        reply_error(call->reply, "out of memory");
+    return !buffer_failed(table);
 }
 
-static void refuse_user_of_files(struct command_call *call, struct bytes name)
+static const struct user *user_of_files(const struct command_call *call, struct bytes name)
 {
-    const struct user *u = user_table_find(&call->clients->users.of_files, name);
-    const char *advice =
-        u->source == USER_OF_USERS_FILE ? "change it in --users-file"
-        : call->clients->acl_file.path != NULL
-            ? "change it in the ACL file, and send ACL LOAD"
-            : "change it with a \"user\" line or an ACL file, and restart the node";
-    reply_error(call->reply, "The user '%.*s' is set by the configuration of each node: %s",
-                NAME_ARGUMENTS(name), advice);
+    return user_table_find(&call->clients->users.of_files, name);
+}
+
+bool acl_stored_is_obsolete(const struct command_call *call, const struct stored_line *line)
+{
+    const struct user *u = user_of_files(call, line->name);
+    return line->replaces != 0 && (u == NULL || !u->yields);
+}
+
+static void refuse_size(struct command_call *call, size_t bytes)
+{
+    reply_error(call->reply,
+                "the stored users would take %zu bytes, and may take at most %u: delete users, or "
+                "shorten their rules",
+                bytes, STORED_USERS_BYTES_MAX);
 }
 
 bool acl_stored_write(struct command_call *call, const struct buffer *table, uint64_t version)
 {
     struct replica *r = call->replica;
     if (buffer_size(table) > STORED_USERS_BYTES_MAX) {
-        reply_error(call->reply,
-                    "the stored users would take %zu bytes, and may take at most %u: delete "
-                    "users, or shorten their rules",
-                    buffer_size(table), STORED_USERS_BYTES_MAX);
+        refuse_size(call, buffer_size(table));
         return false;
     }
     if (command_refuse_format(call, RECORD_ACL_FORMAT))
         return false;
-    if (buffer_failed(table) || acl_record_write(r, call->now, version, buffer_bytes(table)) != 0) {
+    if (buffer_failed(table) ||
+        stored_users_write(call->clients, call->now, version, buffer_bytes(table)) != 0) {
         reply_error(call->reply, "out of memory, or the disk takes no writes");
         return false;
     }
@@ -85,17 +94,65 @@ bool acl_stored_write(struct command_call *call, const struct buffer *table, uin
 
 /* --- SETUSER ---------------------------------------------------------------------------------- */
 
-/* Returns the user with the rules of the call, or NULL after replying with an error. */
-static struct user *changed_user(struct command_call *call, const struct stored_line *old)
+struct user_change {
+    struct bytes name;
+    const struct bytes *rules;
+    size_t rule_count;
+    const struct user *of_files; /* NULL = the files lack the name */
+};
+
+/* Comes before the rules are parsed, which takes much longer. A password counts only with its hash. */
+static bool rules_fit(struct command_call *call, const struct user_change *c)
 {
-    const struct command_index *commands = &call->clients->commands;
+    size_t bytes = 0;
+    for (const struct bytes *rule = c->rules; rule < c->rules + c->rule_count; rule++) {
+        bool is_password = rule->size > 0 && (rule->data[0] == '>' || rule->data[0] == '<');
+        bytes += 1 + (is_password ? 1 + 2 * (size_t)USER_DIGEST_BYTES : rule->size);
+    }
+    if (bytes > STORED_USERS_BYTES_MAX)
+        refuse_size(call, bytes);
+    return bytes <= STORED_USERS_BYTES_MAX;
+}
+
+/* On an older node, the old password would go on working. */
+static bool all_nodes_can_replace(struct command_call *call, struct bytes name)
+{
+    const struct member *m = versions_find_before_0_6(call->clients->mesh, false);
+    if (m != NULL)
+        reply_error(call->reply,
+                    "The user '%.*s' is set by the configuration of each node, and %s %s a version "
+                    "before 0.6.0, which would ignore the change: upgrade it, send FORGET %s if "
+                    "it is gone for good, or change the user in the files",
+                    NAME_ARGUMENTS(name), m->name, m->format == 0 ? "may run" : "runs", m->name);
+    return m == NULL;
+}
+
+/* Returns the user as it is now, or NULL and an error. */
+static struct user *present_user(struct command_call *call, const struct user_change *c,
+                                 const struct stored_line *old, struct rule_error *error)
+{
+    bool is_of_files = c->of_files != NULL && !c->of_files->yields;
+    struct user *u = is_of_files ? user_copy(c->of_files)
+                                 : user_new(call->replica->allocator, c->name, USER_STORED);
+    if (u == NULL || is_of_files)
+        return u;
+    if (call->clients->acl_file.all_channels)
+        user_begin_with_all_channels(u);
+    if (acl_stored_is_obsolete(call, old) ||
+        user_apply_line(u, &call->clients->commands, old->rules, error))
+        return u;
+    user_free(u);
+    return NULL;
+}
+
+/* Returns the user with the new rules, or NULL after replying with an error. */
+static struct user *changed_user(struct command_call *call, const struct user_change *c,
+                                 const struct stored_line *old)
+{
     struct rule_error error = {.is_out_of_memory = true};
     char text[USER_ERROR_BYTES];
-    struct user *u = user_new(call->replica->allocator, call->words[2], USER_STORED);
-    if (u != NULL && call->clients->acl_file.all_channels)
-        user_begin_with_all_channels(u);
-    if (u != NULL && user_apply_line(u, commands, old->rules, &error) &&
-        user_apply(u, commands, call->words + 3, call->word_count - 3, &error))
+    struct user *u = present_user(call, c, old, &error);
+    if (u != NULL && user_apply(u, &call->clients->commands, c->rules, c->rule_count, &error))
         return u;
     user_free(u);
     if (call->session->is_guest) /* the error quotes the rule, which may be a password */
@@ -105,26 +162,87 @@ static struct user *changed_user(struct command_call *call, const struct stored_
     return NULL;
 }
 
-static void store_user(struct command_call *call, const struct user *u, struct bytes table,
+/* No command opens a node that its configuration protects. */
+static bool keeps_node_closed(struct command_call *call, const struct user *u)
+{
+    const struct users *users = &call->clients->users;
+    if (!bytes_equal(u->name, users->standard->name))
+        return true;
+    if (users->closed_by_files && u->is_on && u->nopass) {
+        reply_error(call->reply,
+                    "the configuration of this node demands a login, so 'default' needs a "
+                    "password; to open the node, change the configuration and restart it");
+        return false;
+    }
+    if (!users->closed_by_files && call->replica->has_peers && (!u->is_on || !u->nopass))
+        notice_warn_once(&call->replica->notices, call->now.mono_ms, NULL,
+                         "clients need a password, but any program can still join as a node, and "
+                         "read all data; give all nodes the same --password-file");
+    return true;
+}
+
+static bool store_user(struct command_call *call, const struct user *u, struct bytes table,
                        const struct stored_line *old)
 {
+    const struct user *of_files = user_of_files(call, u->name);
     bool exists = old->whole.size > 0;
-    uint64_t version = acl_record_next_version(call->replica, call->now, exists);
+    uint64_t version =
+        acl_record_next_version(call->replica, call->now, exists || of_files != NULL);
     size_t at = (size_t)(old->whole.data - table.data);
     struct buffer fresh;
     buffer_init(&fresh, call->replica->allocator);
     buffer_append(&fresh, bytes_of(table.data, at));
     buffer_append(&fresh, u->name);
-    if (exists)
+    if (exists && of_files == NULL && old->replaces == 0)
         buffer_printf(&fresh, " %.*s ", (int)old->birth.size, (const char *)old->birth.data);
     else
         buffer_printf(&fresh, " %" PRIu64 " ", version);
+    stored_lines_add_replaces(&fresh, of_files == NULL ? 0 : of_files->lines);
     user_describe(u, &fresh);
     buffer_append_text(&fresh, "\n");
     buffer_append(&fresh, bytes_after(table, at + old->whole.size));
-    if (acl_stored_write(call, &fresh, version))
-        reply_ok(call->reply);
+    bool is_stored = acl_stored_write(call, &fresh, version);
     buffer_close(&fresh);
+    return is_stored;
+}
+
+/* Returns false after replying with an error. */
+static bool change_user(struct command_call *call, struct bytes name, const struct bytes *rules,
+                        size_t rule_count)
+{
+    const struct user_change c = {name, rules, rule_count, user_of_files(call, name)};
+    struct buffer table;
+    bool is_changed = false;
+    if (!acl_stored_may_change(call) || !rules_fit(call, &c) ||
+        (c.of_files != NULL && !all_nodes_can_replace(call, name)))
+        return false;
+    if (acl_stored_read(call, &table)) {
+        struct bytes lines = buffer_size(&table) > 0 ? buffer_bytes(&table) : bytes_text("");
+        struct stored_line old = stored_lines_find(lines, name);
+        struct user *u = changed_user(call, &c, &old);
+        is_changed = u != NULL && keeps_node_closed(call, u) && store_user(call, u, lines, &old);
+        user_free(u);
+    }
+    buffer_close(&table);
+    return is_changed;
+}
+
+bool acl_stored_set_password(struct command_call *call, struct bytes password)
+{
+    struct buffer rule;
+    bool is_changed = false;
+    buffer_init(&rule, call->replica->allocator);
+    buffer_append_text(&rule, password.size > 0 ? ">" : "nopass");
+    buffer_append(&rule, password);
+    if (call->in_exec)
+        reply_error(call->reply, "requirepass changes a user; set it outside of MULTI");
+    else if (buffer_failed(&rule))
+        reply_error(call->reply, "out of memory");
+    else
+        is_changed = change_user(call, bytes_text(USER_DEFAULT),
+                                 (struct bytes[]){bytes_text("resetpass"), buffer_bytes(&rule)}, 2);
+    buffer_close(&rule);
+    return is_changed;
 }
 
 /* ACL SETUSER name [rule ...] */
@@ -135,15 +253,8 @@ void cmd_acl_setuser(struct command_call *call)
         reply_error(call->reply, "Usernames can't contain spaces or null characters");
     } else if (name.size == 0) { /* an ACL file would read its first rule as the name */
         reply_error(call->reply, "Usernames can't be empty");
-    } else if (is_of_files(call, name)) {
-        refuse_user_of_files(call, name);
-    } else if (acl_stored_may_change(call)) {
-        struct bytes table = acl_record_get(call->replica->store).value;
-        struct stored_line old = stored_users_find_line(table, name);
-        struct user *u = changed_user(call, &old);
-        if (u != NULL)
-            store_user(call, u, table, &old);
-        user_free(u);
+    } else if (change_user(call, name, call->words + 3, call->word_count - 3)) {
+        reply_ok(call->reply);
     }
 }
 
@@ -158,31 +269,38 @@ static bool call_names_user(const struct command_call *call, struct bytes name)
     return false;
 }
 
-/* A file can hide a stored user. That user can be deleted, or it would return when the file drops the name.
- * *hidden: out, such a name; else unchanged. */
+static void refuse_user_of_files(struct command_call *call, struct bytes name)
+{
+    if (bytes_equal(name, bytes_text(USER_DEFAULT)))
+        reply_error(call->reply, "The 'default' user cannot be removed");
+    else
+        reply_error(call->reply,
+                    "The user '%.*s' is set by the configuration of each node: remove it there, or "
+                    "turn it off with ACL SETUSER %.*s off",
+                    NAME_ARGUMENTS(name), NAME_ARGUMENTS(name));
+}
+
+/* A file can hide a stored user. That user can be deleted, or it would return when the file drops the name. A line that
+ * replaces a user of the files must stay, or the old password would return. *hidden: out, such a name; else unchanged. */
 static bool may_delete_all(struct command_call *call, struct bytes table,
                            const struct bytes **hidden)
 {
     for (size_t i = 2; i < call->word_count; i++) {
-        struct bytes name = call->words[i];
-        if (!is_of_files(call, name))
-            continue;
-        *hidden = &call->words[i];
-        if (stored_users_find_line(table, name).whole.size > 0)
-            continue;
-        if (bytes_equal(name, bytes_text(USER_DEFAULT)))
-            reply_error(call->reply, "The 'default' user cannot be removed");
-        else
-            refuse_user_of_files(call, name);
-        return false;
+        const struct user *u = user_of_files(call, call->words[i]);
+        struct stored_line line = stored_lines_find(table, call->words[i]);
+        bool is_ordinary = line.whole.size > 0 && line.replaces == 0;
+        if ((u != NULL && (u->yields || !is_ordinary)) ||
+            (line.whole.size > 0 && replaced_users_has_any_node(call->clients, line.name))) {
+            refuse_user_of_files(call, call->words[i]);
+            return false;
+        }
+        *hidden = u != NULL ? &call->words[i] : *hidden;
     }
     return true;
 }
 
-/* ACL DELUSER name [name ...] */
-void cmd_acl_deluser(struct command_call *call)
+static void delete_users(struct command_call *call, struct bytes table)
 {
-    struct bytes table = acl_record_get(call->replica->store).value;
     const struct bytes *hidden = NULL;
     struct buffer fresh;
     int64_t count = 0;
@@ -190,8 +308,8 @@ void cmd_acl_deluser(struct command_call *call)
         return;
     buffer_init(&fresh, call->replica->allocator);
     while (table.size > 0) {
-        struct stored_line line = stored_users_take_line(&table);
-        if (call_names_user(call, line.name))
+        struct stored_line line = stored_lines_take(&table);
+        if (line.replaces == 0 && call_names_user(call, line.name))
             count++;
         else
             buffer_append(&fresh, line.whole);
@@ -209,6 +327,15 @@ void cmd_acl_deluser(struct command_call *call)
     buffer_close(&fresh);
 }
 
+/* ACL DELUSER name [name ...] */
+void cmd_acl_deluser(struct command_call *call)
+{
+    struct buffer table;
+    if (acl_stored_read(call, &table))
+        delete_users(call, buffer_bytes(&table));
+    buffer_close(&table);
+}
+
 /* --- STORED ----------------------------------------------------------------------------------- */
 
 bool acl_stored_may_run(struct command_call *call, const char *subcommand)
@@ -221,20 +348,20 @@ bool acl_stored_may_run(struct command_call *call, const char *subcommand)
     return false;
 }
 
-/* ACL STORED: like ACL LIST, but only the stored users, and also those that a file hides. */
-void cmd_acl_stored(struct command_call *call)
+static void reply_stored(struct command_call *call, struct bytes table)
 {
-    struct bytes table = acl_record_get(call->replica->store).value;
     uint64_t count = 0;
-    if (!acl_stored_may_run(call, "LIST") || !gate_state_allows(call, 0))
-        return;
-    for (struct bytes rest = table; rest.size > 0; count++)
-        (void)stored_users_take_line(&rest);
-    reply_list(call->reply, count);
     struct buffer text;
+    for (struct bytes rest = table; rest.size > 0;) {
+        struct stored_line line = stored_lines_take(&rest);
+        count += !acl_stored_is_obsolete(call, &line);
+    }
+    reply_list(call->reply, count);
     buffer_init(&text, call->replica->allocator);
     while (table.size > 0) {
-        struct stored_line line = stored_users_take_line(&table);
+        struct stored_line line = stored_lines_take(&table);
+        if (acl_stored_is_obsolete(call, &line))
+            continue;
         buffer_append_text(&text, "user ");
         buffer_append(&text, line.name);
         buffer_append_text(&text, " ");
@@ -245,4 +372,15 @@ void cmd_acl_stored(struct command_call *call)
             reply_value(call->reply, buffer_bytes(&text));
         buffer_close(&text);
     }
+}
+
+/* ACL STORED: like ACL LIST, but only the users that commands have set, and also those that a file hides. */
+void cmd_acl_stored(struct command_call *call)
+{
+    struct buffer table;
+    if (!acl_stored_may_run(call, "LIST") || !gate_state_allows(call, 0))
+        return;
+    if (acl_stored_read(call, &table))
+        reply_stored(call, buffer_bytes(&table));
+    buffer_close(&table);
 }

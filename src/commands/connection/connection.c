@@ -70,7 +70,7 @@ static void cmd_auth(struct command_call *call)
     struct bytes name = call->word_count == 2 ? standard->name : call->words[1];
     if (call->word_count > 3)
         reply_error_syntax(call->reply);
-    else if (call->word_count == 2 && standard->nopass &&
+    else if (call->word_count == 2 && standard->nopass && !standard->yields &&
              user_password_count(call->clients->users.cluster) == 0)
         reply_error(call->reply, NO_PASSWORD_TEXT);
     else if (access_log_in(call, name, call->words[call->word_count - 1]))

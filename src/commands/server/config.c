@@ -1,5 +1,6 @@
 /* CONFIG: the node's settings under Redis' names, from data/settings_table.h. peer/settings.h and tuning.h say
  * where and how long a change holds. */
+#include "../connection/acl_stored.h"
 #include "config_rewrite.h"
 #include "facts.h"
 #include "kv/base/glob.h"
@@ -27,7 +28,7 @@ struct setting {
     enum setting_id id; /* only if is_settable */
     bool is_settable;
     bool is_of_host; /* host.describe has its value */
-    bool is_password; /* CONFIG GET does not show its value */
+    bool is_password; /* CONFIG GET does not show its value, and CONFIG SET changes a user */
 };
 
 static int64_t config_databases(const struct clients *clients)
@@ -332,7 +333,8 @@ static const char *why_no_effect(const struct command_call *call, const struct s
 {
     const struct node_host *host = &call->clients->host;
     if (host->no_effect == NULL ||
-        (s != NULL && (s->is_settable || is_so_already(call->clients, s, call->words[index + 1]))))
+        (s != NULL && (s->is_settable || s->is_password ||
+                       is_so_already(call->clients, s, call->words[index + 1]))))
         return NULL;
     return host->no_effect(call->words[index], call->words[index + 1]);
 }
@@ -376,7 +378,8 @@ static bool may_be_set(struct command_call *call, const struct setting *s, size_
                     (int)name.size, (const char *)name.data);
         return false;
     }
-    if ((s != NULL && s->is_settable) || is_so_already(call->clients, s, call->words[index + 1]))
+    if ((s != NULL && (s->is_settable || s->is_password)) ||
+        is_so_already(call->clients, s, call->words[index + 1]))
         return true;
     if (why_no_effect(call, s, index) != NULL)
         return has_type_of_default(call, s, call->words[index + 1]);
@@ -410,6 +413,7 @@ static void cmd_config_set(struct command_call *call)
 {
     struct setting_list list;
     struct change changes[SETTING_NAMES_MAX];
+    const struct bytes *password = NULL;
     size_t count = 0;
     if (call->word_count % 2 != 0) {
         reply_error_syntax(call->reply);
@@ -420,12 +424,16 @@ static void cmd_config_set(struct command_call *call)
         const struct setting *s = find_setting(&list, call->words[i]);
         if (!may_be_set(call, s, i))
             return;
+        if (s != NULL && s->is_password && !is_so_already(call->clients, s, call->words[i + 1]))
+            password = &call->words[i + 1];
         if (s == NULL || !s->is_settable)
             continue;
         changes[count].setting = s;
         if (!parse_value(call, call->words[i + 1], &changes[count++]))
             return;
     }
+    if (password != NULL && !acl_stored_set_password(call, *password))
+        return;
     for (size_t i = 0; i < count; i++) {
         if (changes[i].setting->id == SETTING_EVENTS)
             events_set(call->clients, call->now, (unsigned)changes[i].value);

@@ -1,6 +1,6 @@
 /* Lets a tool replace all stored users in one write, so that an interrupted tool leaves no half of them.
  *
- * A list of users is a text with a line "NAME RULES" for each. */
+ * A list of users is a text with a line "NAME RULES" for each, as stored_lines_add_to_list() writes it. */
 #include "transfer_users.h"
 
 #include "../connection/acl_stored.h"
@@ -30,25 +30,24 @@ void cmd_transfer_leader(struct command_call *call)
     }
 }
 
-static void reply_all_users(struct command_call *call)
+static void reply_all_users(struct command_call *call, struct bytes table)
 {
     const struct users *users = &call->clients->users;
     struct record rec = acl_record_get(call->replica->store);
     struct buffer text;
     buffer_init(&text, call->replica->allocator);
     for (const struct user *u = users->of_files.oldest; u != NULL; u = u->newer) {
+        const struct user *in_force = users_find(users, u->name);
         buffer_append(&text, u->name);
         buffer_append_text(&text, " ");
-        user_describe(u, &text);
+        user_describe(in_force != NULL ? in_force : u, &text);
         buffer_append_text(&text, "\n");
     }
     size_t of_files = buffer_size(&text);
-    for (struct bytes table = rec.value; table.size > 0;) {
-        struct stored_line line = stored_users_take_line(&table);
-        buffer_append(&text, line.name);
-        buffer_append_text(&text, " ");
-        buffer_append(&text, line.rules);
-        buffer_append_text(&text, "\n");
+    while (table.size > 0) {
+        struct stored_line line = stored_lines_take(&table);
+        if (!acl_stored_is_obsolete(call, &line))
+            stored_lines_add_to_list(&text, &line);
     }
     if (buffer_failed(&text)) {
         reply_error(call->reply, "out of memory");
@@ -79,7 +78,41 @@ static bool append_checked_rules(struct command_call *call, struct bytes name, s
     return is_valid;
 }
 
-/* Makes a table from a list. A user that the old table has keeps its birth. Returns false after replying with an error. */
+/* Removes the lines before `end` from the old table. Those that replace a user of the files stay, or its old password
+ * would return. */
+static void keep_replacing_lines(struct bytes *old, const uint8_t *end, struct buffer *table)
+{
+    while (old->size > 0 && old->data != end) {
+        struct stored_line line = stored_lines_take(old);
+        if (line.replaces != 0)
+            buffer_append(table, line.whole);
+    }
+}
+
+/* A user that the old table has keeps its birth. Returns false after replying with an error. */
+static bool append_listed_user(struct command_call *call, struct stored_line is,
+                               const struct stored_line *was, uint64_t version,
+                               struct buffer *table)
+{
+    is.replaces = stored_lines_take_replaces(&is.rules);
+    bool is_same = is.replaces == was->replaces && bytes_equal(is.rules, was->rules);
+    if (was->replaces != 0 && !acl_stored_is_obsolete(call, was) && (is_same || is.replaces == 0)) {
+        buffer_append(table, was->whole);
+        return true;
+    }
+    buffer_append(table, is.name);
+    if (is_same || (was->whole.size > 0 && was->replaces == 0 && is.replaces == 0))
+        buffer_printf(table, " %.*s ", (int)was->birth.size, (const char *)was->birth.data);
+    else
+        buffer_printf(table, " 0%" PRIu64 " ", version);
+    stored_lines_add_replaces(table, is.replaces);
+    if (!append_checked_rules(call, is.name, is.rules, table))
+        return false;
+    buffer_append_text(table, "\n");
+    return true;
+}
+
+/* Makes a table from a list. Returns false after replying with an error. */
 static bool build_table(struct command_call *call, struct bytes list, struct bytes old,
                         uint64_t version, struct buffer *table)
 {
@@ -90,22 +123,19 @@ static bool build_table(struct command_call *call, struct bytes list, struct byt
             reply_error(call->reply, "expected a line NAME RULES for each user, sorted by name");
             return false;
         }
-        struct stored_line was = stored_users_find_line(old, name);
-        old = bytes_after(old, (size_t)(was.whole.data - old.data));
+        struct stored_line was = stored_lines_find(old, name);
+        keep_replacing_lines(&old, was.whole.data, table);
+        old = bytes_after(old, was.whole.size);
         last = name;
-        buffer_append(table, name);
-        if (was.whole.size > 0)
-            buffer_printf(table, " %.*s ", (int)was.birth.size, (const char *)was.birth.data);
-        else
-            buffer_printf(table, " %" PRIu64 " ", version);
-        if (!append_checked_rules(call, name, rules, table))
+        if (!append_listed_user(call, (struct stored_line){.name = name, .rules = rules}, &was,
+                                version, table))
             return false;
-        buffer_append_text(table, "\n");
     }
+    keep_replacing_lines(&old, NULL, table);
     return true;
 }
 
-static void replace_stored_users(struct command_call *call)
+static void replace_stored_users(struct command_call *call, struct bytes old)
 {
     struct record rec = acl_record_get(call->replica->store);
     uint64_t expected, version = acl_record_next_version(call->replica, call->now, true);
@@ -115,8 +145,8 @@ static void replace_stored_users(struct command_call *call)
         return;
     }
     buffer_init(&table, call->replica->allocator);
-    if (build_table(call, call->words[3], rec.value, version, &table)) {
-        if (!buffer_failed(&table) && bytes_equal(buffer_bytes(&table), rec.value))
+    if (build_table(call, call->words[3], old, version, &table)) {
+        if (!buffer_failed(&table) && bytes_equal(buffer_bytes(&table), old))
             reply_number(call->reply, (int64_t)expected);
         else if (acl_stored_write(call, &table, version))
             reply_number(call->reply, (int64_t)version);
@@ -124,17 +154,25 @@ static void replace_stored_users(struct command_call *call)
     buffer_close(&table);
 }
 
-/* TRANSFER USERS [version list] */
-void cmd_transfer_users(struct command_call *call)
+static void transfer_users_with(struct command_call *call, struct bytes table)
 {
-    call->session->is_tool = true;
     if (call->word_count == 2) {
         if (acl_stored_may_run(call, "LIST"))
-            reply_all_users(call);
+            reply_all_users(call, table);
     } else if (call->word_count != 4) {
         reply_error_syntax(call->reply);
     } else if (acl_stored_may_run(call, "SETUSER") && acl_stored_may_run(call, "DELUSER") &&
                acl_stored_may_change(call) && !command_refuse_format(call, RECORD_ACL_FORMAT)) {
-        replace_stored_users(call);
+        replace_stored_users(call, table);
     }
+}
+
+/* TRANSFER USERS [version list] */
+void cmd_transfer_users(struct command_call *call)
+{
+    struct buffer table;
+    call->session->is_tool = true;
+    if (acl_stored_read(call, &table))
+        transfer_users_with(call, buffer_bytes(&table));
+    buffer_close(&table);
 }

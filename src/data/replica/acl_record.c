@@ -28,16 +28,6 @@ uint64_t acl_record_next_version(const struct replica *r, struct moment now, boo
     return stamp_greater(record_since(&last) + VERSION_STEP, least);
 }
 
-int acl_record_write(struct replica *r, struct moment now, uint64_t version, struct bytes table)
-{
-    struct record rec = {.key = bytes_text(""),
-                         .kind = RECORD_CLUSTER,
-                         .part = bytes_text(RECORD_ACL_NAME),
-                         .value = table,
-                         .since = version};
-    return replica_write(r, now, &rec);
-}
-
 struct record acl_record_for_backup(struct record rec)
 {
     if (rec.value.size == 0)

@@ -297,6 +297,8 @@ static bool handshake_admit(struct link *l, struct moment now, const struct hell
     l->origin = h->origin;
     l->floor = h->floor;
     l->is_of_0_6 = (h->flags & HELLO_OF_0_6) != 0 && (h->flags & HELLO_FORMAT_7) != 0;
+    mesh->members.generation += m->is_of_0_6 != l->is_of_0_6;
+    m->is_of_0_6 = l->is_of_0_6;
     l->compression.is_accepted = (h->flags & HELLO_EXPANDS) != 0;
     l->state = LINK_HOLD;
     l->replica->acks_arrived = l->replica->has_peers = l->replica->marks_first = true;

@@ -3,6 +3,7 @@
  *     =self 1 HASH               of this node's name
  *     =familiar 1 HASH           of each familiar address, and of forgotten names: strangers.h
  *     =write-off VERSION HASH    see forced_removals.h
+ *     =of-0.6 1 HASH             of the name of each member that has 0.6.0 or later
  *     =alone PAST 0              see wiped.h
  *     =forgotten COUNT HASH      see expect.h; with the hash of this node's name, because a copy has not seen them go
  *
@@ -16,6 +17,7 @@
 #define LINE_SELF           "=self"
 #define LINE_FAMILIAR       "=familiar"
 #define LINE_FORCED_REMOVAL "=write-off"
+#define LINE_OF_0_6         "=of-0.6"
 #define LINE_ALONE          "=alone"
 #define LINE_FORGOTTEN      "=forgotten"
 
@@ -27,6 +29,14 @@ static uint64_t members_generations(const struct mesh *mesh)
 static uint64_t own_name_hash(const struct mesh *mesh)
 {
     return hash_key(bytes_text(mesh->replica->config.name));
+}
+
+static void restore_version(struct members *members, uint64_t name_hash)
+{
+    for (uint32_t i = 0; i < members->count; i++) {
+        if (hash_key(bytes_text(members->list[i]->name)) == name_hash)
+            members->list[i]->is_of_0_6 = true;
+    }
 }
 
 static void parse_hashes(struct mesh *mesh, struct bytes text)
@@ -43,6 +53,8 @@ static void parse_hashes(struct mesh *mesh, struct bytes text)
             members_restore_familiar(&mesh->members, hash);
         else if (bytes_equal(kind, bytes_text(LINE_FORCED_REMOVAL)))
             forced_removals_merge(&mesh->forced_removals, (struct forced_removal){hash, version});
+        else if (bytes_equal(kind, bytes_text(LINE_OF_0_6)))
+            restore_version(&mesh->members, hash);
         else if (bytes_equal(kind, bytes_text(LINE_ALONE)) && version <= WIPED_IS_REMEMBERED)
             mesh->wiped.past = (enum wiped_past)version;
         else if (bytes_equal(kind, bytes_text(LINE_FORGOTTEN)) && version <= ROSTER_ROWS_MAX &&
@@ -55,11 +67,11 @@ void mesh_restore_members(struct mesh *mesh)
 {
     struct replica *r = mesh->replica;
     struct bytes lines = buffer_bytes(&r->members_text);
-    parse_hashes(mesh, lines);
     bool has_form = settings_parse(&mesh->settings, &lines);
     if (!members_parse(&mesh->members, lines, r->config.name) || !has_form)
         notice_add(&r->notices, NOTICE_WARN,
                    "disk: the list of members has malformed lines; the node ignores them");
+    parse_hashes(mesh, buffer_bytes(&r->members_text));
     r->has_peers = r->has_peers || mesh->members.count > 0;
     mesh->members_noted = members_generations(mesh);
     r->marks_first = mesh->members.count > 0;
@@ -79,6 +91,11 @@ static void print_hashes(const struct mesh *mesh, struct buffer *out)
     for (uint32_t i = 0; i < mesh->forced_removals.count; i++) {
         const struct forced_removal *w = &mesh->forced_removals.list[i];
         print_hash(out, LINE_FORCED_REMOVAL, w->version, w->name_hash);
+    }
+    for (uint32_t i = 0; i < mesh->members.count; i++) {
+        const struct member *m = mesh->members.list[i];
+        if (m->is_of_0_6 && m->forgotten_ms == 0)
+            print_hash(out, LINE_OF_0_6, 1, hash_key(bytes_text(m->name)));
     }
     if (mesh->wiped.past != WIPED_IN_CLUSTER)
         print_hash(out, LINE_ALONE, mesh->wiped.past, 0);

@@ -12,7 +12,8 @@
 #define NOTE_SUFFIX     "/option"
 #define NOTE_TEXT_BYTES 48u /* also enough for the name */
 
-/* So does the news of settings_tell_limit() and settings_tell_option_limit(). */
+/* So does the news of settings_tell_limit(), settings_tell_option_limit() and settings_tell_users(). */
+#define OWN_USERS    "users/own"
 #define OWN_LIMIT    "maxmemory/own"
 #define OPTION_LIMIT "maxmemory/start"
 
@@ -40,6 +41,13 @@ void settings_tell_option_limit(struct settings *s, uint64_t bytes)
 {
     s->generation += bytes != s->option_limit_bytes;
     s->option_limit_bytes = bytes;
+}
+
+void settings_tell_users(struct settings *s, uint64_t digest)
+{
+    s->generation += digest != s->users_digest;
+    s->users_digest = digest;
+    s->has_had_users = s->has_had_users || digest != 0;
 }
 
 /* --- notes about options --------------------------------------------------------------------- */
@@ -243,6 +251,9 @@ void link_send_settings(struct link *l)
     snprintf(text, sizeof text, "%" PRIu64, s->option_limit_bytes);
     if (s->option_limit_bytes != 0)
         send_setting(l, OPTION_LIMIT, 1, text);
+    snprintf(text, sizeof text, "%" PRIu64, s->users_digest);
+    if (s->has_had_users)
+        send_setting(l, OWN_USERS, 1, text);
     for (uint32_t id = 0; id < SETTING_IDS; id++) {
         const struct shared_setting *one = &s->all[id];
         for (uint32_t i = 0; i < one->note_count; i++)
@@ -261,6 +272,8 @@ void link_on_setting(struct link *l, struct moment now, struct frame_reader *pay
         payload->failed = true;
     if (bytes_equal(name, bytes_text(OPTION_LIMIT)) &&
         !bytes_parse_u64(text, &l->option_limit_bytes))
+        payload->failed = true;
+    if (bytes_equal(name, bytes_text(OWN_USERS)) && !bytes_parse_u64(text, &l->users_digest))
         payload->failed = true;
     payload->failed = payload->failed || payload->rest.size > 0 ||
                       !settings_merge(&l->mesh->settings, name, stamp, text, false);

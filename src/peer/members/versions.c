@@ -24,6 +24,16 @@ static const struct member *versions_find_older(const struct mesh *mesh, unsigne
     return NULL;
 }
 
+const struct member *versions_find_before_0_6(const struct mesh *mesh, bool only_met)
+{
+    for (uint32_t i = 0; i < mesh->members.count; i++) {
+        const struct member *m = mesh->members.list[i];
+        if (m->forgotten_ms == 0 && !m->is_of_0_6 && (m->format != 0 || !only_met))
+            return m;
+    }
+    return NULL;
+}
+
 bool versions_know_older(const struct mesh *mesh, unsigned format)
 {
     return versions_find_older(mesh, format, true) != NULL;

@@ -3,6 +3,7 @@
 
 #include "credentials_internal.h"
 #include "kv/client/migration.h"
+#include "kv/client/user_reports.h"
 #include "kv/server/shards_file.h"
 
 #include <errno.h>
@@ -180,8 +181,11 @@ bool credentials_open(struct credentials *c, struct loop *l)
 static void apply_changed_access(struct credentials *c, bool password_has_changed)
 {
     const bool had_password = c->loop->peers_need_password;
-    if (c->access_read)
+    if (c->access_read) {
         apply_access(c);
+        if (c->changed[CREDENTIALS_ACL])
+            user_reports_after_load(&c->loop->node->clients);
+    }
     if (password_has_changed || had_password != c->loop->peers_need_password)
         credentials_start_deriving(c);
 }
@@ -219,7 +223,9 @@ void credentials_begin(struct credentials *c)
         (struct acl_file){.path = acl_path[0] == '\0' ? NULL : acl_path,
                           .all_channels = c->loop->options->acl_all_channels,
                           .load = load_acl_now,
+                          .keep_replaced = credentials_keep_replaced,
                           .owner = c};
+    credentials_read_replaced(c->loop, &c->loop->node->clients.stored.replaced.names);
     apply_access(c);
     apply_shards(c);
     apply_bootstrap(c);

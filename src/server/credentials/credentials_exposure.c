@@ -3,11 +3,14 @@
 
 #include "../os/container.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <unistd.h>
 
-#define NOTE_BYTES 4096
+#define NOTE_BYTES       4096
+#define NOTE_OF_PASSWORD ".had-password"
+#define NOTE_OF_REPLACED ".replaced-users"
 
 /* --- other machines ------------------------------------------------------------------------- */
 
@@ -25,7 +28,10 @@ bool credentials_are_open(const struct loop *l)
     const struct user *standard = clients->users.standard;
     if (standard->nopass && acl_protection_of(standard, &clients->commands) == ACL_PROTECTED)
         return false;
-    return !clients->users.closed && !options_bind_only_loopback(o) && !is_published_locally(o);
+    /* A password that a command has set does not keep peers out of a cluster. */
+    bool is_closed =
+        clients->users.closed_by_files || (clients->users.closed && !l->node->replica.has_peers);
+    return !is_closed && !options_bind_only_loopback(o) && !is_published_locally(o);
 }
 
 #define EXPOSED_TEXT "cannot start: other machines could %s without a password. "
@@ -95,16 +101,16 @@ bool credentials_are_private(const struct credentials *c)
 /* docker-compose takes the password file from a variable. In another terminal, this may not be set, and
  * the node would start without its password. So it keeps a note in its data directory. Returns false if
  * there is no such directory. */
-static bool name_note(const struct options *o, char note[NOTE_BYTES])
+static bool name_note(const struct options *o, const char *name, char note[NOTE_BYTES])
 {
-    int size = snprintf(note, NOTE_BYTES, "%s/.had-password", o->data_dir);
+    int size = snprintf(note, NOTE_BYTES, "%s/%s", o->data_dir, name);
     return o->data_dir[0] != '\0' && size < NOTE_BYTES;
 }
 
 void credentials_note_password(const struct loop *l)
 {
     char note[NOTE_BYTES];
-    if (!name_note(l->options, note))
+    if (!name_note(l->options, NOTE_OF_PASSWORD, note))
         return;
     int file = l->peers_need_password ? open(note, O_WRONLY | O_CREAT | O_CLOEXEC, 0640) : -1;
     if (file >= 0)
@@ -117,7 +123,7 @@ bool credentials_have_lost_password(const struct credentials *c)
 {
     char note[NOTE_BYTES];
     if (c->passwords.count > 0 || c->passwords.none || options_are_open(c->loop->options) ||
-        c->loop->options->is_unprotected || !name_note(c->loop->options, note) ||
+        c->loop->options->is_unprotected || !name_note(c->loop->options, NOTE_OF_PASSWORD, note) ||
         access(note, F_OK) != 0)
         return false;
     log_write(&c->loop->log, LOG_LEVEL_ERROR,
@@ -125,4 +131,35 @@ bool credentials_have_lost_password(const struct credentials *c)
               "(KV_PASSWORD_FILE) again; or, to go on without a password, name a file there that "
               "contains the word none");
     return true;
+}
+
+/* --- replaced passwords --------------------------------------------------------------------- */
+
+void credentials_keep_replaced(void *owner, struct bytes names)
+{
+    const struct loop *l = ((struct credentials *)owner)->loop;
+    char note[NOTE_BYTES];
+    if (!name_note(l->options, NOTE_OF_REPLACED, note))
+        return;
+    if (names.size == 0) {
+        unlink(note);
+        return;
+    }
+    /* The old names stay until the new ones are there. */
+    int file = open(note, O_WRONLY | O_CREAT | O_CLOEXEC, 0640);
+    if (file < 0 || write(file, names.data, names.size) != (ssize_t)names.size ||
+        ftruncate(file, (off_t)names.size) != 0)
+        log_write(&l->log, LOG_LEVEL_WARN,
+                  "cannot write \"%s\": %s; after a restart, replaced passwords may work until the "
+                  "node has joined",
+                  note, strerror(errno));
+    if (file >= 0)
+        close(file);
+}
+
+void credentials_read_replaced(const struct loop *l, struct buffer *names)
+{
+    char note[NOTE_BYTES];
+    if (name_note(l->options, NOTE_OF_REPLACED, note))
+        (void)credentials_read_file(note, names);
 }

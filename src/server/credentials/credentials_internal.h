@@ -62,6 +62,11 @@ bool credentials_are_private(const struct credentials *c);
 /* Notes in the data directory whether the node has a password. */
 void credentials_note_password(const struct loop *l);
 
+/* Keep and read replaced_users.names in the data directory. So a starting node refuses the replaced passwords before it has
+ * loaded its stored users. owner: the credentials. */
+void credentials_keep_replaced(void *owner, struct bytes names);
+void credentials_read_replaced(const struct loop *l, struct buffer *names);
+
 /* If the node had a password before, and no setting says that it is to have none, logs an error and returns true. */
 bool credentials_have_lost_password(const struct credentials *c);
 

@@ -424,7 +424,7 @@ static const struct record *users_to_keep(const struct finding *f, struct initia
         if (file != NULL)
             fclose(file);
     }
-    if (initial_users_are_certain(users))
+    if (initial_users_finish(users))
         return record_has_users(&users->newest) ? &users->newest : NULL;
     log_write(log, LOG_LEVEL_WARN,
               "the node keeps no stored users, because its files may lack a change of them, or are "

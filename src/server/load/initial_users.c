@@ -1,34 +1,26 @@
-/* Finds the stored users without a store, so that the node need not load the keys that it is about to replace. */
+/* Finds the stored users without a recovery, so that the node need not load the keys that it is about to replace. */
 #include "initial_users.h"
 
+#include "kv/data/acl_record.h"
 #include "kv/data/replica_log.h"
+#include "kv/data/store.h"
 #include "kv/formats/segment_file.h"
 
 #include <errno.h>
 
 void initial_users_init(struct initial_users *u, struct allocator *allocator)
 {
-    *u = (struct initial_users){.first_segment = 1};
-    buffer_init(&u->encoded, allocator);
+    *u = (struct initial_users){.store = store_new(allocator, 0), .first_segment = 1};
+    buffer_init(&u->table, allocator);
     buffer_init(&u->segments, allocator);
 }
 
 void initial_users_close(struct initial_users *u)
 {
-    buffer_close(&u->encoded);
+    if (u->store != NULL)
+        store_free(u->store);
+    buffer_close(&u->table);
     buffer_close(&u->segments);
-}
-
-static void initial_users_keep(struct initial_users *u, const struct record *rec)
-{
-    u->newest = (struct record){0};
-    buffer_truncate(&u->encoded, 0);
-    uint8_t *at = buffer_reserve(&u->encoded, record_bytes(rec));
-    if (at == NULL)
-        return;
-    record_encode(rec, at);
-    buffer_added(&u->encoded, record_bytes(rec));
-    (void)record_read(&u->newest, buffer_bytes(&u->encoded));
 }
 
 /* Only a recovery can tell which entries of a leader's log count, and where a shift has moved the stamps. */
@@ -39,8 +31,8 @@ static void initial_users_take(struct initial_users *u, const struct segment_ent
         u->is_in_doubt |= e->kind == ENTRY_MARK && e->mark.type == MARK_SHIFT;
     else if (rec->origin == REPLICA_NOTE_ORIGIN)
         u->is_in_doubt |= !replica_note_is_empty(rec);
-    else if (record_is_acl(rec) && record_since(rec) > record_since(&u->newest))
-        initial_users_keep(u, rec);
+    else if (record_is_acl(rec) || record_is_acl_page(rec))
+        u->is_in_doubt |= store_merge(u->store, rec, false) < 0;
 }
 
 static void initial_users_note_file(struct initial_users *u, const struct segment_header *h)
@@ -57,11 +49,11 @@ void initial_users_read(struct initial_users *u, FILE *file)
 {
     struct segment_file f;
     struct segment_entry e;
-    if (file == NULL) {
+    if (file == NULL || u->store == NULL) {
         u->is_in_doubt = true;
         return;
     }
-    int more = segment_file_open(&f, file, u->encoded.allocator);
+    int more = segment_file_open(&f, file, u->table.allocator);
     if (more == 0)
         more = segment_file_header(&f);
     if (more == 0) {
@@ -79,14 +71,18 @@ void initial_users_read(struct initial_users *u, FILE *file)
     segment_file_close(&f);
 }
 
-bool initial_users_are_certain(const struct initial_users *u)
+bool initial_users_finish(struct initial_users *u)
 {
+    if (u->store == NULL || acl_record_read(u->store, &u->table) == ACL_TORN)
+        return false;
+    u->newest = acl_record_get(u->store);
+    u->newest.value = buffer_bytes(&u->table);
     struct bytes segments = buffer_bytes(&u->segments);
     uint64_t next = u->first_segment, number;
     for (size_t at = 0; at < segments.size; at += sizeof number) {
         memcpy(&number, segments.data + at, sizeof number);
         next += number >= u->first_segment;
     }
-    return next > u->last_segment && !u->is_in_doubt && !buffer_failed(&u->encoded) &&
+    return next > u->last_segment && !u->is_in_doubt && !buffer_failed(&u->table) &&
            !buffer_failed(&u->segments);
 }

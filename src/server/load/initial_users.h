@@ -7,10 +7,13 @@
 
 #include <stdio.h>
 
+struct store;
+
 /* The search for the newest record of stored users, in all segments and snapshots of a node. */
 struct initial_users {
-    struct record newest; /* points into `encoded` */
-    struct buffer encoded;
+    struct store *store; /* owned; has only the records of users. NULL = out of memory */
+    struct record newest; /* after initial_users_finish(): the whole table; points into `table` */
+    struct buffer table;
     uint64_t first_segment, last_segment; /* the numbers that the files need; 0 = none */
     struct buffer segments; /* the numbers of those that were read, as uint64_t */
     bool is_in_doubt; /* a later change may be missing */
@@ -23,6 +26,6 @@ void initial_users_close(struct initial_users *u);
 void initial_users_read(struct initial_users *u, FILE *file);
 
 /* Call it after all files. True if `newest` is the node's last table. Otherwise it may have a user that was deleted. */
-bool initial_users_are_certain(const struct initial_users *u);
+bool initial_users_finish(struct initial_users *u);
 
 #endif

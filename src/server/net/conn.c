@@ -283,6 +283,12 @@ static void welcome_tls_client(struct conn *c, struct bytes bytes)
     }
 }
 
+/* A password of clients would protect nothing if any program could join the lone node as a peer. */
+static bool is_closed_by_command(const struct node *n)
+{
+    return n->clients.users.closed && !n->clients.users.closed_by_files && !n->replica.has_peers;
+}
+
 /* Detects a peer or a client by the first bytes of the connection. Returns how many of `bytes` it
  * consumed. The rest is for the session or link, unless the connection was closed. */
 static size_t conn_identify(struct conn *c, struct bytes bytes)
@@ -312,6 +318,13 @@ static size_t conn_identify(struct conn *c, struct bytes bytes)
         memcmp(c->sniffed, BUS_MAGIC, FRAME_MAGIC_BYTES) == 0) {
         bus_links_accept(c->loop, &c->socket, bytes_after(bytes, used));
         conn_close(c);
+        return bytes.size;
+    }
+    if (c->sniffed_bytes == FRAME_MAGIC_BYTES && is_closed_by_command(c->loop->node)) {
+        conn_warn(c, "refused a link from",
+                  "only clients have a password here; for a cluster, give all nodes the same "
+                  "--password-file");
+        conn_refuse(c, bytes_text("ERROR this node has no password\n"));
         return bytes.size;
     }
     if (c->sniffed_bytes == FRAME_MAGIC_BYTES)

@@ -4,9 +4,11 @@
 #include "../credentials/credentials.h"
 #include "../os/ignored.h"
 #include "kv/client/shard_map.h"
+#include "kv/client/user_reports.h"
 #include "kv/commands/leader_port.h"
 #include "kv/leader/election.h"
 #include "kv/leader/regions.h"
+#include "kv/peer/versions.h"
 #include "kv/server/given_file.h"
 #include "kv/server/view.h"
 
@@ -303,6 +305,19 @@ static void check_settings(struct diagnosis *g, const struct loop *l)
         report(g, PROBLEM_SETTING, &d);
 }
 
+static void check_users(struct diagnosis *g, const struct clients *clients)
+{
+    const struct member *old = versions_find_before_0_6(clients->mesh, true);
+    char names[USER_REPORT_BYTES];
+    struct problem_details d = {.detail = names, .n = user_reports_left_users(clients, names)};
+    if (d.n > 0)
+        report(g, PROBLEM_USERS_LEFT, &d);
+    if (user_reports_other_peers(clients, names) > 0)
+        report(g, PROBLEM_USERS_DIFFER, &d);
+    if (old != NULL && buffer_size(&clients->stored.replaced.names) > 0)
+        report(g, PROBLEM_USERS_IGNORED, &(struct problem_details){.node = old->name});
+}
+
 void diagnosis_run(struct loop *l, enum problem_places place, problem_fn *take, void *user)
 {
     const struct node *n = l->node;
@@ -332,4 +347,5 @@ void diagnosis_run(struct loop *l, enum problem_places place, problem_fn *take, 
         check_history(&g, n->storage);
     check_certificate(&g, l);
     check_settings(&g, l);
+    check_users(&g, &n->clients);
 }

@@ -164,8 +164,7 @@ static bool http_admit(struct loop *l, struct MHD_Connection *c, struct http_ans
         return true;
     char *password = NULL;
     char *name = MHD_basic_auth_get_username_password(c, &password);
-    if (name != NULL && users_find(users, bytes_text(name)) == users->standard &&
-        !http_is_local(c)) {
+    if (name != NULL && strcmp(name, USER_DEFAULT) == 0 && !http_is_local(c)) {
         /* Does not look at the password: the answer would tell whether a guess was right. */
         http_refuse(
             a, MHD_HTTP_FORBIDDEN,

@@ -166,14 +166,16 @@ static void rewound_print_inexact(struct replica *r)
 /* A backup has no users. */
 static int rewound_take_users(const struct store *store, struct recall_shard *shard)
 {
-    for (struct bytes table = acl_record_get(store).value; table.size > 0; shard->user_count++) {
-        struct stored_line line = stored_users_take_line(&table);
-        buffer_append(&shard->users, line.name);
-        buffer_append_text(&shard->users, " ");
-        buffer_append(&shard->users, line.rules);
-        buffer_append_text(&shard->users, "\n");
+    struct buffer table;
+    buffer_init(&table, shard->users.allocator);
+    (void)acl_record_read(store, &table);
+    for (struct bytes rest = buffer_bytes(&table); rest.size > 0; shard->user_count++) {
+        struct stored_line line = stored_lines_take(&rest);
+        stored_lines_add_to_list(&shard->users, &line);
     }
-    return buffer_failed(&shard->users) ? -ENOMEM : 0;
+    bool has_failed = buffer_failed(&table) || buffer_failed(&shard->users);
+    buffer_close(&table);
+    return has_failed ? -ENOMEM : 0;
 }
 
 /* --- loading ------------------------------------------------------------------------------- */

@@ -98,6 +98,8 @@ static void take_user(struct user_lists *l, struct user_table *table, struct byt
     struct bytes name = bytes_take_until(&line, ' ');
     if (user_table_find(table, name) != NULL || (table != &l->stored && is_skipped(m, name)))
         return;
+    if (stored_lines_take_replaces(&line) != 0) /* `of_files` has it, and the node keeps it */
+        return;
     struct user *u = user_new(&m->allocator, name, USER_STORED);
     if (u != NULL && has_all_channels)
         user_begin_with_all_channels(u);

@@ -195,7 +195,6 @@ def test_a_setting_that_cannot_have_its_effect_is_refused_with_advice(kv):
     node = kv.node(max_clients=10, prefix=("prlimit", "--nofile=600:2000"))
     for setting, advice in [("appendfsync always", "--data-dir"), ("appendonly yes", "--data-dir"),
                             ("maxclients 5000", "try with 1"), ("loglevel loud", "notice, warning"),
-                            ("requirepass a", "--client-password-file"),
                             ("io-threads 4", "restart the node"), ("nosuch 1", "Unknown option")]:
         assert advice in node.cmd("CONFIG SET timeout 9 " + setting)
     assert shown(node, "timeout") == {"timeout": "0"}

@@ -27,6 +27,7 @@ USERS = ["monitor", "read", "write", "admin"]  # each is named like its class
 CLASSES = ["anybody", *USERS]
 REFUSED = re.compile(rb"-NOPERM User \S+ has no permissions to run|-NOAUTH Authentication required|-EXECABORT .* NOAUTH ")
 FOREIGN_KEY = b"-NOPERM No permissions to access a key\r\n"
+NEEDS_ALL_KEYS = b"-NOPERM No permissions to access a key: this command needs all keys (~*)\r\n"
 FOR_ALL_KEYS = ["BACKUP", "FLUSHALL", "FLUSHDB", "RANDOMKEY", "RESTORE", "SYNC"]
 
 
@@ -203,7 +204,7 @@ def test_a_user_with_key_prefixes_sees_no_other_keys(node):
         assert conn.cmd("AUTH", "app", password_of("app")) == "OK"
         assert {key.encode() for key in conn.lines("KEYS", "*")} == own
     for name in FOR_ALL_KEYS:
-        assert replies(node, "chief", [name]) == FOREIGN_KEY, name
+        assert replies(node, "chief", [name]) == NEEDS_ALL_KEYS, name
     assert b"+OK" in replies(node, "chief", ["SET", "app:1", "w"], ["CONFIG", "RESETSTAT"])
 
 

@@ -213,8 +213,7 @@ def test_files_win_and_a_hidden_user_can_be_deleted(kv):
     passwords = kv.directory / "passwords"
     passwords.write_text(f"none\n{PASSWORD}\n")
     node = kv.node(users_file=path, password_file=passwords)
-    for words in ("SETUSER", "filed", "off"), ("SETUSER", "default", "off"), ("DELUSER", "filed"):
-        assert b"configuration of each node" in tell(node, "ACL", *words)
+    assert b"configuration of each node" in tell(node, "ACL", "DELUSER", "filed")
     assert tell(node, "ACL", "SETUSER", "both", *RULES) == b"OK"
     assert b"cannot be removed" in tell(node, "ACL", "DELUSER", "both", "default")
     logged_in(node, "both").close()

@@ -52,7 +52,6 @@ def test_the_log_names_a_stored_user_that_a_file_hides_or_uncovers(kv):
     path.write_text("user app off\n")
     assert tell(node, "ACL", "LOAD") == b"OK"
     node.wait_log(hides)
-    assert b"send ACL LOAD" in tell(node, "ACL", "SETUSER", "app", "off")
     node.stop().start().wait_ready()
     eventually(lambda: node.log().count(hides) == 2, 30, "the next start warns again")
     path.write_text("")
@@ -60,10 +59,9 @@ def test_the_log_names_a_stored_user_that_a_file_hides_or_uncovers(kv):
     node.wait_log("the user 'app' has left the configuration, but its stored passwords")
 
 
-def test_setuser_refuses_an_empty_name_and_advises_no_load_without_a_file(kv):
+def test_setuser_refuses_an_empty_name(kv):
     node = kv.node()
     assert b"can't be empty" in tell(node, "ACL", "SETUSER", "", *RULES)
-    assert tell(node, "ACL", "SETUSER", "default", "off").endswith(b"restart the node")
 
 
 def stopped_with_earlier_dump(kv):
@@ -72,6 +70,7 @@ def stopped_with_earlier_dump(kv):
     node = kv.node(data_dir=path, save="")
     for name in "gone", "stays":
         assert tell(node, "ACL", "SETUSER", name, *RULES) == b"OK"
+    assert tell(node, "ACL", "SETUSER", "stays", "&" + "x" * 9000) == b"OK"  # so the table has pages
     assert tell(node, "SET", "k", "saved") == tell(node, "SAVE") == b"OK"
     dump = (path / "dump.rdb").read_bytes()
     assert tell(node, "SET", "k", "newer") == tell(node, "SAVE") == b"OK"
