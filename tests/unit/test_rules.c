@@ -173,13 +173,31 @@ CLIENT_TEST(rules_survive_every_failed_allocation)
 
 /* --- verdicts --------------------------------------------------------------------------------- */
 
+/* Calls end with a comma. */
+struct verdict_case {
+    const char *rules, *allowed, *refused;
+    enum access_refusal why;
+};
+
+static void check_verdicts(struct pair *p, const struct verdict_case *cases, size_t count)
+{
+    char call[80];
+    for (size_t i = 0; i < 2 * count; i++) {
+        struct user *u = make(p, "u", USER_STORED, cases[i / 2].rules);
+        struct bytes calls = bytes_text(i % 2 == 0 ? cases[i / 2].allowed : cases[i / 2].refused);
+        while (calls.size > 0) {
+            struct bytes next = bytes_take_until(&calls, ',');
+            snprintf(call, sizeof call, "%.*s", (int)next.size, (const char *)next.data);
+            if (check(p, u, call).refusal != (i % 2 == 0 ? ACCESS_GRANTED : cases[i / 2].why))
+                fail_msg("%s: %s", cases[i / 2].rules, call);
+        }
+        user_free(u);
+    }
+}
+
 CLIENT_TEST(rules_allow_and_refuse_calls)
 {
-    /* Calls end with a comma. */
-    static const struct {
-        const char *rules, *allowed, *refused;
-        enum access_refusal why;
-    } cases[] = {
+    static const struct verdict_case cases[] = {
         {"~* +@read +@write", "FLUSHALL,HELLO,GET a,", "SELECT 0,MULTI,", ACCESS_REFUSES_COMMAND},
         {"~* +@all -@dangerous", "GET a,CLIENT ID,", "INFO,SORT a,CLIENT KILL a,",
          ACCESS_REFUSES_COMMAND},
@@ -208,7 +226,14 @@ CLIENT_TEST(rules_allow_and_refuse_calls)
         {"+@all -@keyspace -@dangerous", "", "COUNT,PEERS,", ACCESS_REFUSES_COMMAND},
         {"+@admin", "ACL SETUSER a,ACL GETUSER a,ACL DELUSER a,ACL LIST,ACL LOAD,", "BACKUP,",
          ACCESS_REFUSES_KEY},
-        /* Twins */
+        {"+@pubsub", "SUBSCRIBE +switch-master,", "PUBLISH +switch-master a,",
+         ACCESS_REFUSES_CHANNEL}};
+    check_verdicts(start(state), cases, COUNT_OF(cases));
+}
+
+CLIENT_TEST(rules_forbid_the_twins_of_forbidden_commands)
+{
+    static const struct verdict_case cases[] = {
         {"~* &* +@all -psync", "SYNC,SNAPSHOT,", "BACKUP,RESTORE,", ACCESS_REFUSES_COMMAND},
         {"~* +@all -sync -flushall", "TRANSFER CONFIRM,GATEWAY 1,TRANSFER FENCE a b,",
          "BACKUP,TRANSFER FILL a b,TRANSFER OPEN,", ACCESS_REFUSES_COMMAND},
@@ -220,21 +245,8 @@ CLIENT_TEST(rules_allow_and_refuse_calls)
         {"~* +@all -cluster -failover -client|pause", "RESHARD,RESHARD MAP,",
          "FORGET a,RESHARD SWEEP 0,SENTINEL FAILOVER a,TRANSFER FENCE a b,",
          ACCESS_REFUSES_COMMAND},
-        {"+@pubsub", "SUBSCRIBE +switch-master,", "PUBLISH +switch-master a,",
-         ACCESS_REFUSES_CHANNEL}};
-    struct pair *p = start(state);
-    char call[80];
-    for (size_t i = 0; i < 2 * COUNT_OF(cases); i++) {
-        struct user *u = make(p, "u", USER_STORED, cases[i / 2].rules);
-        struct bytes calls = bytes_text(i % 2 == 0 ? cases[i / 2].allowed : cases[i / 2].refused);
-        while (calls.size > 0) {
-            struct bytes next = bytes_take_until(&calls, ',');
-            snprintf(call, sizeof call, "%.*s", (int)next.size, (const char *)next.data);
-            if (check(p, u, call).refusal != (i % 2 == 0 ? ACCESS_GRANTED : cases[i / 2].why))
-                fail_msg("%s: %s", cases[i / 2].rules, call);
-        }
-        user_free(u);
-    }
+    };
+    check_verdicts(start(state), cases, COUNT_OF(cases));
 }
 
 CLIENT_TEST(rules_of_the_users_file_give_each_class_its_rows)
