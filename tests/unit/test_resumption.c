@@ -169,6 +169,38 @@ PAIR_TEST(3, resumption_in_the_same_term_runs_a_write_once_that_no_follower_had)
     session_close(&v.session);
 }
 
+/* The links stay, so no time need pass. After a tick, the leader runs nothing until its tail is committed, which hides the fence. */
+static void cut_tunnels(struct pair *p, uint32_t node, uint32_t other)
+{
+    tunnels_cut_all(&pair_link(p, node, other, LINK_SENDER)->tunnels);
+    tunnels_cut_all(&pair_link(p, node, other, LINK_RECEIVER)->tunnels);
+    p->nodes[node].node->mesh.election.due = true;
+}
+
+/* A connection that cannot resume gets the replies of its receipts at once, and closes. So their writes must be committed. */
+TEST(resumption_in_the_same_term_waits_for_the_commit_of_the_last_guest)
+{
+    const uint32_t fourth = 3; /* no quorum with the leader */
+    struct pair p;
+    struct visitor v;
+    pair_open(&p, 4);
+    pair_start_with_leader(&p);
+    assert_true(visitor_open(&v, &p, fourth));
+    visitor_ask(&v, "PING\n");
+    p.stalled[OLD][NEXT] = p.stalled[OLD][ENTRANCE] = true;
+    assert_string_equal(visitor_ask(&v, "INCR n\nMULTI\nGET\n"), ""); /* fails the transaction */
+    cut_tunnels(&p, OLD, fourth);
+    cut_tunnels(&p, fourth, OLD);
+    assert_string_equal(visitor_wait(&v), "");
+    assert_int_equal(v.session.route->passage.state, PASSAGE_OPEN); /* it has shown its ticket */
+    p.stalled[OLD][NEXT] = p.stalled[OLD][ENTRANCE] = false;
+    pair_run(&p, 200);
+    assert_memory_equal(visitor_wait(&v), "1\nOK\n", 5);
+    assert_int_equal(visitor_node(&v)->clients.resumes.closed[OBSTACLE_TRANSACTION], 1);
+    session_close(&v.session);
+    pair_close(&p);
+}
+
 PAIR_TEST(3, resumption_brings_an_item_that_was_taken_in_the_turn_in_which_the_link_broke)
 {
     struct pair *p = *state;

@@ -61,7 +61,7 @@ struct receipts_found {
 bool receipts_may_search(const struct clients *clients);
 
 /* Searches the log after the ticket's position. Appends to the session's output the replies after ticket->output, as far as
- * they have no hole. The log must be committed up to a term after ticket->doubt_term. */
+ * they have no hole. The ticket must be fenced: rule 7 of docs/internals/failover.md. */
 enum obstacle receipts_find(struct session *s, const struct ticket *ticket,
                             struct receipts_found *found);
 
