@@ -35,7 +35,7 @@ int64_t bank_sum(struct store *store)
         uint32_t work = 0;
         store_pass_begin(&c, store, STORE_RECORDS, p, p + 1);
         while (store_pass_next(&c, &work, UINT32_MAX, &rec))
-            sum += amount_of(&rec);
+            sum += rec.database == BANK_DATABASE ? amount_of(&rec) : 0; /* stories use another */
     }
     return sum;
 }
