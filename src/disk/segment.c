@@ -78,13 +78,16 @@ int segment_header_decode(struct segment_header *h, struct bytes from)
     return kind < SEGMENT_JOURNAL || kind > SEGMENT_BACKUP ? -EBADMSG : (int)SEGMENT_HEADER_BYTES;
 }
 
+/* A flag in `by`, which is in whole milliseconds. To 0.5.0, it is a part of the amount, so it is even like a stamp. */
+#define SHIFT_KEEPS_EXPIRIES UINT64_C(2)
+
 static void put_shift(const struct stamp_shift *shift, struct buffer *out)
 {
     uint8_t *at = buffer_reserve(out, MARK_SHIFT_BYTES);
     if (at == NULL)
         return;
     put_u64(at, shift->after);
-    put_u64(at + 8, shift->by);
+    put_u64(at + 8, shift->by | (shift->keeps_expiries ? SHIFT_KEEPS_EXPIRIES : 0));
     put_u64(at + 16, shift->floor);
     put_u64(at + 24, shift->origin);
     buffer_added(out, MARK_SHIFT_BYTES);
@@ -159,10 +162,12 @@ static bool segment_take_shift(struct mark *m)
     const uint8_t *at = m->vectors.data;
     if (m->vectors.size < MARK_SHIFT_BYTES)
         return false;
-    m->shift = (struct stamp_shift){.after = get_u64(at),
-                                    .by = get_u64(at + 8),
-                                    .floor = get_u64(at + 16),
-                                    .origin = get_u64(at + 24)};
+    m->shift =
+        (struct stamp_shift){.after = get_u64(at),
+                             .by = get_u64(at + 8) & ~SHIFT_KEEPS_EXPIRIES,
+                             .floor = get_u64(at + 16),
+                             .origin = get_u64(at + 24),
+                             .keeps_expiries = (get_u64(at + 8) & SHIFT_KEEPS_EXPIRIES) != 0};
     m->vectors = bytes_after(m->vectors, MARK_SHIFT_BYTES);
     return m->shift.after <= STAMP_MAX && m->shift.floor <= m->shift.after && m->shift.by != 0 &&
            m->shift.by <= STAMP_MAX;

@@ -6,7 +6,7 @@
 
 static uint64_t shifted_expiry(uint64_t expires_ms, const struct stamp_shift *shift)
 {
-    uint64_t by_ms = stamp_wall_ms(shift->by);
+    uint64_t by_ms = shift->keeps_expiries ? 0 : stamp_wall_ms(shift->by);
     return expires_ms == 0 ? 0 : expires_ms > by_ms ? expires_ms - by_ms : 1;
 }
 

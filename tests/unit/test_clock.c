@@ -455,6 +455,38 @@ TEST(one_wrong_clock_deletes_nothing_where_all_stamps_lead)
     pair_close(&p);
 }
 
+/* Only the stamps lead after the correction. One write is enough, of whichever kind, and on whichever node. */
+TEST(shift_keeps_expiries_that_the_corrected_clock_has_made)
+{
+    static const char *const writes[] = {"SETEX k 600 v", "RPUSH k v\nEXPIRE k 600",
+                                         "HSETEX k EX 600 FIELDS 1 f v",
+                                         "HINCRBY k f 1\nHEXPIRE k 600 FIELDS 1 f"};
+    for (size_t i = 0; i < sizeof writes / sizeof writes[0]; i++) {
+        struct pair p;
+        pair_open(&p, 3);
+        for (uint32_t n = 0; n < 2; n++) {
+            p.nodes[n].clock_ahead_ms = HOUR_MS;
+            pair_start(&p, n);
+        }
+        pair_run(&p, 20000);
+        p.nodes[0].clock_ahead_ms = p.nodes[1].clock_ahead_ms = 0;
+        pair_run(&p, 10000);
+        pair_command(&p, 0, writes[i]);
+        pair_run(&p, 1000);
+        pair_start(&p, 2);
+        pair_run(&p, 60000);
+        assert_true(pair_is_meshed(&p));
+        for (uint32_t n = 0; n < 3; n++) {
+            assert_true((p.nodes[n].node->replica.clock.done.by != 0) == (n < 2));
+            assert_string_equal(pair_command(&p, n, "EXISTS k"), "1");
+        }
+        p.now.wall_ms += 600000;
+        p.now.mono_ms += 600000;
+        assert_string_equal(pair_command(&p, 2, "EXISTS k"), "0");
+        pair_close(&p);
+    }
+}
+
 TEST(node_logs_what_is_refused_over_a_clock_once_a_minute)
 {
     struct pair p;

@@ -288,14 +288,16 @@ TEST(mark_of_a_shift_is_read_back_with_it)
 {
     struct fixture f;
     struct segment_entry e;
-    const struct stamp_shift shift = {.after = 100, .by = 50, .floor = 90, .origin = 7};
+    const struct stamp_shift shift = {
+        .after = 100, .by = stamp_of_wall(50), .floor = 90, .origin = 7, .keeps_expiries = true};
     open_fixture(&f);
     struct mark m = some_mark();
     m.type = MARK_SHIFT;
     m.shift = shift;
     mark_encode(&m, &f.vector, &f.dropped, &f.out);
     assert_int_equal(segment_entry_decode(&e, buffer_bytes(&f.out)), buffer_size(&f.out));
-    assert_memory_equal(&e.mark.shift, &shift, sizeof shift);
+    assert_memory_equal(&e.mark.shift, &shift, offsetof(struct stamp_shift, keeps_expiries));
+    assert_true(e.mark.shift.keeps_expiries);
     vector_lower(&f.vector, 0, 0);
     vector_lower(&f.dropped, 0, 0);
     assert_int_equal(mark_vectors(&e.mark, &f.vector, &f.dropped), 0);

@@ -3,6 +3,8 @@
 #include "stored.h"
 #include "unit.h"
 
+#include "kv/data/shift.h"
+
 #define AHEAD_MS UINT64_C(3600000)
 
 struct fixture {
@@ -139,6 +141,41 @@ TEST(storage_remembers_that_stamps_are_ahead_of_time)
         assert_int_equal(stored_start(&f.t), 0);
         assert_true(f.t.node->replica.clock.due.after == f.shift.after);
         assert_int_equal(f.t.node->replica.clock.lead_ms, AHEAD_MS);
+        stored_crash(&f.t, MEMORY_KILL);
+        stored_close(&f.t);
+    }
+}
+
+static uint64_t expiry_of(struct stored *t, const char *key)
+{
+    struct record rec;
+    assert_true(store_find(t->node->replica.store, bytes_text(key), &rec));
+    return rec.expires_ms;
+}
+
+/* The node restarts before the shift, and after it. In a second case, its journal does not have the due shift. */
+TEST(storage_remembers_that_the_corrected_clock_has_made_an_expiry)
+{
+    for (int is_due = 0; is_due < 2; is_due++) {
+        struct fixture f;
+        open_fixture(&f);
+        f.t.now.wall_ms -= AHEAD_MS;
+        struct replica *r = &f.t.node->replica;
+        struct record rec = {.key = bytes_text("lock"),
+                             .stamp = clock_stamp(&r->clock, f.t.now),
+                             .origin = 5,
+                             .expires_ms = f.t.now.wall_ms + 600000};
+        r->clock.due.by = is_due ? r->clock.due.by : 0;
+        assert_int_equal(replica_merge(r, &rec, false), STORE_MERGED);
+        stored_pass(&f.t, 2000);
+        stored_crash(&f.t, MEMORY_KILL);
+        assert_int_equal(stored_start(&f.t), 0);
+        struct stamp_shift shift = shift_plan(&f.t.node->replica, f.t.now);
+        assert_true(shift.after < rec.stamp);
+        assert_int_equal(storage_shift(f.t.storage, f.t.now, &shift), 0);
+        stored_crash(&f.t, MEMORY_KILL);
+        assert_int_equal(stored_start(&f.t), 0);
+        assert_int_equal(expiry_of(&f.t, "lock"), rec.expires_ms);
         stored_crash(&f.t, MEMORY_KILL);
         stored_close(&f.t);
     }

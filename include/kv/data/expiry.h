@@ -75,7 +75,7 @@ static inline uint64_t expiry_end(uint64_t expires_ms, uint64_t stamp)
 /* Returns a time of expiry that a clock has made while it was ahead, corrected. */
 static inline uint64_t expiry_shifted(uint64_t expires_ms, const struct stamp_shift *shift)
 {
-    uint64_t by_ms = stamp_wall_ms(shift->by);
+    uint64_t by_ms = shift->keeps_expiries ? 0 : stamp_wall_ms(shift->by);
     return expires_ms == 0 ? 0 : expires_ms > by_ms ? expires_ms - by_ms : 1;
 }
 

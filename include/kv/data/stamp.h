@@ -63,6 +63,7 @@ struct stamp_shift {
     uint64_t by; /* difference to the right stamp; 0 = none are ahead */
     uint64_t floor; /* moved stamps stay greater than this */
     uint64_t origin; /* new origin of the moved records; 0 = not moved yet */
+    bool keeps_expiries; /* the corrected clock may have made some of them, so none moves */
 };
 
 /* Returns the corrected stamp. */

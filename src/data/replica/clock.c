@@ -25,7 +25,7 @@ void clock_begin(struct clock *c, struct notices *notices, uint64_t drift_max_ms
 void clock_settle(struct clock *c)
 {
     CHECK(c->lead_ms == 0); /* otherwise, some stamps are surely ahead of time */
-    c->due = (struct stamp_shift){.after = c->stamps.last};
+    c->due = (struct stamp_shift){.after = c->stamps.last, .keeps_expiries = c->due.keeps_expiries};
     c->leap_ms = 0;
 }
 
@@ -108,6 +108,8 @@ void clock_restored(struct clock *c, uint64_t greatest, const struct stamp_shift
         c->suspect_ms = 0;
     if (greatest_ms <= wall_ms + (uint64_t)clock_tolerance_ms(c))
         return;
+    /* Without a due shift, the journal does not say whether the last run had this lead already. */
+    c->due.keeps_expiries = due->keeps_expiries || due->by == 0;
     /* The lead shrinks while a node is down. The journal may know how large it was. */
     c->lead_ms = greatest_ms - wall_ms;
     if (c->lead_ms < stamp_wall_ms(due->by))

@@ -191,6 +191,12 @@ bool replica_take_back(struct replica *r)
 
 /* --- merging ------------------------------------------------------------------------------- */
 
+static bool sets_expiry(const struct record *rec)
+{
+    return !rec->tombstone &&
+           (rec->expires_ms != 0 || rec->kind == RECORD_EXPIRY || record_is_deadline_share(rec));
+}
+
 /* now: of a client's write; NULL for other records. Inlined, because every write runs it. */
 __attribute__((always_inline)) static inline int merge_into_store(struct replica *r,
                                                                   const struct record *rec,
@@ -205,6 +211,9 @@ __attribute__((always_inline)) static inline int merge_into_store(struct replica
                                            now != NULL ? now->wall_ms : stamp_wall_ms(rec->stamp));
     if (may_grow && !r->log.repeats && store_entries_bytes(r->store) > before)
         eviction_note_growth(r, rec->origin, store_entries_bytes(r->store) - before);
+    /* Only the stamps lead. Expiries follow the corrected clock, so a shift must not move them. */
+    if (r->clock.lead_ms != 0 && outcome == STORE_MERGED && sets_expiry(rec))
+        r->clock.due.keeps_expiries = true;
     return outcome;
 }
 

@@ -33,7 +33,8 @@ struct stamp_shift shift_plan(struct replica *r, struct moment now)
     struct stamp_shift shift = {.after = last_right_stamp(c, latest),
                                 .by = stamp_of_wall(c->lead_ms),
                                 .floor = c->due.after,
-                                .origin = random_next(&r->random)};
+                                .origin = random_next(&r->random),
+                                .keeps_expiries = c->due.keeps_expiries};
     /* If it is unknown when the clock went wrong, all stamps in the future move. */
     if (c->due.after > latest)
         shift.floor = vector_greatest(&r->vector, latest);
