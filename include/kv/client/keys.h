@@ -55,6 +55,11 @@ static inline size_t keys_next(struct keys *k)
     return k->left.first - k->step;
 }
 
+/* Returns what a call does with the keys of `spec`, in the words of key_spec.use. For some commands, this depends on the
+ * options. row: the one that has `spec`. */
+const char *keys_use(const struct command *row, const struct key_spec *spec,
+                     const struct bytes *words, size_t count);
+
 /* Prefetches keys in batches. Call it before reading words[index], which must be a key. Skips the first batch, which
  * RESP sessions prefetch before the command runs. */
 void keys_look_ahead(const struct command_call *call, size_t index);

@@ -1,4 +1,4 @@
-/* Finds the keys whose positions depend on other words of the call. */
+/* The positions and the uses of keys that depend on other words of the call. */
 #include "kv/client/keys.h"
 
 #include "kv/data/replica.h"
@@ -54,6 +54,41 @@ struct key_range keys_search(const struct key_spec *spec, const struct bytes *wo
             found = (struct key_range){i + 1, i + 2};
     }
     return found;
+}
+
+static bool keys_set_reads(const struct bytes *words, size_t count)
+{
+    for (size_t i = 3; i < count; i++) {
+        if (bytes_equal_ignoring_case(words[i], bytes_text("GET")))
+            return true;
+    }
+    return false;
+}
+
+static bool keys_bitfield_only_reads(const struct bytes *words, size_t count)
+{
+    size_t at = 2;
+    while (at < count) {
+        if (bytes_equal_ignoring_case(words[at], bytes_text("GET")))
+            at += 3;
+        else if (bytes_equal_ignoring_case(words[at], bytes_text("OVERFLOW")))
+            at += 2;
+        else
+            return false;
+    }
+    return at == count;
+}
+
+const char *keys_use(const struct command *row, const struct key_spec *spec,
+                     const struct bytes *words, size_t count)
+{
+    if (strcmp(row->name, "SET") == 0)
+        return keys_set_reads(words, count) ? "RW access update" : "OW update";
+    if (strcmp(row->name, "BITFIELD") == 0)
+        return keys_bitfield_only_reads(words, count) ? "RO access" : "RW access update";
+    if (strcmp(row->name, "DELEX") == 0)
+        return count == 4 ? "RW delete" : "RM delete";
+    return spec->use;
 }
 
 void keys_look_ahead(const struct command_call *call, size_t index)

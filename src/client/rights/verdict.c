@@ -20,32 +20,11 @@ static bool row_is(const struct command *row, const char *name)
 
 /* --- keys ------------------------------------------------------------------------------------- */
 
-static bool set_reads(const struct request *r)
-{
-    for (size_t i = 3; i < r->count; i++) {
-        if (rule_is(r->words[i], "GET"))
-            return true;
-    }
-    return false;
-}
-
-static bool bitfield_only_reads(const struct request *r)
-{
-    size_t at = 2;
-    while (at < r->count && (rule_is(r->words[at], "GET") || rule_is(r->words[at], "OVERFLOW")))
-        at += rule_is(r->words[at], "GET") ? 3 : 2;
-    return at == r->count;
-}
-
 /* As in Redis, a command reads a key only if it returns or copies its data. So EXISTS needs neither right. */
 static unsigned rights_needed(const struct request *r, const struct key_spec *spec)
 {
     unsigned rights = 0;
-    if (row_is(r->row, "SET"))
-        return set_reads(r) ? KEY_READ_WRITE : KEY_WRITE;
-    if (row_is(r->row, "BITFIELD") && bitfield_only_reads(r))
-        return KEY_READ;
-    struct bytes uses = bytes_text(spec->use), use;
+    struct bytes uses = bytes_text(keys_use(r->row, spec, r->words, r->count)), use;
     while ((use = bytes_take_word(&uses)).size > 0) {
         if (rule_is(use, "access"))
             rights |= KEY_READ;
