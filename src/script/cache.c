@@ -313,7 +313,7 @@ bool cache_find(lua_State *lua, const char *sha, const struct bytes *text)
     }
     run->read_only = (flags & SHEBANG_NO_WRITES) != 0;
     run->grows_always = (flags & SHEBANG_ALLOW_OOM) != 0;
-    return script_has_replicas(run);
+    return script_may_start(run);
 }
 
 /* --- whether a script may write -------------------------------------------------------------- */

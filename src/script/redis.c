@@ -247,7 +247,7 @@ static int redis_log(lua_State *lua)
         return errors_raise(lua, "First argument must be a number (log level).");
     double level = lua_tonumber(lua, 1);
     if (!(level > -1 && level < LEVEL_WARNING + 1))
-        return errors_raise(lua, "Invalid debug level.");
+        return errors_raise(lua, "Invalid log level.");
     char text[NOTICE_TEXT_BYTES] = "";
     for (int i = 2; i <= count; i++) {
         size_t used = strlen(text);

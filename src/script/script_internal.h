@@ -137,13 +137,20 @@ static inline void script_guard(lua_State *lua, const char *name, lua_CFunction 
 /* scripts.c: returns the interpreter, which is created for the first script. NULL after replying with an error. */
 struct scripts *scripts_get(struct command_call *call);
 
-/* A script with flags that may write needs min-replicas-to-write before it starts, as in Redis. Call it once
- * run->read_only is set. Returns false after replying with an error. */
-static inline bool script_has_replicas(const struct script_run *run)
+/* As in Redis, a script with flags that may write starts only with min-replicas-to-write, and without allow-oom only within
+ * --max-memory. Call it once run->read_only and run->grows_always are set. Returns false after replying with an error. */
+static inline bool script_may_start(const struct script_run *run)
 {
+    struct command_call *call = run->call;
     /* A transaction that has written goes on, as at the gate. */
-    return run->read_only || (run->in_exec && run->call->replica->request.written != 0) ||
-           !command_refuse_few_replicas(run->call);
+    if (run->read_only || (run->in_exec && call->replica->request.written != 0))
+        return true;
+    if (command_refuse_few_replicas(call))
+        return false;
+    if (run->grows_always || replica_admits_bytes(call->replica, 0))
+        return true;
+    command_refuse_memory(call, 0);
+    return false;
 }
 
 /* pause.c */

@@ -154,7 +154,7 @@ static void scripts_fcall(lua_State *lua, struct script_run *run)
     int entry = lua_gettop(lua), globals = entry + 1;
     run->read_only = (library_flags(lua) & FUNCTION_NO_WRITES) != 0;
     run->grows_always = (library_flags(lua) & FUNCTION_ALLOW_OOM) != 0;
-    if (!script_has_replicas(run))
+    if (!script_may_start(run))
         return;
     lua_rawgeti(lua, LUA_REGISTRYINDEX, SCRIPT_GLOBALS);
     lua_pushnil(lua); /* it must not see the words of the last script */

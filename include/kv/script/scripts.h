@@ -1,4 +1,4 @@
-/* Lua scripts, as in Redis 7.2: EVAL, EVALSHA, FCALL and SCRIPT.
+/* Lua scripts, as in Redis 7.4: EVAL, EVALSHA, FCALL and SCRIPT.
  *
  * Each node has one Lua interpreter, and runs one script at a time. Commands of other clients wait
  * until the script ends. A long script pauses now and then, so that the links stay open. After
