@@ -1,4 +1,5 @@
 /* Commands that take items away from lists: mostly from an end. */
+#include "../shared/arguments.h"
 #include "../shared/popping.h"
 #include "kv/client/blocking.h"
 #include "kv/client/events.h"
@@ -33,10 +34,10 @@ static void cmd_lrem(struct command_call *call)
     struct db_elements list;
     struct db_element item;
     int64_t count;
-    if (!command_integer(call, 2, &count) || !open_list(call, &list))
+    if (!command_signed_count(call, 2, &count) || !open_list(call, &list))
         return;
     enum db_order order = count < 0 ? DB_BACKWARD : DB_FORWARD;
-    uint64_t removed = 0, most = count < 0 ? 0 - (uint64_t)count : (uint64_t)count;
+    uint64_t removed = 0, most = (uint64_t)(count < 0 ? -count : count);
     struct db_walk w = db_elements_walk(&list, DB_ALL, order);
     while ((most == 0 || removed < most) && db_elements_next(&w, &item)) {
         if (!bytes_equal(item.value, call->words[3]))

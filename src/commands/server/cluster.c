@@ -170,11 +170,11 @@ const struct command commands_cluster[] = {
      .info = "+@dangerous"},
     {"WAIT", cmd_wait, "generic", ACCESS_MONITOR, .arity = 3, .usage = "peers milliseconds",
      .summary = "Waits until a number of peers have this connection's last write.",
-     .info = "+@connection -@keyspace +@blocking"},
-    {"WAITAOF", cmd_waitaof, "generic", ACCESS_MONITOR, .arity = 4, .flags = NO_SCRIPT,
+     .info = "+blocking +@connection -@keyspace +@blocking"},
+    {"WAITAOF", cmd_waitaof, "generic", ACCESS_MONITOR, .arity = 4,
      .usage = "0|1 peers milliseconds",
      .summary =
          "Waits until this connection's last write is on the disks of this node and of peers.",
-     .info = "+@connection -@keyspace +@blocking"},
+     .info = "+blocking +@connection -@keyspace +@blocking"},
     {0},
 };

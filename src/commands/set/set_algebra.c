@@ -118,7 +118,7 @@ const struct command commands_set_algebra[] = {
      .usage = "numkeys key [key ...] [LIMIT number]",
      .summary = "Counts the members of the intersection of sets, up to a limit."},
     {"SINTERSTORE", cmd_sinterstore, "set", ACCESS_WRITE, .arity = -3,
-     .keys = {KEY(1, "RW update"), KEYS(2, -1, 1, "RO access")},
+     .keys = {KEY(1, "OW update"), KEYS(2, -1, 1, "RO access")},
      .flags = WRITE | READS_FIRST | GROWS | SLOW, .usage = "new-key key [key ...]",
      .summary = "Stores the intersection of sets, and returns its size."},
     {"SUNION", cmd_sunion, "set", ACCESS_READ, .arity = -2, .keys = {KEYS(1, -1, 1, "RO access")},

@@ -3,6 +3,7 @@
 
 #include "kv/db/key.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 
 #define NOT_INTEGER_TEXT "ERR value is not an integer or out of range"
@@ -82,6 +83,17 @@ bool command_expiry(struct command_call *call, size_t index, enum command_time t
     }
     *expires_ms = (uint64_t)when_ms;
     return true;
+}
+
+bool command_signed_count(struct command_call *call, size_t index, int64_t *count)
+{
+    if (!command_integer(call, index, count))
+        return false;
+    if (*count != INT64_MIN)
+        return true;
+    reply_error(call->reply, "value is out of range, value must between %" PRId64 " and %" PRId64,
+                -INT64_MAX, INT64_MAX);
+    return false;
 }
 
 bool command_database(struct command_call *call, size_t index, uint8_t *database)

@@ -1,4 +1,4 @@
-/* Reads times and the numbers of databases from the words of a call. */
+/* Reads times, counts and the numbers of databases from the words of a call. */
 #ifndef KV_COMMANDS_ARGUMENTS_H
 #define KV_COMMANDS_ARGUMENTS_H
 
@@ -20,6 +20,9 @@ bool command_time(struct command_call *call, size_t index, enum command_time tim
  * positive; a Unix time may be in the past. *expires_ms: Unix ms, never 0. */
 bool command_expiry(struct command_call *call, size_t index, enum command_time time,
                     uint64_t *expires_ms);
+
+/* Reads a count whose sign has a meaning from words[index], or replies with an error. The count can be negated. */
+bool command_signed_count(struct command_call *call, size_t index, int64_t *count);
 
 /* Reads the number of a database from words[index], or replies with an error. */
 bool command_database(struct command_call *call, size_t index, uint8_t *database);

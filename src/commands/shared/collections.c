@@ -1,11 +1,10 @@
 /* What the commands on hashes, lists, sets and sorted sets do alike. */
 #include "collections.h"
 
+#include "arguments.h"
 #include "internal.h"
 #include "kv/base/glob.h"
 #include "kv/db/fields.h"
-
-#include <inttypes.h>
 
 void reply_element_name(struct reply *r, const struct db_element *element)
 {
@@ -84,13 +83,9 @@ static bool read_count(struct command_call *call, const char *option, int64_t *c
                        bool *with_values)
 {
     *with_values = call->word_count == 4 && option != NULL && command_word_is(call, 3, option);
-    if (!command_integer(call, 2, count))
+    if (!command_signed_count(call, 2, count))
         return false;
-    if (*count == INT64_MIN)
-        reply_error(call->reply,
-                    "value is out of range, value must between %" PRId64 " and %" PRId64,
-                    -INT64_MAX, INT64_MAX);
-    else if (call->word_count > 3 && !*with_values)
+    if (call->word_count > 3 && !*with_values)
         reply_error_syntax(call->reply);
     else if (*with_values && (*count < -INT64_MAX / 2 || *count > INT64_MAX / 2))
         reply_error(call->reply, "value is out of range");

@@ -49,21 +49,11 @@ bool command_scan_options(struct command_call *call, size_t index, struct scan_o
     return true;
 }
 
-/* Like Redis, accepts a sign, and reads an empty word as 0. */
-static bool parse_cursor(struct bytes word, uint64_t *cursor)
-{
-    bool negative = word.size > 0 && word.data[0] == '-';
-    bool is_signed = negative || (word.size > 0 && word.data[0] == '+');
-    *cursor = 0;
-    if (word.size > 0 && !bytes_parse_u64(bytes_after(word, is_signed), cursor))
-        return false;
-    *cursor = negative ? 0 - *cursor : *cursor;
-    return true;
-}
-
 bool command_scan_cursor(struct command_call *call, size_t index, struct scan_options *o)
 {
-    bool valid = parse_cursor(call->words[index], &o->cursor);
+    struct bytes word = call->words[index];
+    bool has_plus = word.size > 0 && word.data[0] == '+'; /* Redis accepts it */
+    bool valid = bytes_parse_u64(bytes_after(word, has_plus), &o->cursor);
     if (!valid)
         reply_error(call->reply, "invalid cursor");
     return valid;

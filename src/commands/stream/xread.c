@@ -40,6 +40,16 @@ static bool refuse_reading(const struct reading *r, const char *text)
     return false;
 }
 
+static bool refuse_last_id(const struct reading *r, char id)
+{
+    reply_error(r->call->reply,
+                "The %c ID is meaningless in the context of XREADGROUP: you want to read the "
+                "history of this consumer by specifying a proper ID, or use the > ID to get new "
+                "messages. The %c ID would just return an empty result set.",
+                id, id);
+    return false;
+}
+
 static bool read_timeout(struct reading *r, size_t at)
 {
     struct command_call *call = r->call;
@@ -124,14 +134,8 @@ static bool check_key(const struct reading *r, size_t key, struct db_elements *s
             XQUOTED(s->key), XQUOTED(g->name));
         return false;
     }
-    if (id_is(r, key, "$"))
-        return !r->of_group ||
-               refuse_reading(
-                   r, "The $ ID is meaningless in the context of XREADGROUP: you want to read "
-                      "the history of this consumer by specifying a proper ID, or use the > ID "
-                      "to get new messages. The $ ID would just return an empty result set.");
-    if (id_is(r, key, "+") && !r->of_group)
-        return true;
+    if (id_is(r, key, "$") || id_is(r, key, "+"))
+        return !r->of_group || refuse_last_id(r, id_is(r, key, "$") ? '$' : '+');
     if (id_is(r, key, ">"))
         return r->of_group ||
                refuse_reading(r, "The > ID can be specified only when calling XREADGROUP "

@@ -215,21 +215,21 @@ static void cmd_bitcount(struct command_call *call)
     struct db_key key;
     struct db_string s;
     size_t words = call->word_count;
-    if (!db_find(call, call->words[1], DB_READ, &key)) {
-        reply_number(call->reply, 0);
-        return;
-    }
-    if (!db_check_type(call, &key, DB_STRING))
-        return;
     if (words == 3 || words > 5) {
         reply_error_syntax(call->reply);
         return;
     }
     if (words > 3 && (!command_integer(call, 2, &r.first) || !command_integer(call, 3, &r.last)))
         return;
-    bool reversed = r.first < 0 && r.last < 0 && r.first > r.last;
-    if ((words == 5 && !reversed && !read_unit(call, 4, &r)) || !db_string_open(call, &key, &s))
+    if (words == 5 && !read_unit(call, 4, &r))
         return;
+    if (!db_find(call, call->words[1], DB_READ, &key)) {
+        reply_number(call->reply, 0);
+        return;
+    }
+    if (!db_check_type(call, &key, DB_STRING) || !db_string_open(call, &key, &s))
+        return;
+    bool reversed = r.first < 0 && r.last < 0 && r.first > r.last;
     reply_number(call->reply, !reversed && clip(&r, s.size) ? count_in_string(&s, &r) : 0);
     db_string_close(&s);
 }
@@ -292,12 +292,13 @@ static void cmd_bitpos(struct command_call *call)
         reply_error(call->reply, "The bit argument must be 1 or 0.");
         return;
     }
+    if (!read_search(call, &r))
+        return;
     if (!db_find(call, call->words[1], DB_READ, &key)) {
         reply_number(call->reply, bit == 1 ? -1 : 0);
         return;
     }
-    if (!db_check_type(call, &key, DB_STRING) || !read_search(call, &r) ||
-        !db_string_open(call, &key, &s))
+    if (!db_check_type(call, &key, DB_STRING) || !db_string_open(call, &key, &s))
         return;
     bool any = clip(&r, s.size);
     int64_t position = any ? find_in_string(&s, &r, bit) : -1;
