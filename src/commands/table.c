@@ -13,7 +13,7 @@ const struct command *const command_tables[] = {
     commands_scripts,       commands_functions,   commands_hashes,         commands_field_expiry,
     commands_sets,          commands_set_algebra, commands_sort,           commands_sorted_sets,
     commands_sorted_ranges, commands_sorted_pops, commands_sorted_algebra, commands_geo,
-    commands_geo_search,    commands_lists,       commands_list_ends,
+    commands_geo_search,    commands_lists,       commands_list_ends,      commands_memory,
 
     commands_sentinel,      commands_gateway,     commands_hyperloglog,    commands_xadd,
     commands_xrange,        commands_xread,       commands_xgroup,         commands_xpending,

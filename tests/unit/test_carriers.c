@@ -126,6 +126,7 @@ PAIR_TEST(1, carrier_outlasts_the_idle_timeout_and_a_kill_of_normal_clients)
     assert_string_equal(rig_ask(&r, 1, "CLIENT KILL TYPE normal\n"),
                         "2\n"); /* with pair_command's */
     assert_false(r.apps[0].is_open);
+    assert_non_null(strstr(rig_ask(&r, 1, "INFO clients\n"), "connected_clients:1\n"));
     n->replica.config.idle_timeout_s = 1;
     rig_run(&r, 3000);
     assert_false(r.apps[1].is_open);

@@ -44,14 +44,14 @@ CLIENT_TEST(command_tells_of_every_command)
     const struct command_index *index = &p->nodes[0].node->clients.commands;
     snprintf(count, sizeof count, "%zu", index->count);
     assert_answer(p, "COMMAND COUNT", count);
-    snprintf(text, sizeof text, "%s\n", count);
-    assert_int_equal(strncmp(pair_command(p, 0, "COMMAND LIST"), text, strlen(text)), 0);
     snprintf(text, sizeof text, "*%s\r\n*10\r\n", count);
     assert_int_equal(strncmp(client_send(p, "COMMAND"), text, strlen(text)), 0);
     size_t commands = 0;
     for (const char *at = client_send(p, "COMMAND INFO"); (at = strstr(at, "\r\n*10\r\n")) != NULL;
          at++)
         commands++;
+    snprintf(text, sizeof text, "*%zu\r\n", commands);
+    assert_int_equal(strncmp(client_send(p, "COMMAND LIST"), text, strlen(text)), 0);
     for (size_t i = 0; i < index->row_count; i++)
         commands -= index->rows[i].name != NULL;
     assert_int_equal(commands, 0);
@@ -67,6 +67,8 @@ CLIENT_TEST(command_list_takes_filters)
     assert_answer(p, "COMMAND LIST FILTERBY PATTERN P*NG", "1\nping");
     assert_answer(p, "COMMAND LIST FILTERBY ACLCAT transaction",
                   "5\ndiscard\nexec\nmulti\nunwatch\nwatch");
+    assert_answer(p, "COMMAND LIST FILTERBY PATTERN module*",
+                  "3\nmodule\nmodule|help\nmodule|list");
     assert_answer(p, "COMMAND LIST FILTERBY ACLCAT nonsense", "0");
     assert_answer(p, "COMMAND LIST FILTERBY MODULE x", "0");
     assert_answer(p, "COMMAND LIST FILTERBY x y", "ERROR syntax error");

@@ -59,7 +59,7 @@ extern const struct command commands_xadd[], commands_xrange[], commands_xread[]
     commands_transfer[], commands_field_expiry[];
 extern const struct command commands_sync[], commands_slots[], commands_reshard[];
 
-extern const struct command commands_functions[], commands_acl[];
+extern const struct command commands_functions[], commands_acl[], commands_memory[];
 
 /* For denials.describe. */
 void client_describe_denied(const struct denial *d, struct buffer *out);

@@ -9,9 +9,9 @@ static const char FOREIGN_CATEGORIES[] =
 static const char FOREIGN_COMMANDS[] =
     "arcount ardel ardelrange arget argetrange argrep arinfo arinsert arlastitems arlen armget "
     "armset arnext arop arring arscan arseek arset bgrewriteaof clusterscan commandlog debug "
-    "digest hotkeys increx lolwut migrate pfdebug pfselftest psync replicaof restore-asking "
-    "slaveof trimslots vadd vcard vdim vemb vgetattr vinfo vismember vlinks vrandmember vrange "
-    "vrem vsetattr vsim xackdel xcfgset xdelex xidmprecord xnack";
+    "digest hotkeys increx migrate pfdebug pfselftest psync restore-asking trimslots vadd vcard "
+    "vdim vemb vgetattr vinfo vismember vlinks vrandmember vrange vrem vsetattr vsim xackdel "
+    "xcfgset xdelex xidmprecord xnack";
 
 /* The commands of a module begin with its name and a dot. */
 static const char FOREIGN_MODULES[] = "bf cf cms ft json tdigest topk ts";
@@ -26,11 +26,10 @@ static const struct {
      "delslots delslotsrange failover flushslot flushslots forget getkeysinslot getslotmigrations "
      "help info keyslot links meet migrateslots migration myid myshardid nodes replicas replicate "
      "reset saveconfig set-config-epoch setslot shards slaves slot-stats slots syncslots"},
-    {"command", "getkeysandflags"},
     {"commandlog", "get help len reset"},
     {"hotkeys", "get help reset start stop"},
     {"latency", "graph histogram"},
-    {"memory", "doctor malloc-stats purge stats"},
+    {"memory", "purge"},
     {"module", "load loadex unload"},
     {"script", "debug show"},
     {"sentinel", "ckquorum config debug flushconfig info-cache is-master-down-by-addr monitor myid "

@@ -193,53 +193,6 @@ static const struct command subcommands_object[] = {
     {0},
 };
 
-/* --- MEMORY -------------------------------------------------------------------------------- */
-
-static bool read_samples(struct command_call *call)
-{
-    for (size_t i = 3; i < call->word_count; i += 2) {
-        int64_t samples;
-        if (!command_word_is(call, i, "SAMPLES") || i + 1 == call->word_count) {
-            reply_error_syntax(call->reply);
-            return false;
-        }
-        if (!command_integer(call, i + 1, &samples))
-            return false;
-        if (samples < 0) {
-            reply_error_syntax(call->reply);
-            return false;
-        }
-    }
-    return true;
-}
-
-static void cmd_memory_usage(struct command_call *call)
-{
-    struct db_key key;
-    if (!read_samples(call))
-        return;
-    if (!db_find(call, call->words[2], DB_PEEK, &key)) {
-        reply_missing(call->reply);
-        return;
-    }
-    reply_number(call->reply, (int64_t)db_memory_bytes(call, &key));
-}
-
-static void cmd_memory_help(struct command_call *call)
-{
-    static const char *const lines[] = {
-        "USAGE <key> [SAMPLES <count>]",
-        "    Return memory in bytes used by <key> and its value.",
-    };
-    subcommand_help(call, lines, sizeof lines / sizeof lines[0]);
-}
-
-static const struct command subcommands_memory[] = {
-    {"USAGE", cmd_memory_usage, .access = ACCESS_READ, .arity = -3, .keys = {KEY(2, "RO")}},
-    {"HELP", cmd_memory_help, .access = ACCESS_MONITOR, .arity = 2},
-    {0},
-};
-
 const struct command commands_keyspace[] = {
     {"COUNT", cmd_dbsize, "server", ACCESS_MONITOR, .arity = 1, .flags = READONLY | FAST,
      .usage = "", .summary = "Counts the keys of the selected database, like DBSIZE.",
@@ -265,9 +218,5 @@ const struct command commands_keyspace[] = {
      .usage = "ENCODING|FREQ|IDLETIME|REFCOUNT key, or HELP",
      .summary = "Describes how a value is stored and used. See OBJECT HELP.",
      .subcommands = subcommands_object},
-    {"MEMORY", subcommand_run, "server", ACCESS_MONITOR, .arity = -2, .flags = READONLY,
-     .usage = "USAGE key [SAMPLES number], or HELP",
-     .summary = "Reports the memory usage of a key in bytes. See MEMORY HELP.",
-     .subcommands = subcommands_memory},
     {0},
 };

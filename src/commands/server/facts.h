@@ -59,6 +59,17 @@ const char *config_sync_name(const struct clients *clients);
 /* info.c: prints those facts of INFO that are metrics. */
 void info_print_metrics(const struct facts *f);
 
+/* What INFO and MEMORY say about the node's memory. */
+struct memory_figures {
+    uint64_t used_bytes, peak_bytes; /* of clients_used_memory() */
+    uint64_t dataset_bytes, backlog_bytes, clients_bytes, resident_bytes;
+    int64_t fragmentation_bytes;
+    double fragmentation_ratio, peak_percent;
+};
+
+/* info.c */
+struct memory_figures info_memory(const struct facts *f);
+
 /* What LASTSAVE and the rdb_ fields of INFO say: about the dump.rdb if the node writes one, otherwise about snapshots. */
 struct saving_state {
     uint64_t last_s; /* Unix time; before the first save, that of the start, as in Redis */

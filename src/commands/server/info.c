@@ -3,6 +3,7 @@
 #include "facts.h"
 #include "kv/base/notice.h"
 #include "kv/client/blocking.h"
+#include "kv/client/carriers.h"
 #include "kv/client/clients.h"
 #include "kv/client/problems.h"
 #include "kv/client/pubsub.h"
@@ -60,7 +61,7 @@ static void tell_server(const struct facts *f)
 }
 
 struct client_counts {
-    uint64_t blocked, with_timeout, subscribers, watchers;
+    uint64_t connected, blocked, with_timeout, subscribers, watchers;
     uint64_t input_max_bytes, output_max_bytes, memory_bytes;
 };
 
@@ -70,6 +71,8 @@ static struct client_counts sum_up_clients(const struct clients *clients)
     list_for_each (item, &clients->sessions) {
         const struct session *s = container_of(item, struct session, all);
         uint64_t input = buffer_size(&s->in), output = session_unsent_bytes(s);
+        /* A closed connection stays for a while, so that its client can read the last reply. */
+        c.connected += !session_is_gone(s) && !session_is_carrier(s);
         c.blocked += !list_is_empty(&s->waiting) || blocking_is_blocked(s) || s->is_paused;
         c.with_timeout += blocking_has_timeout(s) || session_deadline(s) != MOMENT_NEVER;
         c.subscribers += pubsub_is_subscribed(s);
@@ -85,7 +88,8 @@ static void tell_clients(const struct facts *f)
 {
     const struct clients *clients = f->clients;
     struct client_counts c = sum_up_clients(clients);
-    fact_number(f, "connected_clients", clients->session_count, "clients", "Connected clients");
+    fact_info(f, "connected_clients", c.connected);
+    fact_number(f, NULL, clients->session_count, "clients", "Connected clients");
     fact_info(f, "cluster_connections", 0);
     fact_number(f, "maxclients", clients->replica->config.max_clients, "clients_limit",
                 "Maximum number of clients (--max-clients)");
@@ -101,34 +105,39 @@ static void tell_clients(const struct facts *f)
     fact_info(f, "total_blocking_keys", clients->awaited.waited_keys);
 }
 
-/* Redis divides by used_memory, which there includes the program itself and its buffers. Here it does not. */
-static void tell_fragmentation(const struct facts *f)
+struct memory_figures info_memory(const struct facts *f)
 {
-    const struct replica *r = f->clients->replica;
-    uint64_t needed = f->process.empty_bytes + clients_used_memory(f->clients) +
-                      backlog_bytes(&r->backlog) + f->clients->replies.bytes +
-                      scripts_size(f->clients).bytes;
-    uint64_t resident = f->process.resident_bytes;
-    fact_text(f, "mem_fragmentation_ratio", "%.2f",
-              needed == 0 ? 1 : (double)resident / (double)needed);
-    fact_text(f, "mem_fragmentation_bytes", "%" PRId64, (int64_t)resident - (int64_t)needed);
+    const struct clients *clients = f->clients;
+    uint64_t used = clients_used_memory(clients);
+    struct memory_figures m = {
+        .used_bytes = used,
+        .peak_bytes = f->process.peak_used_bytes > used ? f->process.peak_used_bytes : used,
+        .dataset_bytes = store_memory_bytes(clients->replica->store),
+        .backlog_bytes = backlog_bytes(&clients->replica->backlog),
+        .clients_bytes = sum_up_clients(clients).memory_bytes + clients->replies.bytes,
+        .resident_bytes = f->process.resident_bytes};
+    /* Redis divides by used_memory, which there includes the program itself and its buffers. Here it does not. */
+    uint64_t needed = f->process.empty_bytes + used + m.backlog_bytes + clients->replies.bytes +
+                      scripts_size(clients).bytes;
+    m.fragmentation_bytes = (int64_t)m.resident_bytes - (int64_t)needed;
+    m.fragmentation_ratio = needed == 0 ? 1 : (double)m.resident_bytes / (double)needed;
+    m.peak_percent = m.peak_bytes == 0 ? 100 : 100 * (double)used / (double)m.peak_bytes;
+    return m;
 }
 
 static void tell_memory(const struct facts *f)
 {
     const struct replica *r = f->clients->replica;
-    uint64_t used = clients_used_memory(f->clients);
-    uint64_t resident = f->process.resident_bytes;
+    struct memory_figures m = info_memory(f);
+    uint64_t used = m.used_bytes;
     fact_number(f, "used_memory", used, "memory_bytes", "Memory of keys, values and their tables");
     tell_human(f, "used_memory_human", used);
-    fact_info(f, "used_memory_rss", resident);
-    tell_human(f, "used_memory_rss_human", resident);
-    uint64_t peak = f->process.peak_used_bytes > used ? f->process.peak_used_bytes : used;
-    fact_info(f, "used_memory_peak", peak);
-    tell_human(f, "used_memory_peak_human", peak);
-    fact_text(f, "used_memory_peak_perc", "%.2f%%",
-              peak == 0 ? 100 : 100 * (double)used / (double)peak);
-    fact_info(f, "used_memory_dataset", store_memory_bytes(r->store));
+    fact_info(f, "used_memory_rss", m.resident_bytes);
+    tell_human(f, "used_memory_rss_human", m.resident_bytes);
+    fact_info(f, "used_memory_peak", m.peak_bytes);
+    tell_human(f, "used_memory_peak_human", m.peak_bytes);
+    fact_text(f, "used_memory_peak_perc", "%.2f%%", m.peak_percent);
+    fact_info(f, "used_memory_dataset", m.dataset_bytes);
     fact_info(f, "total_system_memory", f->process.system_bytes);
     tell_human(f, "total_system_memory_human", f->process.system_bytes);
     struct scripts_size scripts = scripts_size(f->clients);
@@ -151,10 +160,10 @@ static void tell_memory(const struct facts *f)
         "Part of memory_bytes that does not count for the limit: tombstones and tracked keys");
     fact_number(f, NULL, eviction_can_make_room(r, 0), "memory_evictable",
                 "1 if the node evicts keys at the limit, 0 if it refuses writes");
-    tell_fragmentation(f);
-    fact_info(f, "mem_replication_backlog", backlog_bytes(&r->backlog));
-    fact_info(f, "mem_clients_normal",
-              sum_up_clients(f->clients).memory_bytes + f->clients->replies.bytes);
+    fact_text(f, "mem_fragmentation_ratio", "%.2f", m.fragmentation_ratio);
+    fact_text(f, "mem_fragmentation_bytes", "%" PRId64, m.fragmentation_bytes);
+    fact_info(f, "mem_replication_backlog", m.backlog_bytes);
+    fact_info(f, "mem_clients_normal", m.clients_bytes);
 }
 
 static const char *yes_or_no(bool value)

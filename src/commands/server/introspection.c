@@ -93,20 +93,26 @@ static void reply_search(struct reply *r, const char *type, const char *keyword,
     }
 }
 
-/* unknown: Redis does not say where the keys are. */
-static void reply_key_spec(struct reply *r, const struct key_spec *spec, bool unknown)
+/* text: as key_spec.use. */
+static void reply_uses(struct reply *r, const char *text)
 {
     struct bytes uses[ARGUMENTS_MAX];
-    size_t count = split_words(spec->use, uses);
-    int first = spec->first, last = spec->last > 0 ? spec->last - first : spec->last;
-    reply_map(r, 3);
-    reply_value_text(r, "flags");
+    size_t count = split_words(text, uses);
     reply_set(r, count);
     for (size_t i = 0; i < count; i++) {
         char use[16];
         snprintf(use, sizeof use, "%.*s", (int)uses[i].size, (const char *)uses[i].data);
         reply_status(r, use);
     }
+}
+
+/* unknown: Redis does not say where the keys are. */
+static void reply_key_spec(struct reply *r, const struct key_spec *spec, bool unknown)
+{
+    int first = spec->first, last = spec->last > 0 ? spec->last - first : spec->last;
+    reply_map(r, 3);
+    reply_value_text(r, "flags");
+    reply_uses(r, spec->use);
     reply_value_text(r, "begin_search");
     if (unknown)
         reply_search(r, "unknown", NULL, "", &first);
@@ -288,17 +294,24 @@ static bool is_listed(const struct filter *f, const struct command *c)
            (f->category == NULL || is_of_category(c, *f->category)) && matches(c, f->glob);
 }
 
+/* Unlike COUNT, LIST includes the subcommands. */
 static void introspection_list_all(struct command_call *call, const struct filter *filter)
 {
     const struct command_index *index = &call->clients->commands;
-    uint64_t listed = 0;
-    for (size_t i = 0; i < index->count; i++)
-        listed += is_listed(filter, index->sorted[i]);
-    reply_list(call->reply, listed);
+    const struct command *listed[COMMAND_COUNT_MAX];
+    size_t count = 0;
     for (size_t i = 0; i < index->count; i++) {
-        if (is_listed(filter, index->sorted[i]))
-            reply_name(call->reply, index->sorted[i]);
+        const struct command *c = index->sorted[i];
+        if (is_listed(filter, c))
+            listed[count++] = c;
+        for (c = c->subcommands; c != NULL && c->name != NULL; c++) {
+            if (is_listed(filter, c))
+                listed[count++] = c;
+        }
     }
+    reply_list(call->reply, count);
+    for (size_t i = 0; i < count; i++)
+        reply_name(call->reply, listed[i]);
 }
 
 static void cmd_command_list(struct command_call *call)
@@ -344,22 +357,39 @@ static const char *keys_refusal(const struct command *c, const struct bytes *wor
     return NULL;
 }
 
-static void cmd_command_getkeys(struct command_call *call)
+static void introspection_reply_keys(struct command_call *call, bool with_uses)
 {
     const struct bytes *words = call->words + 2;
+    size_t word_count = call->word_count - 2;
     const struct command *c = find_offered(call, words[0]);
-    const char *refusal = keys_refusal(c, words, call->word_count - 2);
+    const char *refusal = keys_refusal(c, words, word_count);
     if (refusal != NULL) {
         reply_error(call->reply, "%s", refusal);
         return;
     }
-    struct keys keys = keys_of(c, words, call->word_count - 2), counted = keys;
+    struct keys keys = keys_of(c, words, word_count), counted = keys;
     uint64_t count = 0;
     while (keys_next(&counted) != 0)
         count++;
     reply_list(call->reply, count);
-    for (size_t at; (at = keys_next(&keys)) != 0;)
+    const struct command *row = command_row(c, words, word_count);
+    for (size_t at; (at = keys_next(&keys)) != 0;) {
+        if (with_uses)
+            reply_list(call->reply, 2);
         reply_key(call->reply, words[at]);
+        if (with_uses)
+            reply_uses(call->reply, keys_use(row, keys.spec - 1, words, word_count));
+    }
+}
+
+static void cmd_command_getkeys(struct command_call *call)
+{
+    introspection_reply_keys(call, false);
+}
+
+static void cmd_command_getkeysandflags(struct command_call *call)
+{
+    introspection_reply_keys(call, true);
 }
 
 static void cmd_command_help(struct command_call *call)
@@ -370,7 +400,7 @@ static void cmd_command_help(struct command_call *call)
         "COUNT",
         "    Return the total number of commands in this server.",
         "LIST [FILTERBY (PATTERN <pattern>|ACLCAT <category>|MODULE <name>)]",
-        "    Return a list of all commands in this server.",
+        "    Return a list of all commands and subcommands in this server.",
         "INFO [<command-name> ...]",
         "    Return details about multiple commands.",
         "    If no command names are given, details for all commands are returned.",
@@ -380,6 +410,8 @@ static void cmd_command_help(struct command_call *call)
         "    commands are returned.",
         "GETKEYS <full-command>",
         "    Return the keys from a full command.",
+        "GETKEYSANDFLAGS <full-command>",
+        "    Return the keys from a full command, and what it does with each.",
     };
     subcommand_help(call, lines, sizeof lines / sizeof lines[0]);
 }
@@ -388,6 +420,8 @@ static const struct command subcommands_command[] = {
     {"COUNT", cmd_command_count, .access = ACCESS_MONITOR, .arity = 2, .info = "+@connection"},
     {"DOCS", cmd_command_docs, .access = ACCESS_MONITOR, .arity = -2, .info = "+@connection"},
     {"GETKEYS", cmd_command_getkeys, .access = ACCESS_MONITOR, .arity = -3, .info = "+@connection"},
+    {"GETKEYSANDFLAGS", cmd_command_getkeysandflags, .access = ACCESS_MONITOR, .arity = -3,
+     .info = "+@connection"},
     {"HELP", cmd_command_help, .access = ACCESS_MONITOR, .arity = 2, .info = "+@connection"},
     {"INFO", cmd_command_info, .access = ACCESS_MONITOR, .arity = -2, .info = "+@connection"},
     {"LIST", cmd_command_list, .access = ACCESS_MONITOR, .arity = -2, .info = "+@connection"},

@@ -109,6 +109,33 @@ static void cmd_shutdown(struct command_call *call)
     }
 }
 
+/* Redis draws a picture, which its arguments change. Libraries look for the words before its version. */
+static void cmd_lolwut(struct command_call *call)
+{
+    struct buffer text;
+    int64_t version;
+    if (call->word_count > 2 && command_word_is(call, 1, "VERSION") &&
+        !command_integer(call, 2, &version))
+        return;
+    buffer_init(&text, call->replica->allocator);
+    buffer_printf(&text, "simple-kv %s, with the commands of Redis ver. %s\n",
+                  call->replica->config.version,
+                  command_redis_version(call->clients, call->session->of_leader_port));
+    command_reply_text(call, &text);
+}
+
+/* Every node is a master, and stays one. */
+static void cmd_replicaof(struct command_call *call)
+{
+    if (call->session->is_sharded)
+        reply_error(call->reply, "REPLICAOF not allowed in cluster mode.");
+    else if (command_word_is(call, 1, "NO") && command_word_is(call, 2, "ONE"))
+        reply_ok(call->reply);
+    else
+        reply_error(call->reply, "a node cannot become a replica; join nodes with --peers, or copy "
+                                 "a Redis with ./kv-cli.sh move");
+}
+
 /* There are no modules, but tools ask which ones there are. */
 static void cmd_module_list(struct command_call *call)
 {
@@ -132,12 +159,19 @@ const struct command commands_server[] = {
     {"INFO", cmd_info, "server", ACCESS_MONITOR, .arity = -1, .flags = LOADING,
      .usage = "[section ...]", .summary = "Returns the state and the statistics of this node.",
      .info = "+@dangerous"},
+    {"LOLWUT", cmd_lolwut, "server", ACCESS_MONITOR, .arity = -1, .flags = READONLY | FAST,
+     .usage = "[VERSION version]", .summary = "Returns the version of this node."},
     {"MODULE", subcommand_run, "server", ACCESS_MONITOR, .arity = -2, .flags = NO_SCRIPT,
      .usage = "LIST|HELP", .summary = "Lists the modules. The list is always empty.",
      .subcommands = subcommands_module},
+    {"REPLICAOF", cmd_replicaof, "server", ACCESS_ADMIN, .arity = 3, .flags = ADMIN | NO_SCRIPT,
+     .usage = "NO ONE", .summary = "Changes nothing, because every node is a master.",
+     .info = "+stale +no_async_loading"},
     {"SHUTDOWN", cmd_shutdown, "server", ACCESS_ADMIN, .arity = -1,
      .flags = ADMIN | ALL_KEYS | LOADING | BUSY | NO_MULTI | NO_SCRIPT, .usage = "[NOSAVE|SAVE]",
      .summary = "Stops this node. NOSAVE also aborts a running script, and discards its writes."},
+    {"SLAVEOF", cmd_replicaof, "server", ACCESS_ADMIN, .arity = 3, .flags = ADMIN | NO_SCRIPT,
+     .usage = "NO ONE", .summary = "The same as REPLICAOF.", .info = "+stale +no_async_loading"},
     {"TIME", cmd_time, "server", ACCESS_MONITOR, .arity = 1, .flags = FAST | LOADING, .usage = "",
      .summary = "Returns this node's clock as Unix seconds and microseconds."},
     {0},
