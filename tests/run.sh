@@ -117,12 +117,12 @@ install_programs() {
         consul docker-compose kubernetes-helm || say "they could not be installed: their tests are skipped"
 }
 
-# The cluster tests compare the replies of simple-kv with those of Redis 7.2. Debian has 7.0.
+# The cluster tests compare the replies of simple-kv with those of Redis 7.4. Debian has 7.0.
 install_reference() {
-    [ ! -x "$out/redis-7.2/bin/redis-server" ] || return 0
+    [ ! -x "$out/redis-7.4/bin/redis-server" ] || return 0
     command -v micromamba >/dev/null || return 0
-    say "installing Redis 7.2 from conda-forge"
-    micromamba create -q -y -p "$out/redis-7.2" --override-channels -c conda-forge redis-server=7.2.11 ||
+    say "installing Redis 7.4 from conda-forge"
+    micromamba create -q -y -p "$out/redis-7.4" --override-channels -c conda-forge redis-server=7.4.7 ||
         say "it could not be installed: the comparisons with it are skipped"
 }
 

@@ -10,7 +10,7 @@ import pytest
 from clitest import Cli
 from kvtest import ASKS_FOR_LINES, BINARY, SLOWNESS
 from leadertest import connect_line, followers, leader_port, start_cluster, wait_leader
-from resp import Resp, redis_7_2
+from resp import Resp, redis_7_4
 from seeds import one_seed
 
 FILE = b"""SET a "two words"\nSET b v EX 600\r\n\nRPUSH c 'it\\'s' "\\x41\\n"\n"""
@@ -125,6 +125,6 @@ def test_lines_get_the_bytes_that_redis_sends(kv, tmp_path):
     for _ in range(300):
         words = b"".join(rng.choices(PIECES, k=rng.randint(0, 8)))
         requests.append(b"RPUSH l " + words + b"\nLRANGE l 0 -1\nDEL l\n")
-    with closing(redis_7_2(tmp_path)) as redis:
+    with closing(redis_7_4(tmp_path)) as redis:
         for request in requests:
             assert answer(node, request) == answer(redis, request), request[:100]

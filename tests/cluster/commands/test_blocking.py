@@ -15,7 +15,7 @@ import time
 import pytest
 
 from kvtest import Stopwatch, always, eventually
-from resp import Resp, encode, redis_7_2, words_of
+from resp import Resp, encode, redis_7_4, words_of
 from seeds import some_seeds
 
 ROUNDS = int(os.environ.get("KV_ROUNDS", "30"))
@@ -137,7 +137,7 @@ class Conversation:
 
 @pytest.fixture
 def redis(tmp_path):
-    server = redis_7_2(tmp_path)
+    server = redis_7_4(tmp_path)
     yield server
     server.close()
 
@@ -165,7 +165,7 @@ ACTS = ("RPUSH {k} {n}", "LPUSH {k} {n} {n}", "RPUSH {k} {n} {n} {n}", "LPOP {k}
         "RENAME {k} {k}", "COPY {k} {k} REPLACE", "LMOVE {k} {k} {end} {end}", "LRANGE {k} 0 -1", "RPUSHX {k} {n}",
         "LINSERT {k} AFTER {n} {n}", "LTRIM {k} 1 -1", "SADD {k} {n}", "ZADD {k} {n} a {n} b",
         "ZADD {k} {n} {n}", "ZPOPMIN {k}",
-        # They delete the old key first: Redis 7.2 does not wake waiting clients if a command replaces a key.
+        # They delete the old key first: Redis 7.4 does not wake waiting clients if a command replaces a key.
         "DEL a; SORT b STORE a", "DEL b; SORT c STORE b", "DEL b; ZUNIONSTORE b 2 a c", "DEL c; ZUNIONSTORE c 1 b")
 
 

@@ -8,7 +8,7 @@ import pytest
 
 from kvtest import eventually
 from leadertest import ask, connect, followers, start_cluster, wait_leader
-from resp import Resp, encode, redis_7_2
+from resp import Resp, encode, redis_7_4
 
 READER = "#!lua flags=no-writes\nreturn 1"
 
@@ -20,7 +20,7 @@ def dial(request, kv, tmp_path):
             node = followers(start_cluster(kv))[0]
             yield lambda: stack.enter_context(connect(node))
         else:
-            server = stack.enter_context(closing(redis_7_2(tmp_path))) if request.param == "redis" else kv.node()
+            server = stack.enter_context(closing(redis_7_4(tmp_path))) if request.param == "redis" else kv.node()
             yield lambda: stack.enter_context(Resp(server.host, server.port))
 
 

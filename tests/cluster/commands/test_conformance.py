@@ -1,4 +1,4 @@
-"""Every command, compared with a real Redis 7.2: the same commands to both, in RESP2 and RESP3, one by one
+"""Every command, compared with a real Redis 7.4: the same commands to both, in RESP2 and RESP3, one by one
 and pipelined, and the bytes of their replies must be equal.
 
 KV_SEED                replays one story: the number that a failure shows
@@ -13,6 +13,7 @@ import os
 import random
 import re
 import socket
+from contextlib import ExitStack
 from itertools import product
 from types import SimpleNamespace
 
@@ -28,7 +29,7 @@ from kvtest import REPOSITORY, eventually
 from leadertest import followers, leader_port, start_cluster
 from rediscommands import (CONNECTION, COUNTING, EXPIRES_THEM, FORMS, SUBCOMMANDS, Some, Story, forms_of, name_of,
                            same, same_list)
-from resp import Resp, encode, encode_inline, redis_7_2, words_of
+from resp import Resp, encode, encode_inline, redis_7_4, words_of
 from seeds import one_seed, some_seeds
 
 DOCUMENT = (REPOSITORY / "docs" / "reference" / "commands.md").read_text()
@@ -40,7 +41,7 @@ KINDS = [(protocol, pipelined) for protocol in (2, 3) for pipelined in (False, T
 
 @pytest.fixture
 def redis(tmp_path):
-    server = redis_7_2(tmp_path)
+    server = redis_7_4(tmp_path)
     yield server
     server.close()
 
@@ -63,7 +64,7 @@ class Pair:
 
     def run(self, batch, inline=False):
         """Sends the commands; (words, Redis' reply, ours, whether that is the same) of each."""
-        # Redis 7.2 leaves out the error of a login if earlier replies are unsent.
+        # Redis 7.4 leaves out the error of a login if earlier replies are unsent.
         login = next((i for i, words in enumerate(batch) if i > 0 and name_of(words) in ("auth", "hello")), None)
         if login is not None:
             return self.run(batch[:login], inline) + self.run(batch[login:], inline)
@@ -209,6 +210,39 @@ def test_every_form_of_every_command(kv, redis, protocol):
     assert not faults, f"KV_SEED={seed}, RESP{protocol}:\n" + told(faults, len(faults))
 
 
+WRONG = [b"x", b"", b"-1", b"0", b"1.5", b"nan", b"-9223372036854775808", b"9223372036854775808"]
+
+
+def with_wrong_words(words, rng):
+    """The command itself, and with one word missing, added or replaced at each position."""
+    yield words
+    for at in range(2, len(words) + 1):
+        yield [*words[:at], rng.choice(WRONG), *words[at:]]
+        if at < len(words):
+            yield [*words[:at], *words[at + 1:]]
+            yield from ([*words[:at], wrong, *words[at + 1:]] for wrong in rng.sample(WRONG, 3))
+
+
+def test_wrong_arguments_for_missing_keys(kv, redis):
+    """Some commands check their arguments before they look for the key, and others after that."""
+    seed = one_seed()
+    print("seed:", seed)
+    rng, pair = random.Random(seed), Pair(redis, kv.node(max_value=VALUE_BYTES_MAX), 2)
+    with redis.connect() as conn:
+        names = {row[0].decode() for row in conn.value("COMMAND")
+                 if any(one[8] and b"@pubsub" not in one[6] for one in (row, *row[9]))}
+    faults = []
+    for name in sorted(names & FORMS.keys() - {"watch"}):
+        for form in forms_of(name, rng):
+            # Within MULTI, no command waits.
+            compared = pair.run([words for wrong in with_wrong_words(form, rng)
+                                 for words in ([b"MULTI"], wrong, [b"EXEC"], [b"FLUSHALL"])])
+            faults += [one for at in range(0, len(compared), 4) if not all(step[-1] for step in compared[at:at + 4])
+                       for one in compared[at + 1:at + 3]]
+    pair.close()
+    assert not faults, f"KV_SEED={seed}:\n" + told(faults, len(faults))
+
+
 # Each line is sent to a store without keys. What random commands seldom meet is here.
 SEQUENCES = r"""
 SET k v XX|GET k|SET k v nx|SET k w NX|SET k w NX GET|SET k x XX GET|SET k "" GET|GET k|SET l x GET|GET l|SET m x XX GET|GET m
@@ -336,7 +370,7 @@ HSET h f v|EXPIRE i -1|TYPE i
 SET s v|HSET s f v|HGET s f|HGETALL s|HDEL s f|HINCRBY s f x|HINCRBY s f 1|HSCAN s 0|HSCAN s x|HRANDFIELD s|HSETNX s f v|HLEN s
 FLUSHALL NOW|FLUSHALL SYNC ASYNC
 SCAN 0|MSET u:1 a u:2 b o c|SCAN 0 MATCH o COUNT 100|SCAN 0 COUNT 100 type String match o|SCAN 0 TYPE list COUNT 100
-MSET u:1 a o c|SCAN 0 COUNT 100 MATCH u:? MATCH o*|SCAN x|SCAN -|SCAN --1|SCAN 18446744073709551616|SCAN 0 COUNT 0
+MSET u:1 a o c|SCAN 0 COUNT 100 MATCH u:? MATCH o*|SCAN x|SCAN ""|SCAN -1|SCAN -|SCAN --1|SCAN 18446744073709551616|SCAN 0 COUNT 0
 SCAN 0 COUNT x|SCAN 0 COUNT|SCAN 0 FOO 1
 HELLO 4|HELLO x|HELLO 3 AUTH root x|HELLO 3 AUTH default|HELLO 3 SETNAME|HELLO 3 SETNAME "a\tb"|CLIENT GETNAME
 AUTH default x|AUTH x|AUTH root x|AUTH a b c|CLIENT SETNAME me|CLIENT GETNAME|CLIENT SETNAME ""|CLIENT GETNAME
@@ -399,10 +433,11 @@ def test_the_forms_cover_every_command_that_redis_has_too(kv, redis):
     node = kv.node()
     with redis.connect() as theirs, Resp(node.host, node.port) as ours:
         known = {name.decode() for name in theirs.value("COMMAND", "LIST")}
-        have = {name.decode() for name in ours.value("COMMAND", "LIST")}
+        have = {name.decode() for name in ours.value("COMMAND", "LIST") if b"|" not in name}
     own = commandtable.own_commands(DOCUMENT)
     have -= {"shutdown", "monitor", "save", "sync", "replconf"}  # they would end a story, or take long
     have -= {"failover"}  # it needs other nodes: test_failover.py
+    have -= commandtable.FIELD_EXPIRY  # test_field_expiry.py compares them with Redis 8.8
     assert have - own == set(FORMS) and set(FORMS) <= known and not own & known
 
 
@@ -619,6 +654,15 @@ def test_client_kill_ends_the_connection_that_it_names(kv, redis):
             assert killer.rest() == b""
 
 
+def test_killed_connections_do_not_count_although_their_clients_keep_them_open(kv, redis):
+    for server in redis, kv.node():
+        with ExitStack() as stack:
+            killer, *victims = (stack.enter_context(Resp(server.host, server.port)) for _ in range(3))
+            assert [victim.value("ECHO", "x") for victim in victims] == [b"x", b"x"]
+            assert killer.value("CLIENT", "KILL", "SKIPME", "yes") >= 2
+            assert "connected_clients:1\r" in info_of(killer, "clients")
+
+
 # --- what rediscommands.py compares by its type alone -------------------------------------------------
 
 
@@ -668,7 +712,7 @@ def test_client_list_has_the_fields_of_redis(kv, redis):
                 lines.append((info.value[-1:], listed.value[-1:], row))
         assert lines[0][:2] == lines[1][:2]
         theirs, ours = lines[0][2], lines[1][2]
-        assert set(theirs) - set(ours) == {"fd", "multi-mem", "rbs", "rbp"}
+        assert set(theirs) - set(ours) == {"fd", "watch", "multi-mem", "rbs", "rbp"}
         assert set(ours) - set(theirs) == set()
         order = [field for field in theirs if field in ours]
         assert [field for field in ours if field in theirs] == order
@@ -705,7 +749,7 @@ def test_info_has_what_exporters_read(kv, redis):
                 found = dict(line.split(":", 1) for line in text.split("\r\n") if ":" in line)
                 assert set(INFO_FIELDS) <= set(found), set(INFO_FIELDS) - set(found)
                 assert re.match(r"keys=2,expires=1,avg_ttl=\d+(,subexpiry=0)?$", found["db0"]), found["db0"]
-                assert re.fullmatch(r"7\.4\.0" if server is node else r"7\.2\.\d+", found["redis_version"])
+                assert re.fullmatch(r"7\.4\.\d+", found["redis_version"])
                 assert found["role"] == "master" and found["loading"] == "0"
                 sections = re.findall(r"^# (\w+)\r$", text, re.M)
                 wanted = ["Server", "Clients", "Memory", "Persistence", "Stats", "Replication", "CPU",
@@ -776,6 +820,8 @@ def test_command_info_has_the_keys_flags_and_categories_of_redis(kv, redis):
                       for conn in (theirs, ours))
     for name in b"wait", b"waitaof":  # as in Redis 8.8, whose ACL rules we follow
         their[name][6] = [b"@slow", b"@blocking", b"@connection"]
+    for name in b"hexpire", b"hexpireat", b"hpexpire", b"hpexpireat":  # as in Redis 8.8, a full node runs them
+        their[name][2].remove(b"denyoom")
     shared = our.keys() & their.keys()
     assert len(shared) > 230
     assert [(our[name], their[name]) for name in sorted(shared) if our[name] != their[name]] == []
@@ -801,6 +847,31 @@ def test_command_lists_keys_as_redis_does(kv, redis):
         for conn in theirs, ours:
             names = [name for name in conn.value("COMMAND", "LIST") if b"|" not in name]
             assert conn.value("COMMAND", "COUNT") == len(names) == len(conn.value("COMMAND"))
+
+
+def test_command_tells_what_a_call_does_with_its_keys(kv, redis):
+    seed = one_seed()
+    print("seed:", seed)
+    rng, pair = random.Random(seed), Pair(redis, kv.node(), 3)
+    calls = [words for name in FORMS for words in forms_of(name, rng)]
+    calls += [text.split() for text in (b"SET k v GET", b"SET k get", b"BITFIELD k OVERFLOW SAT GET u8 0")]
+    compared = pair.run([[b"COMMAND", b"GETKEYSANDFLAGS", *words] for words in calls])
+    pair.close()
+    # Redis guesses other keys in some malformed calls.
+    compared = [one for one in compared if one[1].kind == one[2].kind == "*" and len(one[1].value) == len(one[2].value)]
+    faults = [one for one in compared if not one[-1]]
+    assert len(compared) > 300
+    assert not faults, f"KV_SEED={seed}:\n" + told(faults, len(faults))
+
+
+def test_command_list_names_subcommands(kv, redis):
+    node = kv.node()
+    with redis.connect() as theirs, Resp(node.host, node.port) as ours:
+        for words in ("PATTERN", "config*"), ("PATTERN", "*|freq"), ("ACLCAT", "stream"):
+            assert sorted(ours.value("COMMAND", "LIST", "FILTERBY", *words)) == \
+                sorted(theirs.value("COMMAND", "LIST", "FILTERBY", *words))
+        assert sorted(ours.value("COMMAND", "LIST")) == \
+            sorted(row[0] for command in ours.value("COMMAND") for row in (command, *command[9]))
 
 
 def test_slow_commands_are_listed_as_redis_lists_them(kv, redis):
@@ -907,6 +978,38 @@ def test_memory_usage_tells_the_truth(kv):
         sizes = [conn.value("MEMORY", "USAGE", f"key:{i}") for i in range(100)]
         assert 20 <= min(sizes) and 30 <= sum(sizes) / len(sizes) <= 130, sizes
         assert 100000 <= conn.value("MEMORY", "USAGE", "large") <= 130000
+
+
+def test_memory_stats_has_fields_of_redis_with_the_figures_of_info(kv, redis):
+    node = kv.node(max_memory="64MiB")
+    with redis.connect(protocol=3) as theirs, Resp(node.host, node.port, 3) as ours:
+        ours.value("MSET", "a", "v" * 100000, "b", "v")
+        their_kinds, our_kinds = ({(name.value, value.kind) for name, value in zip(parts[::2], parts[1::2])}
+                                  for parts in (conn.ask("MEMORY", "STATS").value for conn in (theirs, ours)))
+        assert our_kinds <= their_kinds
+        for words in ["MULTI"], ["MEMORY", "STATS"], ["MEMORY", "DOCTOR"], ["INFO", "memory"]:
+            ours.value(*words)
+        stats, doctor, info = ours.ask("EXEC").value
+    stats, info = pairs_of(stats), dict(re.findall(rb"(\w+):(\d+)\r", info.value))
+    for field, name in {b"total.allocated": b"used_memory", b"peak.allocated": b"used_memory_peak",
+                        b"dataset.bytes": b"used_memory_dataset"}.items():
+        assert stats[field] == int(info[name]) > 100000
+    assert stats[b"keys.count"] == 2
+    assert b"takes %s bytes" % info[b"used_memory"] in doctor.value and b"%d bytes" % (64 << 20) in doctor.value
+
+
+def test_a_node_refuses_to_become_a_replica(kv):
+    node = kv.node()
+    with Resp(node.host, node.port) as conn:
+        for name in "REPLICAOF", "SLAVEOF":
+            assert conn.ask(name, node.host, node.port).raw.startswith(b"-ERR a node cannot become a replica")
+
+
+def test_lolwut_names_both_versions(kv):
+    node = kv.node()
+    with Resp(node.host, node.port) as conn:
+        assert re.fullmatch(rf"simple-kv {node.info()['version']}, .* Redis ver\. 7\.4\.0\n",
+                            conn.value("LOLWUT", 5, 6).decode())
 
 
 def test_randomkey_gives_keys_that_are_there(kv):

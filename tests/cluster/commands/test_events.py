@@ -1,4 +1,4 @@
-"""Keyspace events: the same as those of Redis 7.2, and once for each subscriber of a cluster.
+"""Keyspace events: the same as those of Redis 7.4, and once for each subscriber of a cluster.
 
 KV_SEED                replays one story
 KV_CONFORMANCE_ROUNDS  how many stories (default 8)
@@ -14,7 +14,7 @@ import leadertest
 from disktest import ready
 from kvtest import eventually
 from rediscommands import FORMS, Story, name_of
-from resp import Resp, encode, redis_7_2
+from resp import Resp, encode, redis_7_4
 from seeds import some_seeds
 
 SETTING = "notify-keyspace-events"
@@ -24,7 +24,7 @@ MARKS = itertools.count()
 
 @pytest.fixture
 def redis(tmp_path):
-    server = redis_7_2(tmp_path)
+    server = redis_7_4(tmp_path)
     yield server
     server.close()
 

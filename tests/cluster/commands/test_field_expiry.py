@@ -112,7 +112,7 @@ def offers_expiry(port):
         version = b"7.4.0" if offered else b"7.2.4"
         assert conn.value("HELLO")[3] == conn.value("EVAL_RO", "return redis.REDIS_VERSION", 0) == version
         assert b"redis_version:" + version in conn.value("INFO", "server")
-        listed = conn.value("COMMAND", "LIST")
+        listed = [name for name in conn.value("COMMAND", "LIST") if b"|" not in name]
         assert len(listed) == conn.value("COMMAND", "COUNT") == len(conn.value("COMMAND"))
         assert len(listed) * 2 == len(conn.value("COMMAND", "DOCS"))
         assert {tried == b"*1\r\n:-2\r\n", *(name.encode() in listed for name in NAMES),

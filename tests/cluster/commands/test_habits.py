@@ -4,7 +4,7 @@ import re
 import time
 
 from disktest import ready
-from resp import Resp, redis_7_2
+from resp import Resp, redis_7_4
 
 STORY = [("SET", "k", b'a "b"\\\r\n\t\a\b\0\xff'), ("AUTH", "secret"), ("SELECT", 2), ("CONFIG", "SET", "save", ""),
          ("MULTI",), ("INCR", "n"), ("EXEC",), ("EVAL", "return redis.call('get', 'n')", 0), ("NOSUCH",),
@@ -29,7 +29,7 @@ def monitored(server):
 
 
 def test_monitor_shows_what_redis_shows(kv, tmp_path):
-    redis = redis_7_2(tmp_path)
+    redis = redis_7_4(tmp_path)
     try:
         assert monitored(kv.node()) == monitored(redis)
     finally:

@@ -1,11 +1,11 @@
-"""HyperLogLogs: compared with a real Redis 7.2, and on nodes that are cut off from each other."""
+"""HyperLogLogs: compared with a real Redis 7.4, and on nodes that are cut off from each other."""
 
 import random
 
 import pytest
 
 from relay import Pair
-from resp import Resp, redis_7_2
+from resp import Resp, redis_7_4
 from seeds import one_seed
 
 KEYS = [b"a", b"b", b"c", b"d"]
@@ -15,7 +15,7 @@ DENSE = b"HYLL\0\0\0\0" + bytes(7) + b"\x80"
 
 @pytest.fixture
 def redis(tmp_path):
-    server = redis_7_2(tmp_path)
+    server = redis_7_4(tmp_path)
     with server.connect() as conn:
         yield conn
     server.close()

@@ -1,4 +1,4 @@
-"""The commands that Redis 7.2 lacks, compared with the newest Redis and Valkey. tests/run.sh installs both."""
+"""The commands that Redis 7.4 lacks, compared with the newest Redis and Valkey. tests/run.sh installs both."""
 
 import random
 

@@ -8,7 +8,7 @@ import pytest
 
 from kvtest import PLAIN_BINARY, eventually
 from relay import Pair
-from resp import Resp, encode, redis_7_2
+from resp import Resp, encode, redis_7_4
 
 MIB = 1 << 20
 
@@ -65,7 +65,7 @@ def test_random_calls_on_long_strings_get_the_replies_of_redis(kv, tmp_path, cou
     cluster = kv.cluster(count)
     r = random.Random(count)
     with ExitStack() as stack:
-        redis = redis_7_2(tmp_path)
+        redis = redis_7_4(tmp_path)
         stack.callback(redis.close)
         ours, theirs = stack.enter_context(connect(cluster[0])), stack.enter_context(redis.connect())
         for call in [["RPUSH", "names", *"abc"], ["SET", "short", b"0\xff\0"], *(random_call(r) for _ in range(4000))]:

@@ -7,7 +7,7 @@ import threading
 import pytest
 
 from kvtest import REPOSITORY, Closed, clean_environment, eventually
-from resp import Resp, encode, redis_7_2
+from resp import Resp, encode, redis_7_4
 
 # --- as Redis --------------------------------------------------------------------------------------
 
@@ -49,7 +49,7 @@ def converse(conns, conversation):
 @pytest.mark.parametrize("protocol", (2, 3))
 def test_subscribers_get_the_bytes_that_redis_sends(kv, tmp_path, name, protocol):
     node = kv.node()
-    redis = redis_7_2(tmp_path)
+    redis = redis_7_4(tmp_path)
     try:
         told = [converse([Resp(server.host, server.port, protocol=protocol) for _ in range(2)], CONVERSATIONS[name])
                 for server in (redis, node)]

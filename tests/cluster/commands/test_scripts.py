@@ -1,4 +1,4 @@
-"""Lua scripts, compared with a real Redis 7.2, and what only a cluster can show.
+"""Lua scripts, compared with a real Redis 7.4, and what only a cluster can show.
 
 KV_SEED  replays the random scripts of one seed, which a failure shows
 """
@@ -11,7 +11,7 @@ import pytest
 
 from kvtest import eventually
 from rediscommands import forms_of
-from resp import Resp, encode, redis_7_2
+from resp import Resp, encode, redis_7_4
 from seeds import one_seed
 
 SCRIPTS = [line for line in (Path(__file__).parent / "scripts.lua").read_text().split("\n")[1:] if line]
@@ -27,7 +27,7 @@ VALUES = ("1", "-2.5", "'text'", "true", "false", "nil", "{}", "{1, 'x', {2}}", 
 
 @pytest.fixture
 def redis(tmp_path):
-    server = redis_7_2(tmp_path)
+    server = redis_7_4(tmp_path)
     yield server
     server.close()
 
@@ -89,12 +89,30 @@ def test_other_forms_reply_as_in_redis(kv, redis):
             ("EVAL", "#!lua flags=no-writes\nreturn redis.call('SET', 'a', 1)", 0), ("EVAL", "#!lua", 0),
             ("EVAL", "#!x\n", 0), ("EVAL", "#!lua x=y\n", 0), ("SCRIPT", "KILL"), ("SCRIPT", "LOAD", "("),
             ("SCRIPT", "FLUSH", "x"), ("SCRIPT", "FLUSH", "ASYNC"), ("SCRIPT", "EXISTS", sha), ("SCRIPT",),
-            ("SCRIPT", "FROB"), ("SCRIPT", "LOAD"), ("MULTI",), ("EVAL", "return {1, 'x'}", 0), ("EXEC",)):
+            ("SCRIPT", "FROB"), ("SCRIPT", "LOAD"), ("MULTI",), ("EVAL", "return {1, 'x'}", 0), ("EXEC",),
+            ("EVAL", "return redis.call('WAITAOF', 0, 1, 0)", 0)):
         both.compare(*words)
 
 
+def test_a_full_server_starts_a_script_with_flags_only_if_they_allow_it(kv, redis):
+    both = Both(redis, kv.node(), 2)
+    flags = ("", "no-writes", "allow-oom")
+    both.compare("FUNCTION", "LOAD", "#!lua name=l\n" + "".join(
+        f"redis.register_function{{function_name='f{i}', callback=function() return 1 end, "
+        f"flags={{{flag and repr(flag)}}}}}\n"
+        for i, flag in enumerate(flags)))
+    both.compare("SET", "k", "v")
+    both.compare("CONFIG", "SET", "maxmemory", "1")
+    for i, flag in enumerate(flags):
+        for words in ("EVAL", f"#!lua flags={flag}\nreturn 1", 0), ("FCALL", f"f{i}", 0):
+            assert {end.ask(*words).raw[:4] for end in both.ends} == {b":1\r\n" if flag else b"-OOM"}, words
+    assert both.compare("EVAL", "return redis.call('GET', 'k')", 0) == b"$1\r\nv\r\n"
+    assert both.compare("EVAL", "return redis.call('SET', 'new', 1)", 0).startswith(b"-OOM")
+    assert both.compare("EVAL", "#!lua flags=allow-oom\nreturn redis.call('SET', 'new', 1)", 0) == b"+OK\r\n"
+
+
 def test_the_error_of_a_script_stays_on_one_line(kv):
-    """Redis 7.2 passes the line end on, and later versions do not."""
+    """Redis 7.4 passes the line end on, and later versions do not."""
     node = kv.node()
     with Resp(node.host, node.port) as conn:
         assert conn.ask("EVAL", r'error("a\nb")', 0).raw.startswith(b"-ERR user_script:1: a b script: ")

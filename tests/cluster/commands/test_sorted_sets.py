@@ -1,4 +1,4 @@
-"""Large sorted sets, compared with a real Redis 7.2, which stores them in another way than the small ones of
+"""Large sorted sets, compared with a real Redis 7.4, which stores them in another way than the small ones of
 test_conformance.py."""
 
 import random
@@ -6,7 +6,7 @@ import random
 import pytest
 
 from redissortedsets import same
-from resp import Resp, redis_7_2
+from resp import Resp, redis_7_4
 from seeds import one_seed
 
 MEMBERS = 1000
@@ -15,7 +15,7 @@ MEMBERS = 1000
 @pytest.fixture
 def pair(kv, tmp_path):
     """Connections to Redis and to a node."""
-    server = redis_7_2(tmp_path)
+    server = redis_7_4(tmp_path)
     node = kv.node()
     with server.connect(protocol=3) as theirs, Resp(node.host, node.port, protocol=3) as ours:
         yield theirs, ours

@@ -13,17 +13,17 @@ from resp import Resp
 
 GROUPS = ("string", "hash", "list", "set", "sorted-set", "geo", "stream", "bitmap", "hyperloglog", "generic",
           "pubsub", "connection", "server", "transactions")
-REDIS_7_2 = """acl append asking auth bgsave bitcount bitfield bitfield_ro bitop bitpos blmove blmpop blpop brpop
-brpoplpush bzmpop bzpopmax bzpopmin client cluster command config copy dbsize decr decrby del discard dump
-echo eval failover
-eval_ro evalsha evalsha_ro exec exists expire expireat expiretime fcall fcall_ro
+FIELD_EXPIRY = set("hexpire hexpireat hexpiretime hpersist hpexpire hpexpireat hpexpiretime hpttl httl".split())
+REDIS_7_4 = FIELD_EXPIRY | set("""acl append asking auth bgsave bitcount bitfield bitfield_ro bitop bitpos blmove
+blmpop blpop brpop brpoplpush bzmpop bzpopmax bzpopmin client cluster command config copy dbsize decr decrby del
+discard dump echo eval failover eval_ro evalsha evalsha_ro exec exists expire expireat expiretime fcall fcall_ro
 flushall flushdb function geoadd geodist geohash
 geopos georadius georadius_ro georadiusbymember georadiusbymember_ro geosearch geosearchstore get getbit getdel getex
 getrange getset hdel hello hexists hget hgetall hincrby hincrbyfloat hkeys hlen hmget hmset hrandfield hscan hset
 hsetnx hstrlen hvals incr incrby incrbyfloat info keys lastsave latency lcs lindex linsert llen lmove lmpop lpop lpos
 lpush lpushx lrange lrem lset ltrim memory mget module monitor move mset msetnx multi object persist pexpire pexpireat
 pexpiretime pfadd pfcount pfmerge ping psetex psubscribe pttl publish pubsub punsubscribe quit randomkey readonly
-readwrite rename renamenx replconf reset restore sync
+readwrite rename renamenx replconf replicaof reset restore slaveof sync lolwut
 role rpop rpoplpush rpush rpushx sadd save scan scard script sdiff sdiffstore select
 set setbit setex setnx setrange shutdown sinter sintercard sinterstore sismember slowlog smembers smismember smove
 sort sort_ro spop spublish srandmember srem sscan ssubscribe strlen subscribe substr sunion sunionstore sunsubscribe
@@ -31,8 +31,8 @@ swapdb time touch ttl type unlink unsubscribe unwatch wait waitaof watch xack xa
 xpending xrange xread xreadgroup xrevrange xsetid xtrim zadd zcard zcount zdiff zdiffstore zincrby zinter zintercard
 zinterstore zlexcount zmpop zmscore zpopmax zpopmin zrandmember zrange zrangebylex zrangebyscore zrangestore zrank
 zrem zremrangebylex zremrangebyrank zremrangebyscore zrevrange zrevrangebylex zrevrangebyscore zrevrank zscan zscore
-zunion zunionstore""".split()
-SHARED = ("group", "commands of Redis 7.2")
+zunion zunionstore""".split())
+SHARED = ("group", "commands of Redis 7.4")
 OWN = ("command", "arguments", "what it does")
 
 
@@ -49,7 +49,7 @@ def pattern(headings):
 
 
 def of_node(node):
-    """{headings: table}: the commands that Redis 7.2 has too, and the others."""
+    """{headings: table}: the commands that Redis 7.4 has too, and the others."""
     with Resp(node.host, node.port) as conn:
         docs = conn.value("COMMAND", "DOCS")
     commands = {}
@@ -60,7 +60,7 @@ def of_node(node):
     own = []
     for name, fields in sorted(commands.items()):
         shown = f"`{name.upper()}`"
-        if name in REDIS_7_2:
+        if name in REDIS_7_4:
             groups.setdefault(fields["group"].decode(), []).append(shown)
         else:
             own.append(row(shown, words_of(fields), fields["summary"].decode()))
@@ -84,7 +84,7 @@ def read(document):
 
 
 def own_commands(document):
-    """The names of the commands that Redis 7.2 lacks, according to the document."""
+    """The names of the commands that Redis 7.4 lacks, according to the document."""
     return {name.lower() for name in re.findall(r"^\| `([A-Z_]+)` \|", read(document)[OWN], re.M)}
 
 

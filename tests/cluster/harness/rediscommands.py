@@ -256,13 +256,16 @@ FORMS = {
                [b"SET", b"slowlog-max-len", [b"128", b"x"]], [b"SET", b"slowlog-max-len"]],
     "command": [[b"COUNT"], [b"LIST"], [b"INFO", b"get"], [b"INFO", [b"nosuch", b"lpushh"]],
                 [b"DOCS", b"get"], [b"DOCS", b"nosuch"], [b"FROB"],
-                [b"GETKEYS", COMMANDS, Some(KEYS, 0, 3)],
+                [[b"GETKEYS", b"GETKEYSANDFLAGS"], COMMANDS, Some(KEYS, 0, 3)],
                 [b"GETKEYS", [b"object", b"MEMORY", b"config", b"client"],
                  [b"ENCODING", b"usage", b"GET", b"ID", b"HELP", b"FROB"], Some(KEYS, 0, 2)]],
     "time": [[]],
     "role": [[]],
+    "replicaof": [[[b"NO", b"no"], b"one"], [b"NO ONE"]],
+    "slaveof": [[b"no", b"ONE"], [b"NO", b"ONE", b"x"]],
+    "lolwut": [[], [b"VERSION", [b"1", b"x"]]],
     "memory": [[b"USAGE", KEYS], [b"USAGE", KEYS, b"SAMPLES", [b"0", b"5", b"-1", b"x"]],
-               [b"USAGE"], [b"FROB"], [b"USAGE", KEYS, b"FROB"]],
+               [b"USAGE"], [b"FROB"], [b"USAGE", KEYS, b"FROB"], [b"STATS"], [b"DOCTOR"], [b"MALLOC-STATS"]],
     "object": [[b"ENCODING", KEYS], [b"FREQ", KEYS], [b"IDLETIME", KEYS], [b"FROB", KEYS],
                [b"ENCODING"], [b"REFCOUNT", KEYS]],
     "slowlog": [[b"LEN"], [b"GET"], [b"GET", [b"1", b"-1", b"-2", b"x"]], [b"RESET"], [b"FROB"]],
@@ -316,7 +319,8 @@ FORMS.update(redisstreams.forms(Some))
 CONNECTION = {"quit", "reset", "hello"}
 UNCHANGED = {"restore", "quit", "reset", "hello", "client", "wait", "waitaof", "config", "function", "cluster", "bgsave",
              "auth", "scan", "select", "slowlog", "command", "subscribe", "psubscribe", "ssubscribe",
-             "unsubscribe", "punsubscribe", "sunsubscribe", "spop", "hscan", "sscan", "zscan", "sort"} | \
+             "unsubscribe", "punsubscribe", "sunsubscribe", "spop", "hscan", "sscan", "zscan", "sort", "lolwut",
+             "replicaof", "slaveof"} | \
     redissortedsets.UNCHANGED | redislists.BLOCKING | redisstreams.UNCHANGED
 # A random change could give these a time of 1, and the key would expire in the midst of a story.
 EXPIRING = {"set", "setex", "psetex", "getex", "expire", "pexpire"}
@@ -333,7 +337,8 @@ TIMES = {"ttl": 1, "pttl": 1000, "expiretime": 1, "pexpiretime": 1000}
 # Replies whose contents are checked elsewhere: here their types are.
 SHAPES = {("info",), ("client", "info"), ("client", "list"), ("command", "list"), ("command", "docs"),
           ("command", ""), ("command", "info"), ("config", "get"), ("slowlog", "get"),
-          ("latency", "latest"), ("latency", "history"), ("time",), ("hello",)}
+          ("latency", "latest"), ("latency", "history"), ("time",), ("hello",), ("lolwut",), ("memory", "stats"),
+          ("memory", "doctor"), ("memory", "malloc-stats")}
 UNORDERED = {"keys", "hgetall", "hkeys", "hvals", "hrandfield", "hscan", "scan", *redissets.UNORDERED,
              *redissortedsets.UNORDERED}
 ENCODINGS = (b"int", b"embstr", b"raw")

@@ -10,7 +10,6 @@ MAX = b"18446744073709551615"
 IDS = [b"0", b"1", b"1-1", b"1-2", b"1-3", b"2", b"2-1", b"2-2", b"3-0", b"3-1", b"5", b"9-9"]
 ODD_IDS = [*IDS, b"-", b"+", b"x", b"", b"1-", b"-1", b"1-2-3", b"01-01", b"+1", b" 1", b"1 ", b"(1", b"$", b">",
            b"18446744073709551616", b"0" * 128]
-READ_IDS = [one for one in ODD_IDS if one != b"+"]  # test_newer_commands.py has +
 NEW_IDS = [b"0-*", b"1-*", b"1-*", b"1-*", b"2-*", b"2-*", b"3-*", b"9-*", b"9-*"]
 BOUNDS = [*IDS, b"-", b"+", b"(1", b"(1-1", b"(2-0", b"(0-0", b"(-", b"(", b"(" + MAX + b"-" + MAX, b"x", MAX]
 COUNTS = [b"1", b"1", b"2", b"3", b"100", b"0", b"-1", b"x", b"9223372036854775807"]
@@ -39,7 +38,7 @@ def forms(some):
         "xdel": [[STREAMS, ids], [STREAMS, some(ODD_IDS, 1, 2)]],
         "xtrim": [[STREAMS, some(TRIMS, 1, 1)], [STREAMS, some([*TRIMS, b"FROB"], 1, 3)]],
         "xsetid": [[STREAMS, ODD_IDS], [STREAMS, IDS, some([(b"ENTRIESADDED", COUNTS[:-1]), (b"MAXDELETEDID", IDS)])]],
-        "xread": [[count, b"STREAMS", STREAMS, READ_IDS], [count, b"streams", STREAMS, STREAMS, IDS, IDS],
+        "xread": [[count, b"STREAMS", STREAMS, ODD_IDS], [count, b"streams", STREAMS, STREAMS, IDS, IDS],
                   [reading, b"STREAMS", STREAMS, [b"$", b"0"]], [b"STREAMS", STREAMS, STREAMS, IDS]],
         "xreadgroup": [[*group, count, b"STREAMS", STREAMS, b">"]] * 3 + [
             [*group, count, b"STREAMS", STREAMS, [b"0", b"1-1"]], [*group, reading, b"STREAMS", STREAMS, b">"],
@@ -71,7 +70,7 @@ def same(theirs, ours, name=None):
     """Compares replies that contain times. name: of the field whose value they are."""
     if name in (b"radix-tree-keys", b"radix-tree-nodes"):
         return theirs.kind == ours.kind
-    if name in (b"entries-read", b"lag"):  # Redis 7.2 miscounts: test_newer_commands.py compares these
+    if name in (b"entries-read", b"lag"):  # Redis 7.4 miscounts: test_newer_commands.py compares these
         return not ours.is_error
     if name in (b"idle", b"inactive", b"seen-time", b"active-time"):
         return theirs.kind == ours.kind and (theirs.value < 0) == (ours.value < 0) and \

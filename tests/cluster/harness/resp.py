@@ -186,9 +186,9 @@ def conda_server(directory, name="redis"):
     return str(program)
 
 
-def redis_7_2(directory, *options):
+def redis_7_4(directory, *options):
     """The Redis whose replies simple-kv gives. Debian's is 7.0, which serves only where the two versions agree."""
-    return RedisServer(directory, *options, program=conda_server("redis-7.2"))
+    return RedisServer(directory, *options, program=conda_server("redis-7.4"))
 
 
 def words_of(text):

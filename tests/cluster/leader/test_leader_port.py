@@ -66,7 +66,7 @@ def test_the_leader_answers_through_every_node(kv, io_threads):
             line.half_close()
             assert line.rest() == b"OK\nword\n"
         assert "--rmw reject" in node.cmd("INCR", "n")
-    eventually(lambda: leader.number("connected_clients") == 1, 10, "the leader has let all clients go")
+    eventually(lambda: leader.number("clients") == 1, 10, "the leader has let all clients go")
 
 
 def test_a_client_may_send_a_whole_pipeline_before_it_reads(kv):
@@ -89,7 +89,7 @@ def test_a_write_that_waits_for_a_leader_runs_only_if_its_client_is_still_there(
             with connect(node) as goes:
                 goes.send(encode(["SET", key, "v" * size]))
         eventually(lambda: select.select([], [], [stays.sock], 0)[2], 5, "the node has probed the connection")
-        eventually(lambda: node.number("connected_clients") == 2, 5, "the node has noticed that two clients have gone")
+        eventually(lambda: node.number("clients") == 2, 5, "the node has noticed that two clients have gone")
         for other in others:
             other.start()
         assert stays.rest() == b"+OK\r\n"
@@ -210,7 +210,7 @@ def test_limits_apply_to_clients_that_are_passed_on(kv):
         conn.value("SET", "k", "v" * 1000)
         conn.send(encode(["MGET", *["k"] * 1000]) * 50)
         one.wait_log("has taken none of its replies")
-    eventually(lambda: wait_leader(cluster).number("connected_clients") == 1, 10, "the clients have gone")
+    eventually(lambda: wait_leader(cluster).number("clients") == 1, 10, "the clients have gone")
     conns = [connect(node) for node in (one, two) * 3]
     assert [conn.ask("PING").raw for conn in conns] == [b"+PONG\r\n"] * 5 + [b"-ERR max number of clients reached\r\n"]
     for conn in conns:

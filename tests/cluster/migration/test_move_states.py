@@ -10,7 +10,7 @@ from kvtest import REPOSITORY, always, eventually
 from leadertest import start_cluster
 from movetest import AT_ONCE, World, tell
 from released import released_program
-from resp import Resp, conda_server
+from resp import Resp
 from shardtest import Shards
 
 MARK = b"simple-kv:move"
@@ -189,7 +189,7 @@ def test_the_way_back_needs_no_flushall(kv, world):
 def test_all_obstacles_of_the_way_back_are_named_together(kv, world):
     node, away, _ = start_cluster(kv)
     redis = world.redis(*without("RESTORE", "BGSAVE", "FUNCTION"), "--databases", 2, "--save", "3600 1",
-                        "--maxmemory", "3mb", "--maxmemory-policy", "allkeys-lru", program=conda_server("redis-7.2"))
+                        "--maxmemory", "3mb", "--maxmemory-policy", "allkeys-lru")  # 7.0, whose fields cannot expire
     tell(redis, "SET key redis", "ACL SETUSER default -client|kill", "CONFIG SET min-replicas-to-write 1")
     fill(node, 400, 10000)
     tell(node, "SELECT 2", "HSET hash field 1", "HEXPIRE hash 1000 FIELDS 1 field")

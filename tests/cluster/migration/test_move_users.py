@@ -61,7 +61,7 @@ def test_users_reach_all_nodes_as_they_are_at_the_switch(kv, world):
         assert tell(one, "AUTH reader hush", "GET a") == "$-1"
 
 
-@pytest.mark.parametrize("program", [("redis-7.2",), ("redis",), ("valkey", "valkey")], ids=lambda words: words[0])
+@pytest.mark.parametrize("program", [("redis-7.4",), ("redis",), ("valkey", "valkey")], ids=lambda words: words[0])
 def test_users_of_other_servers_move_in_and_back(world, node, program):
     redis = with_users(world.redis(program=conda_server(*program)), app=APP, replica="on >hush +psync +replconf +ping")
     world.move(redis, node, *AT_ONCE).ends()

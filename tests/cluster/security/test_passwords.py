@@ -13,7 +13,7 @@ import pytest
 
 from kvtest import BINARY, REPOSITORY, SLOWNESS, Cluster, Conn, Stopwatch, always, eventually, free_ports
 from load import Load
-from resp import Resp, encode, redis_7_2
+from resp import Resp, encode, redis_7_4
 from securitytest import PASSWORD, Authority, Client, Meddler, SafeLab, password_of, user_line
 
 # The least class that may run each command, as the sample calls have it. Subcommands
@@ -174,7 +174,7 @@ def with_keys(name, arity, first, last, step):
 def test_a_user_with_key_prefixes_is_refused_every_foreign_key(node, commands):
     calls = [list(with_keys(name, *row)) for name, row in commands.items() if row[1] > 0]
     calls += [[[*name.split("|"), "app:x"], [*name.split("|"), "other:x"]]
-              for name in EXPECTED if re.match(r"(memory|object)\|(?!help)", name)]
+              for name in EXPECTED if re.match(r"memory\|usage|object\|(?!help)", name)]
     assert len(calls) > 50
     for permitted, *foreign in calls:
         assert foreign and b"NOPERM" not in replies(node, "app", permitted), permitted
@@ -232,7 +232,7 @@ RIGHTS = {  # in Redis, of the node's users
 
 @pytest.fixture(scope="module")
 def redis(tmp_path_factory):
-    server = redis_7_2(tmp_path_factory.mktemp("redis"))
+    server = redis_7_4(tmp_path_factory.mktemp("redis"))
     with server.connect() as conn:
         for name, rights in RIGHTS.items():
             conn.value("ACL", "SETUSER", name, "on", f">{password_of(name)}", *rights)
@@ -260,7 +260,7 @@ def test_replies_about_logins_and_rights_are_those_of_redis(node, redis):
 
 
 def test_a_wrong_login_in_a_pipeline_is_answered_and_keeps_the_user(node):
-    """Redis 7.2 leaves out the error if earlier replies are unsent."""
+    """Redis 7.4 leaves out the error if earlier replies are unsent."""
     with client(node, "read") as conn:
         conn.send(b"".join(map(encode, (["PING"], ["AUTH", "wrong"], ["ACL", "WHOAMI"]))))
         assert [conn.reply().raw for _ in range(3)] == [
