@@ -22,6 +22,13 @@ static bool read_group_options(struct command_call *call, int64_t *read, bool *m
     return true;
 }
 
+/* As in Redis 8.8, a group cannot have read more entries than the stream ever had. */
+static int64_t xgroup_cap_read(struct db_elements *s, int64_t read)
+{
+    int64_t added = (int64_t)(db_stream_state(s).removed + db_elements_count(s));
+    return read < added ? read : added;
+}
+
 static bool open_stream(struct db_elements *s, struct command_call *call, bool may_be_missing)
 {
     if (!db_elements_open(call, call->words[2], DB_STREAM, s))
@@ -66,6 +73,7 @@ static void cmd_xgroup_create(struct command_call *call)
         return;
     }
     g.position = position;
+    g.position.read = xgroup_cap_read(&s, position.read);
     if (!db_group_create(&g))
         return;
     command_notify(call, EVENT_STREAM, "xgroup-create", s.key);
@@ -83,7 +91,7 @@ static void cmd_xgroup_setid(struct command_call *call)
         subcommand_refuse(call);
         return;
     }
-    g.position.read = read;
+    g.position.read = xgroup_cap_read(&s, read);
     if (command_word_is(call, 4, "$"))
         g.position.delivered = db_stream_state(&s).last;
     else if (!xid_of_bound(call, call->words[4], &g.position.delivered))

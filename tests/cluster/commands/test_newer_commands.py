@@ -76,7 +76,8 @@ IDS = [b"0", *(b"1-%d" % sequence for sequence in range(12))]
 COUNTING = [*[("xadd", [b"x", b"1-*", b"f", b"v"])] * 4,
             *[("xreadgroup", [b"GROUP", b"g", b"c", b"COUNT", [b"1", b"2", b"9"], b"STREAMS", b"x", b">"])] * 3,
             ("xdel", [b"x", IDS]), ("xtrim", [b"x", b"MAXLEN", [b"0", b"1", b"3"]]),
-            ("xgroup", [b"SETID", b"x", b"g", [b"$", *IDS], Some([(b"ENTRIESREAD", [b"-1", b"0", b"1"])], 0, 1)])]
+            ("xgroup", [b"SETID", b"x", b"g", [b"$", *IDS],
+                        Some([(b"ENTRIESREAD", [b"-1", b"0", b"1", b"99"])], 0, 1)])]
 
 
 @pytest.mark.parametrize("newer", ["redis"], indirect=True)
