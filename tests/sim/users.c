@@ -2,7 +2,7 @@
  *
  * A client of each leader port creates, changes and deletes users. Each password is used once, so a login shows which change
  * a node has. The checker notes the changes as the leaders run them, and knows nothing of the record that holds the users.
- * user0 is in the ACL file of each node, with lines that differ between nodes. It is never deleted. */
+ * In some runs, user0 is in the ACL file of each node, with lines that differ between nodes. It is never deleted. */
 #include "leader_internal.h"
 
 #include "kv/client/acl_file.h"
@@ -18,6 +18,12 @@
 static struct users_run *users_of(const struct sim *s)
 {
     return s->plan.parts == PARTS_USERS ? &s->leader->users : NULL;
+}
+
+/* It draws no number, so the other seeds keep their stories. */
+static bool is_in_file(const struct sim *s, uint32_t name)
+{
+    return name == 0 && s->plan.seed % 4 == 3;
 }
 
 static void load_acl_file(struct sim *s, struct sim_node *n, uint32_t password)
@@ -38,7 +44,7 @@ static void load_acl_file(struct sim *s, struct sim_node *n, uint32_t password)
 
 void users_started(struct sim *s, struct sim_node *n)
 {
-    if (users_of(s) != NULL)
+    if (users_of(s) != NULL && is_in_file(s, 0))
         load_acl_file(s, n, FILE_PASSWORD);
 }
 
@@ -81,9 +87,10 @@ static void note_unmerged(struct sim *s, const struct sim_node *n)
 }
 
 /* Returns the first change from `floor` on after which the login has this outcome, or UINT32_MAX. */
-static uint32_t explain(const struct users_run *run, uint32_t floor, struct login l, bool works)
+static uint32_t explain(const struct sim *s, uint32_t floor, struct login l, bool works)
 {
-    uint32_t password = l.name == 0 ? FILE_PASSWORD : 0;
+    const struct users_run *run = users_of(s);
+    uint32_t password = is_in_file(s, l.name) ? FILE_PASSWORD : 0;
     for (uint32_t i = 0; i <= run->count; i++) {
         const struct user_change *c = &run->changes[i];
         if (i > 0 && !c->is_committed)
@@ -114,7 +121,7 @@ static uint32_t judge(struct sim *s, const struct sim_node *n, uint32_t floor, s
     if ((!works && strstr(reply, "WRONGPASS") != reply) ||
         excused(s, CHECK_LOGIN, s->leader->excused))
         return floor;
-    uint32_t found = explain(users_of(s), floor, l, works);
+    uint32_t found = explain(s, floor, l, works);
     if (found != UINT32_MAX)
         return found;
     sim_fail(s, 47, "%s %s user%u with password %u, and has had change %u", n->name,
@@ -136,7 +143,7 @@ static void log_in(struct sim *s, struct sim_node *n, struct login l)
     const struct replica *r = &n->node->replica;
     struct users_node *un = &users_of(s)->nodes[n->index];
     char line[48];
-    if (l.name == 0 && r->joining) /* it cannot know yet whether its file is outdated */
+    if (is_in_file(s, l.name) && r->joining) /* it cannot know yet whether its file is outdated */
         return;
     snprintf(line, sizeof line, "AUTH user%u %u", l.name, l.password);
     bool works = requests_ask(s, n, line) != NULL;
@@ -178,7 +185,7 @@ static struct login draw_login(struct sim *s)
     const struct users_run *run = users_of(s);
     uint32_t back = leader_draw(s, RECENT_CHANGES);
     const struct user_change *c = &run->changes[run->count > back ? run->count - back : 0];
-    if (c->name == 0 && (c->password == 0 || back % 2 == 1))
+    if (is_in_file(s, c->name) && (c->password == 0 || back % 2 == 1))
         return (struct login){0, FILE_PASSWORD};
     return (struct login){c->name, c->password != 0 ? c->password : UINT32_MAX};
 }
@@ -199,7 +206,7 @@ static void write_change(struct sim *s, struct users_node *un, struct buffer *te
 {
     struct users_run *run = users_of(s);
     uint32_t name = leader_draw(s, USER_NAMES);
-    bool deletes = run->passwords[name] != 0 && leader_draw(s, 3) == 0 && name > 0;
+    bool deletes = run->passwords[name] != 0 && leader_draw(s, 3) == 0 && !is_in_file(s, name);
     un->number = ++run->requests;
     un->change = 0;
     run->passwords[name] = deletes ? run->passwords[name] : un->number;
@@ -358,8 +365,11 @@ void users_check_end(struct sim *s, struct sim_node *n)
         if (run->changes[i].password != 0)
             log_in(s, n, (struct login){run->changes[i].name, run->changes[i].password});
     }
-    log_in(s, n, (struct login){0, FILE_PASSWORD});
+    if (is_in_file(s, 0))
+        log_in(s, n, (struct login){0, FILE_PASSWORD});
     guest_close(un);
+    if (!is_in_file(s, 0))
+        return;
     load_acl_file(s, n, FILE_PASSWORD + 1);
     snprintf(line, sizeof line, "AUTH user0 %u", FILE_PASSWORD + 1);
     if (requests_ask(s, n, line) == NULL)
