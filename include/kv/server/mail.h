@@ -27,6 +27,7 @@ enum message_kind {
     MAIL_SEND, /* send the bytes */
     MAIL_SEND_KEPT, /* send `number` bytes at `pointer`, and report progress with MAIL_SENT */
     MAIL_FLUSH, /* report with MAIL_SENT when all output is sent */
+    MAIL_WATCH, /* `pointer`: the watchdog, which sends heartbeats on this socket from now on */
     MAIL_FINISH, /* close the sending side after all output */
     MAIL_CLOSE, /* close at once; the last message to this socket */
     MAIL_CERTIFICATE, /* `pointer`: SSL_CTX for new TLS clients; taken; NULL = none */

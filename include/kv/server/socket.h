@@ -130,7 +130,7 @@ bool socket_flush(struct socket *s);
 void socket_say(struct socket *s, struct bytes bytes);
 
 /* Lets another thread call socket_interject(). The socket's allocator must be thread-safe. Not before the TLS handshake is
- * complete, and not with socket_move() or socket_finish(). lock: borrowed. */
+ * complete, and not with socket_move(). The other thread must be done before socket_finish(). lock: borrowed. */
 void socket_share(struct socket *s, uv_mutex_t *lock);
 
 /* Sends a short message between two calls of socket_send(): all of it, or nothing if other output waits. The caller holds

@@ -1,8 +1,10 @@
-/* Tells the peers that this node is busy, and not dead, while one turn of the event loop takes long.
+/* Tells the peers and gateways that this node is busy, and not dead, while one turn of the event loop takes long.
  *
  * The node cannot know in advance how long a command takes. Without the watchdog, a slow request would depose the leader,
  * and then the next leader when the client sends it again. So a thread sends FRAME_BUSY while the event loop stays in one
- * turn and uses CPU time. It is silent if the event loop is frozen or waits for a disk: another node should lead then. */
+ * turn and uses CPU time. It is silent if the event loop is frozen or waits for a disk: another node should lead then.
+ *
+ * A gateway gets FRAME_HEARTBEAT instead, which all its versions know. */
 #ifndef KV_SERVER_WATCHDOG_H
 #define KV_SERVER_WATCHDOG_H
 
@@ -15,16 +17,21 @@
 /* After this time in one turn, the watchdog gives up, so that an endless loop causes a failover. */
 #define WATCHDOG_PATIENCE_MS 60000u
 
+/* The sockets that get the same frame. */
+struct watchdog_audience {
+    struct list sockets; /* struct socket */
+    struct buffer frame; /* constant while the thread runs */
+};
+
 struct watchdog {
     _Atomic uint64_t turns; /* of the event loop */
-    uv_mutex_t lock; /* for `sockets`, and for the output of each of them */
-    struct list sockets; /* struct socket */
+    uv_mutex_t lock; /* for the lists of sockets, and for the output of each socket */
+    struct watchdog_audience peers, gateways;
     /* Constant while the thread runs: */
     bool started;
     const struct log *log; /* borrowed */
     unsigned period_ms;
     clockid_t loop_cpu; /* the CPU time of the event loop's thread */
-    struct buffer frame;
 };
 
 /* Starts no thread yet. The thread never ends, so after watchdog_add(), w and log must live as long as the process. */
@@ -35,7 +42,10 @@ void watchdog_init(struct watchdog *w, const struct log *log, struct allocator *
  * the thread, or logs why it cannot. */
 void watchdog_add(struct watchdog *w, struct socket *s);
 
-/* Must be called before a socket is closed. Does nothing if the socket was not added. */
+/* The same for the connection of a gateway, which an I/O thread may have. */
+void watchdog_add_gateway(struct watchdog *w, struct socket *s);
+
+/* Must be called before a socket is finished or closed. Does nothing if the socket was not added. */
 void watchdog_remove(struct watchdog *w, struct socket *s);
 
 /* Must be called in every turn. */

@@ -578,6 +578,7 @@ static void conn_finish(struct conn *c)
     if (!at_once && !socket_flush(&c->socket))
         return; /* conn_on_sent() calls this again */
     bool needs_end = !c->session.input_ended || c->socket.tls != NULL;
+    watchdog_remove(&c->loop->watchdog, &c->socket);
     if (c->kind != CONN_CLIENT || c->session.failed || !needs_end)
         conn_close(c);
     else
@@ -590,6 +591,16 @@ static bool needs_watchdog(const struct conn *c)
     const struct link *l = c->link;
     return c->kind == CONN_PEER && c->socket.lock == NULL && l->proven &&
            (l->member->leader_port != 0 || l->mesh->election.self.leader_port != 0);
+}
+
+/* A carrier loses its route when the reply to GATEWAY has left. Only frames follow. */
+static void watch_carrier(struct conn *c)
+{
+    if (c->kind != CONN_CLIENT || !session_is_carrier(&c->session) || c->is_watched ||
+        c->session.route != NULL)
+        return;
+    c->is_watched = true;
+    watchdog_add_gateway(&c->loop->watchdog, &c->socket);
 }
 
 void conn_send(struct conn *c)
@@ -610,6 +621,7 @@ void conn_send(struct conn *c)
     }
     if (needs_watchdog(c))
         watchdog_add(&c->loop->watchdog, &c->socket);
+    watch_carrier(c);
     if (c->kind == CONN_CLIENT && !socket_is_sending(&c->socket))
         session_ask_turn(&c->session);
     finished = c->kind == CONN_PEER ? link_is_finished(c->link) : session_finished(&c->session);

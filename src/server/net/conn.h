@@ -29,6 +29,7 @@ struct conn {
     struct link *link; /* owned; NULL = not a peer */
     uint8_t sniffed[FRAME_MAGIC_BYTES]; /* first bytes that match FRAME_MAGIC */
     uint8_t sniffed_bytes;
+    bool is_watched; /* it is a carrier, and the watchdog has its socket */
     bool identified; /* known to be a client or a peer */
     bool has_input; /* has bytes in loop.input */
     bool may_be_plain; /* from listener.is_plain */

@@ -2,6 +2,7 @@
 #include "kv/server/io_thread.h"
 
 #include "kv/base/check.h"
+#include "kv/server/watchdog.h"
 
 #include <stdlib.h>
 #include <sys/prctl.h>
@@ -11,6 +12,7 @@ struct remote {
     struct socket socket;
     struct socket *owner; /* the core's part; only its address is used here */
     struct io_thread *thread;
+    struct watchdog *watchdog; /* only for the connection of a gateway; else NULL */
     /* Input */
     bool allowed; /* the core wants the next piece */
     uint32_t read_bytes; /* size of that piece */
@@ -206,11 +208,17 @@ static void handle_message(struct remote *r, const struct message *m)
         r->reports = true;
         io_thread_send_output(r);
         break;
+    case MAIL_WATCH:
+        r->watchdog = (struct watchdog *)(uintptr_t)m->pointer;
+        watchdog_add_gateway(r->watchdog, &r->socket);
+        break;
     case MAIL_FINISH:
+        watchdog_remove(r->watchdog, &r->socket);
         r->finishing = true;
         io_thread_send_output(r);
         break;
     case MAIL_CLOSE:
+        watchdog_remove(r->watchdog, &r->socket);
         socket_close(&r->socket);
         break;
     default:

@@ -1,9 +1,10 @@
-/* The thread that sends FRAME_BUSY during a long turn. */
+/* The thread that sends signs of life during a long turn. */
 #include "kv/server/watchdog.h"
 
 #include "kv/base/check.h"
 #include "kv/peer/frame.h"
 #include "kv/peer/link.h"
+#include "kv/server/mail.h"
 
 #include <pthread.h>
 
@@ -19,12 +20,18 @@ static uint64_t loop_cpu_ns(const struct watchdog *w)
     return (uint64_t)t.tv_sec * 1000000000u + (uint64_t)t.tv_nsec;
 }
 
+static void tell_audience(struct watchdog_audience *a)
+{
+    list_for_each (item, &a->sockets) {
+        socket_interject(container_of(item, struct socket, watched), buffer_bytes(&a->frame));
+    }
+}
+
 static void say_busy(struct watchdog *w)
 {
     uv_mutex_lock(&w->lock);
-    list_for_each (item, &w->sockets) {
-        socket_interject(container_of(item, struct socket, watched), buffer_bytes(&w->frame));
-    }
+    tell_audience(&w->peers);
+    tell_audience(&w->gateways);
     uv_mutex_unlock(&w->lock);
 }
 
@@ -55,17 +62,26 @@ void watchdog_init(struct watchdog *w, const struct log *log, struct allocator *
     uint64_t silence_ms = leader_timeout_ms < LINK_SILENCE_MS ? leader_timeout_ms : LINK_SILENCE_MS;
     *w = (struct watchdog){.log = log, .period_ms = (unsigned)silence_ms / LOOKS_PER_TIMEOUT};
     CHECK(w->period_ms > 0 && uv_mutex_init(&w->lock) == 0);
-    list_init(&w->sockets);
-    buffer_init(&w->frame, allocator);
+    list_init(&w->peers.sockets);
+    list_init(&w->gateways.sockets);
+    buffer_init(&w->peers.frame, allocator);
+    buffer_init(&w->gateways.frame, allocator);
+}
+
+/* False if out of memory. */
+static bool prepare_frame(struct watchdog_audience *a, enum frame_type type)
+{
+    frame_end(&a->frame, frame_begin(&a->frame), type);
+    return !buffer_failed(&a->frame);
 }
 
 static void watchdog_start(struct watchdog *w)
 {
     uv_thread_t thread;
     w->started = true;
-    frame_end(&w->frame, frame_begin(&w->frame), FRAME_BUSY);
-    int error =
-        buffer_failed(&w->frame) ? UV_ENOMEM : -pthread_getcpuclockid(pthread_self(), &w->loop_cpu);
+    int error = prepare_frame(&w->peers, FRAME_BUSY) && prepare_frame(&w->gateways, FRAME_HEARTBEAT)
+                    ? -pthread_getcpuclockid(pthread_self(), &w->loop_cpu)
+                    : UV_ENOMEM;
     if (error == 0)
         error = uv_thread_create(&thread, watchdog_run, w);
     if (error == 0)
@@ -77,14 +93,30 @@ static void watchdog_start(struct watchdog *w)
                   uv_strerror(error));
 }
 
+static void watchdog_watch(struct watchdog *w, struct watchdog_audience *a, struct socket *s)
+{
+    uv_mutex_lock(&w->lock);
+    socket_share(s, &w->lock);
+    list_push_back(&a->sockets, &s->watched);
+    uv_mutex_unlock(&w->lock);
+}
+
 void watchdog_add(struct watchdog *w, struct socket *s)
 {
     if (!w->started)
         watchdog_start(w);
-    uv_mutex_lock(&w->lock);
-    socket_share(s, &w->lock);
-    list_push_back(&w->sockets, &s->watched);
-    uv_mutex_unlock(&w->lock);
+    watchdog_watch(w, &w->peers, s);
+}
+
+/* An I/O thread calls this again for its part of the socket, after the start. */
+void watchdog_add_gateway(struct watchdog *w, struct socket *s)
+{
+    if (!w->started)
+        watchdog_start(w);
+    if (s->thread != NULL)
+        mail_add(s->thread, MAIL_WATCH, s->remote, bytes_of(NULL, 0))->pointer = w;
+    else
+        watchdog_watch(w, &w->gateways, s);
 }
 
 void watchdog_remove(struct watchdog *w, struct socket *s)

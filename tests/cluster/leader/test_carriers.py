@@ -1,6 +1,8 @@
 """The leader's end of a gateway's connection, with real sockets."""
 
+import select
 import signal
+from contextlib import ExitStack
 
 import pytest
 
@@ -37,6 +39,22 @@ def test_a_leader_that_is_busy_for_longer_than_its_timeout_keeps_its_gateway(kv)
         queue_slow(conn, 2.5)
         assert conn.value("EXEC") == [1]
     assert gateway.not_resumed() == {}
+
+
+@pytest.mark.parametrize("io_threads", [0, 2])
+def test_a_busy_leader_is_not_taken_for_silent(kv, io_threads):
+    # New clients wait 2.1 s for a silent leader, and then get LOADING.
+    node = kv.node(leader_port=free_ports(1)[0], leader_timeout="1s", max_clock_drift="100ms", io_threads=io_threads)
+    gateway = start_gateway(kv, [node])
+    with gateway.client() as conn, ExitStack() as stack:
+        queue_slow(conn, 4)
+        conn.send(encode(["EXEC"]))
+        newcomers = []
+        while not select.select([conn.sock], [], [], 0.2)[0]:
+            newcomers.append(stack.enter_context(gateway.client()))
+            newcomers[-1].send(encode(["PING"]))
+        assert conn.reply().plain() == [1]
+        assert {newcomer.reply().plain() for newcomer in newcomers} == {b"PONG"}
 
 
 def test_a_backup_and_its_restore_pass_through(kv):
