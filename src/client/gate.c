@@ -3,6 +3,7 @@
 
 #include "kv/client/clients.h"
 #include "kv/client/keys.h"
+#include "kv/client/large.h"
 #include "kv/client/pubsub.h"
 #include "kv/client/repeats.h"
 #include "kv/client/shards.h"
@@ -229,6 +230,13 @@ static bool request_may_write_more(struct command_call *call)
     return true;
 }
 
+/* A large word arrives in many reads, so the session has gathered it. */
+static inline bool words_fit_memory(struct command_call *call)
+{
+    return buffer_size(&call->session->in) <= LARGE_VALUE_BYTES || call->in_exec ||
+           large_admits_call(call);
+}
+
 /* PING still works. A script or transaction that has written goes on: half of it would be worse. */
 static inline bool has_replicas(struct command_call *call, unsigned flags)
 {
@@ -349,5 +357,7 @@ enum gate_verdict gate_check(struct command_call *call)
         return GATE_REFUSED;
     if ((call->command->flags & COMMAND_READS_FIRST) != 0 && command_refuse_rmw(call))
         return GATE_REFUSED;
-    return keys_are_valid(call) && keys_are_in_reach(call) ? GATE_RUN : GATE_REFUSED;
+    if (!keys_are_valid(call) || !keys_are_in_reach(call))
+        return GATE_REFUSED;
+    return words_fit_memory(call) ? GATE_RUN : GATE_REFUSED;
 }

@@ -4,6 +4,7 @@
 #include "kv/client/carriers.h"
 #include "kv/client/invalidations.h"
 #include "kv/client/job.h"
+#include "kv/client/large.h"
 #include "kv/client/pubsub.h"
 #include "kv/client/resp.h"
 #include "kv/client/shard_map.h"
@@ -120,6 +121,29 @@ static struct bytes last_command(const struct session *s, struct bytes parsed)
                        parsed.size - (s->command_bytes > 0 ? s->command_bytes : s->line_bytes));
 }
 
+/* Other clients may be sending large commands, too, so this asks again for each read. */
+static bool has_room_for_input(struct session *s, size_t arrived)
+{
+    size_t has = buffer_size(&s->in), needed = s->reader != NULL ? s->reader->needed : 0;
+    return large_has_room(s->clients, needed > has ? needed - has : arrived) &&
+           buffer_reserve(&s->in, arrived) != NULL;
+}
+
+/* Skipping the rest would not be safe: the next leader could take it for commands. */
+static void refuse_large_input(struct session *s, struct moment now)
+{
+    const char *reason = "the node has no memory for this command; the connection ends here";
+    char coded[128];
+    (void)snprintf(coded, sizeof coded, "OOM %s", reason);
+    s->clients->replica->counters.memory_refusals++;
+    notice_warn_once(&s->clients->replica->notices, now.mono_ms, "large command",
+                     "closed the connection of a client whose command does not fit into the "
+                     "memory; give the node or its container more");
+    buffer_close(&s->in);
+    session_refuse(s, coded, reason);
+    s->closing = true;
+}
+
 static void take_bytes(struct session *s, struct moment now, struct bytes bytes)
 {
     s->active_mono_ms = bytes.size > 0 ? now.mono_ms : s->active_mono_ms;
@@ -133,6 +157,8 @@ static void take_bytes(struct session *s, struct moment now, struct bytes bytes)
         invalidations_send(s->clients, now);
     if (s->owed_bytes > 0 && session_unsent_bytes(s) == 0)
         s->owed_bytes = 0;
+    if (s->in_searched > LARGE_VALUE_BYTES && bytes.size > 0 && !has_room_for_input(s, bytes.size))
+        refuse_large_input(s, now);
     struct bytes input = buffer_join(&s->in, bytes);
     size_t parsed = 0, taken = 1, most = bytes.size + TURN_INPUT_BYTES;
     if (s->job != NULL && !s->job->reads && session_input_is_long(s) && !session_has_pending(s))

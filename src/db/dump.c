@@ -3,6 +3,7 @@
 #include "elements_inside.h"
 #include "key_record.h"
 #include "kv/client/events.h"
+#include "kv/client/large.h"
 #include "kv/client/session.h"
 #include "kv/rdb/read_value.h"
 #include "kv/rdb/write.h"
@@ -109,6 +110,8 @@ static int restore_admit(void *context, uint64_t size, bool is_packed)
 {
     const struct restoring *r = context;
     if (!is_packed && size > RECORD_PART_BYTES_MAX && !db_admits_value(r->call, size))
+        return ANSWERED;
+    if (!large_admits_rewrite(r->call, size) || !large_admits_data(r->call, size))
         return ANSWERED;
     bool fits = size <= UNCHECKED_BYTES || restore_has_expired(r) ||
                 db_admits_memory(r->call, r->name, size, r->expires_ms);

@@ -2,6 +2,7 @@
 #include "elements_inside.h"
 
 #include "kv/base/check.h"
+#include "kv/client/large.h"
 #include "kv/client/session.h"
 #include "kv/data/score.h"
 
@@ -28,7 +29,8 @@ bool elements_admit_size(struct command_call *call, struct bytes name, struct by
     }
     /* The record has both, and a little more. */
     uint64_t all = RECORD_PART_HEAD + name.size + value.size;
-    return db_admits_value(call, all <= RECORD_VALUE_BYTES_MAX ? value.size : all);
+    return db_admits_value(call, all <= RECORD_VALUE_BYTES_MAX ? value.size : all) &&
+           large_admits_write(call, value.size);
 }
 
 bool elements_admit(struct db_elements *e, struct bytes name, struct bytes value)

@@ -5,6 +5,7 @@
 #include "kv/base/check.h"
 #include "kv/client/clients.h"
 #include "kv/client/events.h"
+#include "kv/client/large.h"
 #include "kv/client/session.h"
 #include "kv/data/piece.h"
 #include "kv/data/type.h"
@@ -133,6 +134,8 @@ int db_put_record(struct command_call *call, struct record *rec)
 bool db_rewrite_record(struct command_call *call, struct record *rec)
 {
     struct buffer copy;
+    if (!large_admits_rewrite(call, rec->value.size))
+        return false;
     bool written = db_keep(call, rec->value, &copy);
     rec->value = buffer_bytes(&copy);
     if (written && db_put_record(call, rec) != 0) {
@@ -210,6 +213,8 @@ static bool change_expiry(struct command_call *call, const struct db_key *old, u
     store_find_expiry(r->store, &key, &x);
     CHECK(store_find_in(r->store, call->database, key.key, &own));
     bool by_part = expires_by_part(&own);
+    if (own.expires_ms != 0 && !large_admits_rewrite(call, own.value.size))
+        return false; /* before the new expiry is written */
     if (old->inside.holds != 0 || x.is_part || by_part) {
         struct record element;
         bool witnessed = find_witness(call->clients->mesh, &key, &element);

@@ -2,8 +2,12 @@
 #include "kv/db/string.h"
 
 #include "key_record.h"
+#include "kv/client/large.h"
 #include "kv/client/session.h"
 #include "kv/data/piece.h"
+
+/* The caller of db_string_copy() replies with the copy. DUMP makes a payload of it first. */
+#define COPIES_UNTIL_REPLY 3u
 
 static bool open_pieces(struct store *store, const struct record *key, struct db_string *s)
 {
@@ -152,6 +156,8 @@ void db_string_reply_range(struct command_call *call, struct db_string *s, uint6
                            size_t size)
 {
     struct reply *r = call->reply;
+    if (!large_admits_copies(call, size, 1))
+        return;
     if (s->inside.pieces.count == 0) {
         reply_value(r, bytes_of(size == 0 ? NULL : s->inside.base.data + offset, size));
     } else if (r->form != REPLY_LINE) {
@@ -198,8 +204,12 @@ void db_string_send(struct command_call *call, const struct db_key *key)
 
 bool db_string_copy(struct command_call *call, const struct db_key *key, struct buffer *copy)
 {
+    struct db_string s;
     buffer_init(copy, call->replica->allocator);
-    if (!db_check_type(call, key, DB_STRING))
+    if (!db_string_open(call, key, &s))
+        return false;
+    db_string_close(&s);
+    if (!large_admits_copies(call, s.size, COPIES_UNTIL_REPLY))
         return false;
     parts_whole_string(call->replica->store, &key->inside, copy);
     if (buffer_failed(copy))
@@ -238,7 +248,8 @@ int db_string_equals(struct command_call *call, const struct db_key *key, struct
 bool db_string_admits(struct command_call *call, struct bytes name, uint64_t value_bytes,
                       uint64_t expires_ms)
 {
-    return db_admits_value(call, value_bytes) &&
+    return db_admits_value(call, value_bytes) && large_admits_data(call, value_bytes) &&
+           large_admits_write(call, value_bytes) &&
            db_admits_memory(call, name, value_bytes, expires_ms);
 }
 

@@ -5,6 +5,7 @@
 #include "kv/base/check.h"
 #include "kv/client/clients.h"
 #include "kv/client/events.h"
+#include "kv/client/large.h"
 #include "kv/data/piece.h"
 #include "kv/peer/mesh.h"
 
@@ -142,13 +143,17 @@ static bool is_plain(const struct db_patch *c)
     return c->key.inside.holds == RECORD_KEY || c->key.inside.holds == RECORD_PIECE;
 }
 
+static uint64_t piece_record_bytes(const struct db_patch *c)
+{
+    return RECORD_HEADER_BYTES + RECORD_PART_HEAD + PIECE_NAME_BYTES + PIECE_BYTES +
+           c->key.name.size;
+}
+
 /* However short the string is here, another node may just be making it longer. A whole value would delete that. */
 static bool takes_pieces(const struct db_patch *c)
 {
-    uint64_t each =
-        RECORD_HEADER_BYTES + RECORD_PART_HEAD + PIECE_NAME_BYTES + PIECE_BYTES + c->key.name.size;
     return (c->size > PIECE_SHORT_STRING_BYTES || (has_rivals(c) && is_plain(c))) &&
-           c->pieces * each <= c->size + EXCESS_BYTES_MAX;
+           c->pieces * piece_record_bytes(c) <= c->size + EXCESS_BYTES_MAX;
 }
 
 static bool begin_whole(struct db_patch *c)
@@ -183,12 +188,22 @@ static bool admits_pieces(const struct db_patch *c)
     return false;
 }
 
+/* Each piece is a record of its own, and the pieces that it replaces are kept for undo_pieces(). */
+static bool admits_many_pieces(const struct db_patch *c)
+{
+    if (c->pieces * PIECE_BYTES <= LARGE_VALUE_BYTES)
+        return true;
+    uint64_t has_bytes = c->key.type == DB_NONE ? 0 : db_memory_bytes(c->call, &c->key);
+    return large_admits_data(c->call, has_bytes + c->added_bytes) &&
+           large_admits_rewrite(c->call, c->pieces * piece_record_bytes(c));
+}
+
 bool db_patch_begin(struct db_patch *c)
 {
     struct command_call *call = c->call;
     if (c->replaces || !takes_pieces(c))
         return begin_whole(c);
-    if (!db_admits_value(call, c->size) || !admits_pieces(c))
+    if (!db_admits_value(call, c->size) || !admits_many_pieces(c) || !admits_pieces(c))
         return false;
     if (c->pieces > 1 &&
         buffer_reserve(&c->undo, (size_t)c->pieces * sizeof(struct old_piece)) == NULL) {

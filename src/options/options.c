@@ -402,6 +402,10 @@ static int read_redis_settings(struct parser *p)
     if (p->redis.is_server && p->sources[OPTION_PORT_ID].kind == SOURCE_DEFAULT &&
         p->o->leader_port == 0)
         p->o->port = REDIS_PORT;
+    p->o->has_redis_max_value =
+        p->redis.is_server && p->sources[OPTION_MAX_VALUE_ID].kind == SOURCE_DEFAULT;
+    if (p->o->has_redis_max_value)
+        p->o->max_value_bytes = OPTION_TABLE[OPTION_MAX_VALUE_ID].max;
     if (p->redis.is_server && p->o->in_redis_image)
         take_defaults_of_redis_image(p);
     return redis_settings_read(p->o, &p->redis, given, p->reason, sizeof p->reason);
@@ -538,21 +542,6 @@ static int check_shards(struct parser *p)
 static int check_conflicts(struct parser *p)
 {
     const struct options *o = p->o;
-    const struct source value = p->sources[OPTION_MAX_VALUE_ID];
-    const struct source memory = p->sources[OPTION_MAX_MEMORY_ID];
-    char value_from[OPTIONS_TEXT_MAX], value_text[VALUE_TEXT_BYTES_MAX];
-    char memory_from[OPTIONS_TEXT_MAX], memory_text[VALUE_TEXT_BYTES_MAX];
-    if (value.kind != SOURCE_DEFAULT && o->max_memory_bytes != 0 &&
-        o->max_value_bytes > o->max_memory_bytes) {
-        describe_source(p, &OPTION_TABLE[OPTION_MAX_VALUE_ID], value, value_from);
-        describe_source(p, &OPTION_TABLE[OPTION_MAX_MEMORY_ID], memory, memory_from);
-        value_format_size(value_text, o->max_value_bytes);
-        value_format_size(memory_text, o->max_memory_bytes);
-        return fail(p,
-                    "--max-value \"%s\" (%s): expected no more than --max-memory, which is "
-                    "\"%s\" (%s)",
-                    value_text, value_from, memory_text, memory_from);
-    }
     if (o->backup_dir[0] != '\0' && strcmp(o->backup_dir, o->data_dir) == 0)
         return fail(p, "--backup-dir \"" SHOWN "\": expected another directory than --data-dir",
                     o->backup_dir);

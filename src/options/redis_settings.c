@@ -93,8 +93,8 @@ static int take_same(struct redis_translation *t, const struct redis_setting *s,
 static int take_size(struct redis_translation *t, const struct redis_setting *s, const char *value)
 {
     uint64_t number = 0;
-    t->has_max_value =
-        t->has_max_value || (s->option == OPTION_MAX_VALUE_ID && !t->given[s->option]);
+    if (s->option == OPTION_MAX_VALUE_ID)
+        t->o->has_redis_max_value = false;
     if (value_parse_size(value, &number) == 0)
         return set_within(t, s, value);
     return redis_fail(

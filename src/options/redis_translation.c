@@ -456,8 +456,6 @@ int redis_translation_finish(struct redis_translation *t)
     struct options *o = t->o;
     o->stands_for_redis = t->is_server;
     o->cluster_enabled = kept_is(t, REDIS_SLOT_CLUSTER, "yes");
-    if (t->has_max_value && o->max_memory_bytes != 0 && o->max_value_bytes > o->max_memory_bytes)
-        o->max_value_bytes = o->max_memory_bytes;
     if (finish_socket(t) != 0 || finish_ports(t) != 0 || finish_tls(t) != 0 ||
         finish_announcement(t) != 0 || finish_disk(t) != 0 || finish_process(t) != 0)
         return -EINVAL;

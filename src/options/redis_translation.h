@@ -17,7 +17,6 @@ struct redis_translation {
     const bool *given; /* see redis_settings_read() */
     bool is_server; /* see struct redis_command */
     enum { REDIS_SAVE_UNSET, REDIS_SAVE_OFF, REDIS_SAVE_ON } save;
-    bool has_max_value;
     bool has_settings;
     bool save_is_of_file; /* the last setting `save` */
     size_t renamed_bytes; /* used of o->renamed */

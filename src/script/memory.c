@@ -16,7 +16,8 @@
 /* Lua's default for the size of a step, in percent. */
 #define STEP_PERCENT 200
 
-/* The interpreter may use this much, and in addition a few values of the greatest size. */
+/* The interpreter may use this much, and in addition a few values: of the size that the operator has chosen, and of that
+ * of its large arguments. */
 #define MEMORY_BYTES  (64u << 20)
 #define MEMORY_VALUES 4u
 
@@ -28,8 +29,8 @@ void memory_set_limit(struct scripts *s)
 {
     size_t read = MEMORY_PER_READ_BYTE * s->run.read_bytes;
     size_t data = MEMORY_PER_DATA_BYTE * s->run.data_bytes;
-    s->bytes_max = MEMORY_BYTES + MEMORY_VALUES * s->clients->replica->config.max_value_bytes +
-                   (read < data ? read : data);
+    size_t value = config_chosen_value_bytes(&s->clients->replica->config) + s->run.argument_bytes;
+    s->bytes_max = MEMORY_BYTES + MEMORY_VALUES * value + (read < data ? read : data);
 }
 
 static bool memory_collection_is_due(const struct scripts *s, size_t wanted_bytes)
@@ -51,6 +52,8 @@ static void memory_ask_for_collection(struct scripts *s)
 /* Returns NULL if out of memory, and then keeps the old block. size: not 0. */
 static void *memory_move(struct scripts *s, void *pointer, size_t before, size_t size)
 {
+    if (size > LARGE_VALUE_BYTES && size > before && !large_has_room(s->clients, size))
+        return NULL;
     if (pointer != NULL && !spares_is_small(before) && !spares_is_small(size))
         return allocator_resize(s->allocator, pointer, size);
     void *memory = spares_take(&s->spares, s->allocator, size);

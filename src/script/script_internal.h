@@ -4,6 +4,7 @@
 
 #include "kv/client/clients.h"
 #include "kv/client/job.h"
+#include "kv/client/large.h"
 #include "kv/data/replica.h"
 #include "kv/peer/script_copies.h"
 #include "kv/script/scripts.h"
@@ -50,6 +51,7 @@ struct script_run {
     bool in_exec; /* cannot pause: EXEC must complete in this turn */
     bool whole_reply; /* no --max-reply for its commands: it or its transaction writes */
     size_t read_bytes; /* of the replies that it has got */
+    size_t argument_bytes; /* large_words_bytes() of its call */
     size_t data_bytes; /* memory of the data when it began */
     bool wrote; /* it has called a command that writes */
     bool abandoned; /* it never goes on, so that its writes are never committed */

@@ -278,6 +278,7 @@ void scripts_run(struct command_call *call, unsigned how)
                                .form = REPLY_RESP2,
                                .read_only = (how & SCRIPT_READ_ONLY) != 0,
                                .whole_reply = call->whole_reply,
+                               .argument_bytes = large_words_bytes(call),
                                .data_bytes = store_memory_bytes(call->replica->store),
                                .in_exec = call->in_exec};
     memory_set_limit(s);

@@ -7,6 +7,7 @@
 #include "net/conn.h"
 #include "net/listeners.h"
 #include "os/ignored.h"
+#include "os/memory_limit.h"
 #include "os/neighbour.h"
 #include "web/diagnosis.h"
 
@@ -18,19 +19,6 @@
 extern char **environ;
 
 /* --- the process ---------------------------------------------------------------------------- */
-
-/* Returns 0 on error. */
-static uint64_t resident_bytes(void)
-{
-    unsigned long long all = 0, resident = 0;
-    FILE *file = fopen("/proc/self/statm", "re");
-    if (file == NULL)
-        return 0;
-    if (fscanf(file, "%llu %llu", &all, &resident) != 2)
-        resident = 0;
-    fclose(file);
-    return resident * (uint64_t)sysconf(_SC_PAGESIZE);
-}
 
 /* Returns 0 on error. */
 static uint32_t count_open_files(void)
@@ -52,6 +40,12 @@ static uint32_t process_make_room(void *owner, uint32_t clients)
     return wanted - allowed < clients ? clients - (uint32_t)(wanted - allowed) : 0;
 }
 
+static bool process_has_room(void *owner, uint64_t bytes, uint64_t limit_bytes)
+{
+    (void)owner;
+    return memory_has_room(bytes, limit_bytes);
+}
+
 static uint64_t microseconds(struct timeval time)
 {
     return (uint64_t)time.tv_sec * 1000000 + (uint64_t)time.tv_usec;
@@ -67,7 +61,7 @@ static void tell_process(void *owner, struct node_process *process)
     size_t size = sizeof process->executable;
     *process = (struct node_process){.pid = (uint32_t)uv_os_getpid(),
                                      .port = h->port,
-                                     .resident_bytes = resident_bytes(),
+                                     .resident_bytes = memory_resident_bytes(),
                                      .empty_bytes = h->empty_bytes,
                                      .peak_used_bytes = h->peak_used_bytes,
                                      .system_bytes = h->system_bytes,
@@ -175,9 +169,10 @@ void host_begin(struct host *h, struct loop *loop, uint16_t port)
 {
     *h = (struct host){.loop = loop,
                        .port = port,
-                       .empty_bytes = resident_bytes(),
+                       .empty_bytes = memory_resident_bytes(),
                        .system_bytes = uv_get_total_memory()};
     loop->turn_begin_ns = 0; /* the start of the node is not a turn */
+    settings_tell_process_limit(&loop->node->mesh.settings, memory_limit_bytes());
     loop->node->clients.host = (struct node_host){.owner = h,
                                                   .process = tell_process,
                                                   .problems = process_problems,
@@ -189,6 +184,7 @@ void host_begin(struct host *h, struct loop *loop, uint16_t port)
                                                   .is_neighbour = neighbour_is,
                                                   .random = process_random,
                                                   .make_room = process_make_room,
+                                                  .has_room = process_has_room,
                                                   .advice = options_advice,
                                                   .no_effect = options_no_effect,
                                                   .describe = process_describe,

@@ -563,6 +563,7 @@ static struct node *make_node(struct server *s, uint16_t port, uint16_t leader_p
         .max_clock_drift_ms = o->max_clock_drift_ms,
         .join_timeout_ms = o->join_timeout_ms,
         .max_value_bytes = o->max_value_bytes,
+        .has_redis_max_value = o->has_redis_max_value,
         .backlog_bytes = o->replication_backlog_bytes,
         .keys_limit = o->keys_limit,
         .tracked_keys_max = o->tracked_keys_max,

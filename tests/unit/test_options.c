@@ -389,15 +389,10 @@ FIXTURE_TEST(options_parse_refuses_a_value_for_a_switch)
     assert_refused(f, ARGUMENTS("--help="), NULL, "--help \"\"", "no value");
 }
 
-FIXTURE_TEST(options_parse_refuses_values_longer_than_the_memory)
+FIXTURE_TEST(options_parse_accepts_values_longer_than_the_memory)
 {
     struct fixture *f = *state;
-    assert_refused(f, ARGUMENTS("--max-value=2MiB"), ARGUMENTS("KV_MAX_MEMORY=1MiB"),
-                   "--max-value \"2MiB\" (command line)",
-                   "--max-memory, which is \"1MiB\" (environment variable KV_MAX_MEMORY)");
-    assert_accepted(f, ARGUMENTS("--max-value=2MiB", "--max-memory=2MiB"), NULL);
-    assert_accepted(f, ARGUMENTS("--max-value=2MiB", "--max-memory=0"), NULL);
-    assert_accepted(f, ARGUMENTS("--max-memory=1MiB"), NULL); /* the default may be longer */
+    assert_accepted(f, ARGUMENTS("--max-value=2MiB"), ARGUMENTS("KV_MAX_MEMORY=1MiB"));
 }
 
 /* The image sets KV_LEADER_PORT=auto, and its users may have set any other port. */

@@ -23,10 +23,6 @@ options.{{ $option }} is {{ $text }}; expected a {{ $kind }} from {{ index $limi
 options.replication-backlog must fit into resources.limits.memory, which leaves {{ $room }}
 {{- end -}}
 {{- end -}}
-{{- $memory := dig "max-memory" 0.0 $amounts -}}
-{{- if and (gt $memory 0.0) (gt (dig "max-value" 0.0 $amounts) $memory) }}
-options.max-value must not exceed max-memory, which is {{ include "simple-kv.text" (get $options "max-memory") }}
-{{- end -}}
 {{- end -}}
 
 {{/* Outside its volumes, a container can write nothing. */}}

@@ -87,6 +87,8 @@ struct node_host {
     bool (*random)(uint8_t *at, size_t size);
     /* Raises the limit of open files for `wanted` clients. Returns how many of them fit. */
     uint32_t (*make_room)(void *owner, uint32_t wanted);
+    /* True if the process can allocate so many more bytes, and then has no more memory than the limit. */
+    bool (*has_room)(void *owner, uint64_t bytes, uint64_t limit_bytes);
     /* Returns advice on a setting of Redis that CONFIG SET cannot change, or NULL if Redis has no such setting. */
     const char *(*advice)(const char *name, size_t name_bytes);
     /* Returns why such a setting has no effect, if the start accepts this value without a warning. Otherwise NULL. */

@@ -80,6 +80,7 @@ struct node_config {
     uint64_t max_clock_drift_ms; /* > 0; maximum difference between clocks */
     uint64_t join_timeout_ms; /* maximum wait for a silent peer; 0 = start alone */
     uint64_t max_value_bytes;
+    bool has_redis_max_value; /* the default of Redis applies: no option or CONFIG SET has set it */
     uint64_t backlog_bytes; /* read this and tombstone_memory_bytes through headroom.h */
     uint64_t keys_limit;
     uint64_t tracked_keys_max; /* --tracking-table-max-keys; 0 = no limit */
@@ -104,6 +105,15 @@ struct node_config {
     /* Added to each time of expiry that a command names. Only the node that replays append-only files sets it. */
     int64_t expiry_delay_ms;
 };
+
+/* The default of --max-value. */
+#define CONFIG_VALUE_BYTES (UINT64_C(16) << 20)
+
+/* Returns --max-value as the operator has chosen it, or our own default. Other limits must not grow with the default of Redis. */
+static inline uint64_t config_chosen_value_bytes(const struct node_config *config)
+{
+    return config->has_redis_max_value ? CONFIG_VALUE_BYTES : config->max_value_bytes;
+}
 
 /* Returns when a key expires on this node. when_ms: Unix ms, greater than 0. */
 static inline int64_t config_delay_expiry(const struct node_config *config, int64_t when_ms)

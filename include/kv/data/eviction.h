@@ -76,6 +76,11 @@ uint64_t eviction_counted_bytes(const struct replica *r);
 /* True if eviction can make room for a write of this size after the write. */
 bool eviction_can_make_room(const struct replica *r, uint64_t bytes);
 
+/* False if a value would exceed the limit even after all evictions that the policy allows. It can visit all keys.
+ * limit_bytes: UINT64_MAX = none. replaced_bytes: of the data that the value replaces. */
+bool eviction_can_hold(const struct replica *r, uint64_t limit_bytes, uint64_t bytes,
+                       uint64_t replaced_bytes);
+
 /* Notes that a record of this origin has added to the data. Only if eviction_is_on(). */
 void eviction_note_growth(struct replica *r, uint64_t origin, uint64_t bytes);
 

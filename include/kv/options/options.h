@@ -148,6 +148,7 @@ struct options {
     uint64_t max_memory_bytes; /* 0 = no limit */
     char max_memory_policy[OPTIONS_WORD_BYTES]; /* the name in Redis, such as "noeviction" */
     uint64_t max_value_bytes; /* 1..512 MiB */
+    bool has_redis_max_value; /* nothing sets it, and the node has the default of Redis */
     uint32_t max_clients; /* at least 1 */
     uint32_t io_threads; /* 0..15 */
     char password_file[OPTIONS_TEXT_MAX]; /* "" = no password; see options_are_open() */

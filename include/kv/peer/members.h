@@ -59,6 +59,7 @@ struct member {
     uint16_t published_port; /* 0 = it has none */
     char region[MEMBER_NAME_BYTES + 1]; /* its --region; "" = none, or it has not linked yet */
     uint64_t sent_bytes, received_bytes; /* to it and from it, as compressed */
+    uint64_t process_bytes; /* as in struct settings; 0 = it has not told that */
     uint64_t origin; /* of its run that last linked to this node; 0 = none */
     uint64_t run; /* the origin of its latest run, which perhaps only a peer has met; 0 = unknown */
     uint64_t run_stamp; /* of that run when it was met: a later run has a greater one */

@@ -42,6 +42,7 @@ struct shared_setting {
     bool overrides_option; /* this node was started later, with another value */
     bool has_option;
     char option[SETTING_TEXT_BYTES + 1]; /* the value with which this node has started */
+    const char *noted_option; /* stands for `option` in the notes; static; NULL = none */
     struct option_note own; /* valid if own_stamp is `stamp` */
     uint64_t own_stamp;
     struct option_note notes[SETTING_NOTES_MAX]; /* only grows, until notes_stamp rises */
@@ -57,6 +58,7 @@ struct settings {
     bool limit_is_trusted; /* the node may evict all that exceeds its maxmemory: client/evict.h */
     uint64_t limit_bytes; /* its maxmemory; UINT64_MAX = none; 0 = no CONFIG SET has concerned it */
     uint64_t option_limit_bytes; /* its --max-memory; 0 = none */
+    uint64_t process_bytes; /* the memory that its process may have; 0 = unknown */
     uint64_t users_digest; /* of the users in its files; 0 = none */
     bool has_had_users; /* the digest was not always 0 */
 };
@@ -69,6 +71,9 @@ void settings_tell_limit(struct settings *s, uint64_t bytes);
 
 /* Tells the peers this node's --max-memory, which holds until settings_tell_limit(). */
 void settings_tell_option_limit(struct settings *s, uint64_t bytes);
+
+/* Tells the peers how much memory this node's process may have: client/large.h. */
+void settings_tell_process_limit(struct settings *s, uint64_t bytes);
 
 /* Keeps the node's option. Call it before each change of the value. value: the present one; only the first call counts. */
 void settings_keep_option(struct settings *s, enum setting_id id, const char *value);

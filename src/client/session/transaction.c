@@ -3,6 +3,7 @@
 
 #include "kv/base/check.h"
 #include "kv/client/clients.h"
+#include "kv/client/large.h"
 #include "kv/client/repeats.h"
 #include "kv/client/resp.h"
 #include "kv/client/shard_keys.h"
@@ -248,6 +249,8 @@ bool transaction_add(struct command_call *call)
     if (call->session->route != NULL && !command_may_repeat(call))
         t->acts_outside_log = true;
     t->flags |= call->command->flags;
+    t->large_bytes +=
+        bytes > LARGE_VALUE_BYTES && pause_counts_as_write(call) ? large_words_bytes(call) : 0;
     /* The flags of FUNCTION do not say whether its subcommand writes. */
     if (call->command->subcommands != NULL && call->command->may_write != NULL &&
         call->command->may_write(call))

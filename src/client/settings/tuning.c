@@ -12,6 +12,9 @@
 
 #define TUNING_DAY_MS 86400000
 
+/* The default of redis-server in 0.5.0. The new default is no change of the option, so it does not end a CONFIG SET. */
+#define TUNING_FORMER_MAX_VALUE "16777216"
+
 _Static_assert(RDB_SAVES_RULES_BYTES <= TUNING_TEXT_BYTES, "peers get the rules of `save`");
 
 /* --- where the numbers are ------------------------------------------------------------------- */
@@ -174,6 +177,10 @@ bool tuning_check(const struct command_call *call, enum setting_id id, struct by
 static void tuning_keep_option(struct clients *clients, enum setting_id id)
 {
     char text[TUNING_TEXT_BYTES];
+    struct shared_setting *shared = &clients->mesh->settings.all[id];
+    if (id == SETTING_MAX_VALUE && clients->replica->config.has_redis_max_value &&
+        !shared->has_option)
+        shared->noted_option = TUNING_FORMER_MAX_VALUE;
     settings_keep_option(&clients->mesh->settings, id, tuning_print(clients, id, text));
 }
 
@@ -208,7 +215,10 @@ void tuning_set(struct command_call *call, enum setting_id id, struct bytes valu
     char text[TUNING_TEXT_BYTES], reason[TUNING_REASON_BYTES];
     struct settings *settings = &call->clients->mesh->settings;
     settings->limit_is_trusted = settings->limit_is_trusted || id == SETTING_MAX_MEMORY;
-    if (tuning_apply(call->clients, id, value, reason) && call->session->of_leader_port)
+    if (!tuning_apply(call->clients, id, value, reason))
+        return;
+    call->replica->config.has_redis_max_value &= id != SETTING_MAX_VALUE;
+    if (call->session->of_leader_port)
         settings_set(settings, id, clock_stamp(&call->replica->clock, call->now),
                      tuning_print(call->clients, id, text));
 }
@@ -237,7 +247,10 @@ static void tuning_adopt(struct clients *clients, enum setting_id id, const char
     struct replica *r = clients->replica;
     struct shared_setting *shared = &clients->mesh->settings.all[id];
     char before[TUNING_TEXT_BYTES], reason[TUNING_REASON_BYTES];
-    bool was_usual = tuning_read(clients, id) == SETTING_ROWS[id].usual;
+    bool was_usual = id == SETTING_MAX_VALUE
+                         ? config_chosen_value_bytes(&r->config) == CONFIG_VALUE_BYTES
+                         : tuning_read(clients, id) == SETTING_ROWS[id].usual;
+    r->config.has_redis_max_value &= id != SETTING_MAX_VALUE || !setting_holds(shared);
     tuning_print(clients, id, before);
     if (!tuning_apply(clients, id, bytes_text(chosen), reason)) {
         notice_add(&r->notices, NOTICE_WARN, "CONFIG SET %s \"%s\" has no effect on this node: %s",

@@ -42,7 +42,7 @@ static bool function_has_deleted(struct command_call *call, int error)
 /* Returns false after replying with an error. */
 static bool function_may_add(struct command_call *call, struct rdb_libraries_size size)
 {
-    uint64_t most = call->replica->config.max_value_bytes;
+    uint64_t most = config_chosen_value_bytes(&call->replica->config);
     if (!function_may_change(call))
         return false;
     if (size.longest_bytes > most) {

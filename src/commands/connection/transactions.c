@@ -1,6 +1,7 @@
 /* MULTI, EXEC and WATCH. */
 #include "kv/client/clients.h"
 #include "kv/client/gate.h"
+#include "kv/client/large.h"
 #include "kv/client/resp.h"
 #include "kv/client/shards.h"
 #include "kv/client/transaction.h"
@@ -110,6 +111,8 @@ static bool state_allows(struct command_call *call, const struct transaction *t)
     /* A node never begins to join again. */
     if (!gate_state_allows(call, t->flags | COMMAND_LOADING) ||
         !closing_allows_keys(call, t->may_write))
+        return false;
+    if (!large_admits_data(call, t->large_bytes) || !large_admits_write(call, t->large_bytes))
         return false;
     if ((t->flags & COMMAND_GROWS) == 0 || replica_admits_bytes(call->replica, 0))
         return true;

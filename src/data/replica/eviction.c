@@ -88,6 +88,19 @@ bool eviction_can_make_room(const struct replica *r, uint64_t bytes)
            (!needs_expiry(r) || store_has_expiring(r->store));
 }
 
+bool eviction_can_hold(const struct replica *r, uint64_t limit_bytes, uint64_t bytes,
+                       uint64_t replaced_bytes)
+{
+    if (!eviction_is_on(&r->config))
+        return bytes <= limit_bytes;
+    uint64_t limit = limit_bytes - limit_bytes / RESERVE_PART;
+    uint64_t data = store_data_bytes(r->store) + bytes;
+    data -= replaced_bytes < data ? replaced_bytes : data;
+    if (bytes > limit)
+        return false;
+    return data <= limit || !needs_expiry(r) || store_expiring_take(r->store, data - limit);
+}
+
 bool eviction_is_due(struct replica *r)
 {
     uint64_t limit = r->config.max_memory_bytes;

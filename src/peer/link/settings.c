@@ -12,10 +12,11 @@
 #define NOTE_SUFFIX     "/option"
 #define NOTE_TEXT_BYTES 48u /* also enough for the name */
 
-/* So does the news of settings_tell_limit(), settings_tell_option_limit() and settings_tell_users(). */
-#define OWN_USERS    "users/own"
-#define OWN_LIMIT    "maxmemory/own"
-#define OPTION_LIMIT "maxmemory/start"
+/* So does the news of settings_tell_limit() and its siblings. */
+#define OWN_LIMIT     "maxmemory/own"
+#define OPTION_LIMIT  "maxmemory/start"
+#define PROCESS_LIMIT "maxmemory/process"
+#define OWN_USERS     "users/own"
 
 #define NAME_FITS(id, name, ...)                                                                   \
     _Static_assert(sizeof(name NOTE_SUFFIX) <= NOTE_TEXT_BYTES, "the name of the note is too "     \
@@ -41,6 +42,12 @@ void settings_tell_option_limit(struct settings *s, uint64_t bytes)
 {
     s->generation += bytes != s->option_limit_bytes;
     s->option_limit_bytes = bytes;
+}
+
+void settings_tell_process_limit(struct settings *s, uint64_t bytes)
+{
+    s->generation++;
+    s->process_bytes = bytes;
 }
 
 void settings_tell_users(struct settings *s, uint64_t digest)
@@ -126,6 +133,7 @@ void settings_keep_option(struct settings *s, enum setting_id id, const char *va
 void settings_replace_option(struct settings *s, enum setting_id id, const char *value)
 {
     s->all[id].has_option = false;
+    s->all[id].noted_option = NULL;
     settings_keep_option(s, id, value);
     s->generation++;
 }
@@ -133,7 +141,8 @@ void settings_replace_option(struct settings *s, enum setting_id id, const char 
 const char *settings_choose(struct settings *s, enum setting_id id, struct notices *notices)
 {
     struct shared_setting *one = &s->all[id];
-    struct option_note own = {.node = s->node, .option = hash_checksum(bytes_text(one->option))};
+    const char *noted = one->noted_option != NULL ? one->noted_option : one->option;
+    struct option_note own = {.node = s->node, .option = hash_checksum(bytes_text(noted))};
     CHECK(one->stamp != 0 && one->has_option);
     bool has_won = one->own_stamp == one->stamp && one->own.wins;
     own.wins = has_won || option_is_newer(one, own);
@@ -237,6 +246,14 @@ static void send_setting(struct link *l, const char *name, uint64_t stamp, const
     frame_end(&l->out, begun, FRAME_SETTING);
 }
 
+static void send_limit(struct link *l, const char *name, uint64_t bytes)
+{
+    char text[NOTE_TEXT_BYTES];
+    snprintf(text, sizeof text, "%" PRIu64, bytes);
+    if (bytes != 0)
+        send_setting(l, name, 1, text);
+}
+
 /* The notes go first, so that the other end has them when it chooses. */
 void link_send_settings(struct link *l)
 {
@@ -245,12 +262,9 @@ void link_send_settings(struct link *l)
     if (l->state != LINK_HOLD && l->state != LINK_LIVE)
         return;
     l->settings_told = s->generation;
-    snprintf(text, sizeof text, "%" PRIu64, s->limit_bytes);
-    if (s->limit_bytes != 0)
-        send_setting(l, OWN_LIMIT, 1, text);
-    snprintf(text, sizeof text, "%" PRIu64, s->option_limit_bytes);
-    if (s->option_limit_bytes != 0)
-        send_setting(l, OPTION_LIMIT, 1, text);
+    send_limit(l, OWN_LIMIT, s->limit_bytes);
+    send_limit(l, OPTION_LIMIT, s->option_limit_bytes);
+    send_limit(l, PROCESS_LIMIT, s->process_bytes);
     snprintf(text, sizeof text, "%" PRIu64, s->users_digest);
     if (s->has_had_users)
         send_setting(l, OWN_USERS, 1, text);
@@ -272,6 +286,9 @@ void link_on_setting(struct link *l, struct moment now, struct frame_reader *pay
         payload->failed = true;
     if (bytes_equal(name, bytes_text(OPTION_LIMIT)) &&
         !bytes_parse_u64(text, &l->option_limit_bytes))
+        payload->failed = true;
+    if (bytes_equal(name, bytes_text(PROCESS_LIMIT)) &&
+        !bytes_parse_u64(text, &l->member->process_bytes))
         payload->failed = true;
     if (bytes_equal(name, bytes_text(OWN_USERS)) && !bytes_parse_u64(text, &l->users_digest))
         payload->failed = true;

@@ -74,7 +74,7 @@ def test_a_single_node_writes_the_settings_of_its_leader_port(kv, tmp_path, memo
 @pytest.mark.parametrize("words, changes, advice", [
     (["--maxmemory", "8mb"], {"maxmemory": "100mb"}, "the command line overrides maxmemory"),
     (["--max-memory", "8mb"], {"maxmemory": "100mb"}, "the command line overrides maxmemory"),
-    (["--max-value", "8mb"], {"maxmemory": "4mb"}, "would not start"),
+    ([], {"maxmemory": "2000gb"}, "would not start"),
     ([], {"save": ""}, "appendonly yes")])
 def test_a_value_that_the_next_start_would_not_get_is_refused(kv, tmp_path, words, changes, advice):
     conf = conf_with(tmp_path, "")

@@ -1,0 +1,105 @@
+/* Reads the limits of cgroups. libuv knows those of version 2 only from 1.45 on, and none of a parent. */
+#define _GNU_SOURCE /* MAP_ANONYMOUS */
+#include "memory_limit.h"
+
+#include <limits.h>
+#include <malloc.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/resource.h>
+#include <unistd.h>
+#include <uv.h>
+
+static const struct {
+    const char *controllers; /* as /proc/self/cgroup names them, between colons */
+    const char *root, *file;
+} MEMORY_HIERARCHIES[] = {{"::", "/sys/fs/cgroup", "memory.max"},
+                          {":memory:", "/sys/fs/cgroup/memory", "memory.limit_in_bytes"}};
+
+static uint64_t memory_lower(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+/* Returns UINT64_MAX if the file is missing, or says "max". */
+static uint64_t memory_read_limit(const char *root, const char *group, const char *name)
+{
+    char path[2 * PATH_MAX], text[32] = "";
+    (void)snprintf(path, sizeof path, "%s%s/%s", root, group, name);
+    FILE *file = fopen(path, "re");
+    if (file == NULL)
+        return UINT64_MAX;
+    uint64_t bytes = fgets(text, sizeof text, file) != NULL ? strtoull(text, NULL, 10) : 0;
+    (void)fclose(file);
+    return bytes != 0 ? bytes : UINT64_MAX;
+}
+
+/* line: "ID:CONTROLLERS:/GROUP"; is cut short. A container may see its own group as the root, whatever the line says. */
+static uint64_t memory_limit_of_group(char *line)
+{
+    uint64_t least = UINT64_MAX;
+    line[strcspn(line, "\n")] = 0;
+    line += strcspn(line, ":");
+    for (size_t i = 0; i < sizeof MEMORY_HIERARCHIES / sizeof *MEMORY_HIERARCHIES; i++) {
+        size_t size = strlen(MEMORY_HIERARCHIES[i].controllers);
+        if (strncmp(line, MEMORY_HIERARCHIES[i].controllers, size) != 0)
+            continue;
+        for (char *group = line + size, *end = strchr(group, 0); end != NULL;
+             end = strrchr(group, '/')) {
+            *end = 0;
+            least = memory_lower(least, memory_read_limit(MEMORY_HIERARCHIES[i].root, group,
+                                                          MEMORY_HIERARCHIES[i].file));
+        }
+    }
+    return least;
+}
+
+uint64_t memory_limit_bytes(void)
+{
+    char line[PATH_MAX];
+    struct rlimit addresses;
+    uint64_t least = uv_get_total_memory() != 0 ? uv_get_total_memory() : UINT64_MAX;
+    if (getrlimit(RLIMIT_AS, &addresses) == 0)
+        least = memory_lower(least, addresses.rlim_cur);
+    FILE *groups = fopen("/proc/self/cgroup", "re");
+    if (groups == NULL)
+        return least;
+    while (fgets(line, sizeof line, groups) != NULL)
+        least = memory_lower(least, memory_limit_of_group(line));
+    (void)fclose(groups);
+    return least;
+}
+
+uint64_t memory_resident_bytes(void)
+{
+    char text[64] = "", *resident = text;
+    FILE *file = fopen("/proc/self/statm", "re");
+    if (file == NULL)
+        return 0;
+    if (fgets(text, sizeof text, file) != NULL)
+        resident += strcspn(text, " ");
+    (void)fclose(file);
+    return strtoull(resident, NULL, 10) * (uint64_t)sysconf(_SC_PAGESIZE);
+}
+
+/* The mapping gets no pages. It fails under ulimit, and if the kernel does not overcommit. */
+static bool memory_has_room_now(uint64_t bytes, uint64_t limit_bytes)
+{
+    if (memory_resident_bytes() + bytes > limit_bytes || bytes > SIZE_MAX)
+        return false;
+    void *probe =
+        mmap(NULL, (size_t)bytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    return probe != MAP_FAILED && munmap(probe, (size_t)bytes) == 0;
+}
+
+bool memory_has_room(uint64_t bytes, uint64_t limit_bytes)
+{
+    if (memory_has_room_now(bytes, limit_bytes))
+        return true;
+#ifdef __GLIBC__
+    (void)malloc_trim(0); /* malloc may have kept the copies of the last large value */
+#endif
+    return memory_has_room_now(bytes, limit_bytes);
+}

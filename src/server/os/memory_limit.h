@@ -1,0 +1,17 @@
+/* How much memory this process may have before the kernel kills it, or fails its allocations. */
+#ifndef KV_SERVER_MEMORY_LIMIT_H
+#define KV_SERVER_MEMORY_LIMIT_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+/* Returns the least of: the machine's memory, the limits of the process' cgroup and its parents, and ulimit -v. */
+uint64_t memory_limit_bytes(void);
+
+/* Returns 0 on error. */
+uint64_t memory_resident_bytes(void);
+
+/* True if the process can allocate so many more bytes, and its resident memory then stays within the limit. */
+bool memory_has_room(uint64_t bytes, uint64_t limit_bytes);
+
+#endif
