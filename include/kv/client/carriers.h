@@ -27,10 +27,6 @@ bool carrier_is_crowded(const struct session *s);
  * carrier is over. */
 bool carrier_admit(struct tunnel *t, struct ticket *ticket);
 
-/* True while a carrier that is older than this guest has not shown its secret. It may be one that the guest's gateway has given
- * up, and may still bring the guest's input. */
-bool carriers_may_bring_input(const struct session *guest);
-
 /* Writes the frames of all carriers, and ends those that are done. Call it once a turn, after the guests have replied. */
 void carriers_turn(struct clients *clients, struct moment now);
 

@@ -1,6 +1,7 @@
 /* The leader's end of a gateway's connection. It trusts nothing that arrives. */
 #include "kv/client/carriers.h"
 
+#include "carrier_internal.h"
 #include "route_internal.h"
 
 #include "kv/peer/greeting.h"
@@ -16,26 +17,6 @@
 
 /* Tunnels besides --max-clients: those that are refused, or send their last replies. */
 #define CARRIER_SPARE_TUNNELS 1024u
-
-struct carrier {
-    struct job job;
-    struct list all; /* in clients.carriers */
-    struct tunnels tunnels;
-    carrier_greet_fn *greet;
-    uint64_t began; /* election.began of the leader that has accepted it */
-    uint64_t tick_mono_ms;
-    uint64_t silent_ms; /* without the time in which this node stood still */
-    uint64_t greeted_mono_ms;
-    uint64_t yielded_mono_ms; /* when the gateway was told that the term is over */
-    bool has_yielded, has_secret;
-    uint8_t secret[GREETING_SECRET_BYTES];
-    char theirs[TUNNEL_ADDRESS_BYTES], ours[TUNNEL_ADDRESS_BYTES];
-};
-
-static struct carrier *carrier_of_item(struct list *item)
-{
-    return container_of(item, struct carrier, all);
-}
 
 /* Frees the carrier. Its session still sends the frames that it has. */
 static void carrier_end(struct carrier *c)
@@ -138,17 +119,6 @@ bool carrier_admit(struct tunnel *t, struct ticket *ticket)
         ticket->term = e->term;
     carrier_name_client(c, t);
     return c->began == e->began;
-}
-
-/* The leader sees the HELLOs of a gateway in any order. Each one ends the other carriers of this gateway. */
-bool carriers_may_bring_input(const struct session *guest)
-{
-    list_for_each (item, &guest->clients->carriers) {
-        const struct carrier *c = carrier_of_item(item);
-        if (!c->has_secret && c->job.session->id < guest->id)
-            return true;
-    }
-    return false;
 }
 
 /* --- the job --------------------------------------------------------------------------------- */

@@ -2,9 +2,9 @@
 #include "route_internal.h"
 
 #include "../session/state_items.h"
+#include "carrier_internal.h"
 
 #include "kv/base/check.h"
-#include "kv/client/carriers.h"
 
 /* The first entry of the term commits all that earlier terms will ever commit. */
 bool resumption_may_begin(const struct clients *clients, struct moment now)
@@ -41,6 +41,18 @@ static bool is_fenced(const struct route *r, const struct ticket *ticket)
         return false;
     return log->term > ticket->doubt_term ||
            (log->term == ticket->doubt_term && r->fence != 0 && log->merged.stamp >= r->fence);
+}
+
+/* True while a carrier that is older than this guest has not shown its secret. The leader sees the HELLOs of a gateway in any order,
+ * so it may be one that the guest's gateway has given up, and may still bring the guest's input. */
+static bool carriers_may_bring_input(const struct session *guest)
+{
+    list_for_each (item, &guest->clients->carriers) {
+        const struct carrier *c = carrier_of_item(item);
+        if (!c->has_secret && c->job.session->id < guest->id)
+            return true;
+    }
+    return false;
 }
 
 /* This leader may itself have run the ticket's input. The entrance has left its earlier tunnel, and this leader has cut that

@@ -10,7 +10,7 @@ from documentpeer import (ACK_WANTED, BEGIN_BEHIND, BEGIN_CHECKED, DELTA_BEGIN, 
                           DELTA_LIST, DELTA_MARK, DELTA_RECORDS, DELTA_REQUEST, DIGEST,
                           DIGESTS_WANTED, EXPIRES, EXPIRY, FORMAT_4, FORMAT_5, FORMAT_6, FORMAT_7, GAP, GROUPS,
                           HEARTBEAT,
-                          KEEPS_DISK, MEMBERS, PARTITIONS, RECORDS,
+                          KEEPS_DISK, MEMBERS, OF_0_6, PARTITIONS, RECORDS,
                           REQUEST_EMPTY, REQUEST_SCRUB, SINCE, STREAM, TOMBSTONE,
                           Delta, Peer, delta_begin, delta_end, delta_mark, delta_request,
                           group_digests, identity, key_hash, partition, partition_digests, read_members,
@@ -35,7 +35,7 @@ def test_a_node_says_who_it_is(kv, peer):
     link, said = peer.accept()
     with link:
         assert (said["version"], said["cluster"]) == (3, b"simple-kv")
-        assert said["flags"] == KEEPS_DISK | FORMAT_4 | FORMAT_5 | FORMAT_6 | FORMAT_7
+        assert said["flags"] == KEEPS_DISK | FORMAT_4 | FORMAT_5 | FORMAT_6 | FORMAT_7 | OF_0_6
         assert (said["name"], said["host"], said["port"]) == (b"first", b"", node.port)
         assert said["origin"] == int(node.info()["run_id"][:16], 16)
         assert abs(said["wall_ms"] - time.time() * 1000) < 5000 * SLOWNESS

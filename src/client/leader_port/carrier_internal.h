@@ -1,0 +1,29 @@
+/* What the leader keeps of a gateway's connection. Only carriers.c changes it. */
+#ifndef KV_CLIENT_CARRIER_INTERNAL_H
+#define KV_CLIENT_CARRIER_INTERNAL_H
+
+#include "kv/base/check.h"
+#include "kv/client/carriers.h"
+#include "kv/peer/greeting.h"
+
+struct carrier {
+    struct job job;
+    struct list all; /* in clients.carriers */
+    struct tunnels tunnels;
+    carrier_greet_fn *greet;
+    uint64_t began; /* election.began of the leader that has accepted it */
+    uint64_t tick_mono_ms;
+    uint64_t silent_ms; /* without the time in which this node stood still */
+    uint64_t greeted_mono_ms;
+    uint64_t yielded_mono_ms; /* when the gateway was told that the term is over */
+    bool has_yielded, has_secret;
+    uint8_t secret[GREETING_SECRET_BYTES];
+    char theirs[TUNNEL_ADDRESS_BYTES], ours[TUNNEL_ADDRESS_BYTES];
+};
+
+static inline struct carrier *carrier_of_item(struct list *item)
+{
+    return container_of(item, struct carrier, all);
+}
+
+#endif
