@@ -401,9 +401,9 @@ CLIENT_TEST(a_refused_restore_ends_the_connection)
 /* Every command without a key must say whether it touches all keys: this list is the other ones. */
 CLIENT_TEST(commands_without_keys_are_known)
 {
-    static const char *const harmless[] = {"BGSAVE", "FAILOVER", "FUNCTION", "GATEWAY",
-                                           "KEYS",   "REPLCONF", "RESHARD",  "SAVE",
-                                           "SCAN",   "SHUTDOWN", "SNAPSHOT"};
+    static const char *const harmless[] = {
+        "BGSAVE", "FAILOVER", "FUNCTION", "GATEWAY",  "KEYS",      "REPLCONF", "RESHARD",
+        "SAVE",   "SCAN",     "SHUTDOWN", "SNAPSHOT", "REPLICAOF", "SLAVEOF"};
     struct pair *p = start(state);
     const struct command_index *index = &p->nodes[0].node->clients.commands;
     for (size_t i = 0; i < index->count; i++) {

@@ -26,7 +26,7 @@ static void add(struct pair *p, const char *key, int64_t delta)
 CLIENT_TEST(string_commands_refuse_a_hash)
 {
     static const char *const refused[] = {"GETEX h",         "GETEX h EX 0",       "SET h v NX GET",
-                                          "INCRBYFLOAT h x", "SETRANGE h 1 ~",     "BITCOUNT h x",
+                                          "INCRBYFLOAT h x", "SETRANGE h 1 ~",     "BITCOUNT h",
                                           "BITOP AND h s h", "BITFIELD h GET u8 0"};
     struct pair *p = *state;
     pair_start(p, 0);
