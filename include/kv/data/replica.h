@@ -77,7 +77,14 @@ struct replica_request {
     uint64_t write_before; /* `last_write` before that */
 };
 
-#define REPLICA_UNLOGGED_STAMPS 1024u
+#define UNLOGGED_GROUPS 1024u
+
+/* Stamps of writes outside the log that may have left no trace in the store: see replica_unlogged_stamp(). */
+struct unlogged_stamps {
+    uint64_t of_groups[UNLOGGED_GROUPS];
+    uint64_t lasting[STORE_DATABASES]; /* the last value without an expiry. It is in no group */
+    uint64_t flushed[STORE_DATABASES]; /* `lasting` at the last flush */
+};
 
 struct replica {
     struct node_config config;
@@ -114,7 +121,7 @@ struct replica {
     struct key_changes changes; /* hears of every key that changes */
     struct wrong_port wrong_port;
     struct eviction eviction;
-    uint64_t unlogged_stamps[REPLICA_UNLOGGED_STAMPS]; /* see replica_unlogged_stamp() */
+    struct unlogged_stamps unlogged;
 
     uint64_t memory_refused_mono_ms; /* when max_memory last refused a write; 0 = never */
     uint64_t memory_refused_bytes; /* how much that write would have needed */
@@ -290,7 +297,8 @@ int replica_receive(struct replica *r, const struct record *rec);
  * record, merges the new one even if the vector covers it. */
 int replica_repair(struct replica *r, const struct record *rec);
 
-/* Returns an upper bound for the stamps of the key's changes that were not in the log, whichever node has made them. */
+/* Returns an upper bound for the stamps of the key's changes that were not in the log, whichever node has made them.
+ * It leaves out the changes that the key's digest still shows. */
 uint64_t replica_unlogged_stamp(const struct replica *r, uint8_t database, struct bytes key);
 
 /* Like store_merge(), but also appends the record to the outbox if it wins. The bytes must not

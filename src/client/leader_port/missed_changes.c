@@ -103,8 +103,10 @@ static bool can_go_on_watching(const struct replica *r, struct moment now,
     bool exists = store_get_in(r->store, w->database, w->key, now.wall_ms, &key);
     if (w->existed && (!exists || w->deadline_ms <= now.wall_ms))
         return true;
-    return exists == w->existed && (!exists || store_key_digest(r->store, &key) == w->digest) &&
-           !may_have_unlogged_write(r, w);
+    if (exists != w->existed || (exists && store_key_digest(r->store, &key) != w->digest))
+        return false;
+    /* The record of a plain string never comes back once another has replaced it. */
+    return (exists && key.holds == 0) || !may_have_unlogged_write(r, w);
 }
 
 /* --- both ------------------------------------------------------------------------------------ */

@@ -75,18 +75,37 @@ unsigned replica_refusals(const struct replica *r, struct moment now)
 
 /* --- changes outside the log --------------------------------------------------------------- */
 
-/* Only a leader asks for them, so a node without a leader port need not hash the key. */
+static void note_in_group(struct unlogged_stamps *u, const struct record *rec, uint64_t stamp)
+{
+    uint64_t *of_group = &u->of_groups[record_hash(rec->database, rec->key) % UNLOGGED_GROUPS];
+    *of_group = stamp_greater(*of_group, stamp);
+}
+
+/* A value without an expiry shows in the key's digest until a tombstone or a flush ends it, which can also be in the log. So it
+ * needs no group before that. Only a leader asks, so a node without a leader port notes nothing. */
 static inline void note_unlogged(struct replica *r, const struct record *rec)
 {
-    if (r->config.leader_port == 0 || oplog_is_term(rec->origin) || record_frees_field(rec))
+    struct unlogged_stamps *u = &r->unlogged;
+    uint64_t *lasting = &u->lasting[rec->database];
+    if (r->config.leader_port == 0)
         return;
-    size_t index = record_hash(rec->database, rec->key) % REPLICA_UNLOGGED_STAMPS;
-    r->unlogged_stamps[index] = stamp_greater(r->unlogged_stamps[index], rec->stamp);
+    if (rec->flush) {
+        u->flushed[rec->database] = *lasting;
+    } else if (oplog_is_term(rec->origin)) {
+        if (rec->tombstone && rec->kind == RECORD_KEY && *lasting != 0)
+            note_in_group(u, rec, *lasting);
+    } else if (rec->kind == RECORD_KEY && !rec->tombstone && rec->expires_ms == 0) {
+        *lasting = stamp_greater(*lasting, rec->stamp);
+    } else if (!record_frees_field(rec)) {
+        note_in_group(u, rec, rec->stamp);
+    }
 }
 
 uint64_t replica_unlogged_stamp(const struct replica *r, uint8_t database, struct bytes key)
 {
-    return r->unlogged_stamps[record_hash(database, key) % REPLICA_UNLOGGED_STAMPS];
+    const struct unlogged_stamps *u = &r->unlogged;
+    return stamp_greater(u->of_groups[record_hash(database, key) % UNLOGGED_GROUPS],
+                         u->flushed[database]);
 }
 
 /* --- the disk ------------------------------------------------------------------------------ */
@@ -366,6 +385,7 @@ static int write_to_log(struct replica *r, struct moment now, const struct recor
     CHECK(outcome == STORE_MERGED);
     record_encode(rec, at);
     buffer_added(&log->entries, size);
+    note_unlogged(r, rec);
     changes_report(&r->changes, CHANGE_WRITTEN, rec);
     return 0;
 }
