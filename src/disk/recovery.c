@@ -374,8 +374,10 @@ int storage_recover(struct storage *s, struct moment now)
         int error = recovery_list(s);
         if (error != 0)
             return error;
-        if (!s->config.read_only)
+        if (!s->config.read_only) {
             storage_members_read(s);
+            storage_bypass_read(s);
+        }
         r->begun = now;
         total_bytes(s);
         begin_pass(s, RECOVERY_LOAD);

@@ -51,6 +51,7 @@ void storage_free(struct storage *s)
     vector_close(&s->marked_dropped);
     vector_close(&s->syncing);
     s->replica->outbox.open = s->replica->waits_for_sync = s->replica->always_syncs = false;
+    s->replica->bypass_keeper.keep = NULL;
     allocator_free(s->allocator, s);
 }
 

@@ -87,6 +87,10 @@ bool storage_snapshot_is_dumping(const struct storage *s);
 bool storage_snapshot_done(struct storage *s, struct disk_request *r, int status,
                            struct moment now);
 
+/* bypass_file.c */
+/* Fills in replica.bypass_keeper. */
+void storage_bypass_read(struct storage *s);
+
 /* members_file.c */
 void storage_members_read(struct storage *s);
 void storage_members_tick(struct storage *s, struct moment now);

@@ -1,17 +1,34 @@
 /* A leader whose log takes no entries still publishes: its messages *bypass* the log. The next leader must learn of that, although no
- * disk can keep it. So the nodes pass on the position of the last bypass, like the leader's clock.
+ * journal can keep it. So the nodes pass on the position of the last bypass, like the leader's clock.
  *
  * Each request of a leader names the position, and the messages wait for a round like replies. So a quorum knows it before a
- * client sees one of them, and a voter of this quorum reports it to the next leader. */
+ * client sees one of them, and a voter of this quorum reports it to the next leader.
+ *
+ * The voter may start again in between. So it counts for that round only if its disk has the position, or denies no bypass. */
 #include "kv/leader/bypass.h"
 
 #include "kv/base/check.h"
 #include "kv/leader/voting.h"
 
+static struct oplog_position later_position(struct oplog_position a, struct oplog_position b)
+{
+    return oplog_is_before(a, b) ? b : a;
+}
+
 static void learn_bypass(struct election *e, struct oplog_position at)
 {
-    if (oplog_is_before(e->bypassed, at))
-        e->bypassed = at;
+    e->bypassed = later_position(e->bypassed, at);
+}
+
+/* Costs nothing if the disk has the position already. */
+static void store_bypass(struct mesh *mesh)
+{
+    struct election *e = &mesh->election;
+    const struct bypass_keeper *keeper = &mesh->replica->bypass_keeper;
+    CHECK(e->knows_bypasses);
+    e->forgets_bypass = keeper->keep != NULL && !keeper->keep(keeper->owner, e->bypassed);
+    e->own.answer.flags &= ~VOTE_FORGETS;
+    e->own.answer.flags |= e->forgets_bypass ? VOTE_FORGETS : 0;
 }
 
 static struct oplog_position end_of_term(uint64_t term)
@@ -22,8 +39,39 @@ static struct oplog_position end_of_term(uint64_t term)
 void bypass_note(struct mesh *mesh)
 {
     const struct oplog *log = &mesh->replica->log;
-    CHECK(log->term != 0);
-    learn_bypass(&mesh->election, (struct oplog_position){log->term, log->last});
+    struct election *e = &mesh->election;
+    CHECK(log->term != 0 || e->stands_in);
+    learn_bypass(e, (struct oplog_position){log->term, log->last});
+    e->bypass_round = e->round + 1;
+}
+
+static uint64_t keeps_bypass(const struct vote *v)
+{
+    return (v->answer.flags & VOTE_FORGETS) == 0;
+}
+
+static uint64_t round_with_bypass(const struct vote *v)
+{
+    return keeps_bypass(v) ? v->confirmed : 0;
+}
+
+bool bypass_can_be_kept(const struct mesh *mesh, struct moment now)
+{
+    return quorum_value(mesh, now, keeps_bypass) != 0;
+}
+
+uint64_t bypass_kept_round(struct mesh *mesh, struct moment now)
+{
+    store_bypass(mesh);
+    return quorum_value(mesh, now, round_with_bypass);
+}
+
+/* The term is over, so none of its entries will have the next stamp. */
+struct oplog_position bypass_final_position(const struct mesh *mesh, struct oplog_position end)
+{
+    if (end.term != 0 && oplog_is_same(mesh->election.bypassed, end))
+        end.stamp++;
+    return end;
 }
 
 bool bypass_is_understood(const struct mesh *mesh)
@@ -42,13 +90,16 @@ bool bypass_may_follow(const struct mesh *mesh, struct oplog_position at)
     return e->bypassed.term != 0 && !oplog_is_before(e->bypassed, at);
 }
 
-/* A node that has started has forgotten the bypasses. Until a leader tells it, one can be anywhere in the terms that it knows. */
+/* If the start has found no position on the disk, a bypass can be anywhere in the terms that this node knows, until a leader
+ * tells it. */
 static struct oplog_position last_possible_bypass(const struct mesh *mesh)
 {
     const struct election *e = &mesh->election;
-    struct oplog_position any =
-        end_of_term(e->knows_bypasses ? 0 : mesh->replica->log.now.promised);
-    return oplog_is_before(e->bypassed, any) ? any : e->bypassed;
+    const struct bypass_keeper *keeper = &mesh->replica->bypass_keeper;
+    if (e->knows_bypasses)
+        return e->bypassed;
+    struct oplog_position any = end_of_term(mesh->replica->log.now.promised);
+    return later_position(e->bypassed, keeper->has_found ? keeper->found : any);
 }
 
 /* All messages of a stand-in bypass the log. Its term is on no disk, so a later term can be smaller. */
@@ -57,8 +108,10 @@ void bypass_begin_term(struct mesh *mesh)
     struct election *e = &mesh->election;
     e->bypassed = last_possible_bypass(mesh);
     e->knows_bypasses = true;
+    e->bypass_round = 0;
     if (e->stands_in || e->bypassed.term >= e->term)
         e->bypassed = end_of_term(e->term - 1);
+    store_bypass(mesh);
 }
 
 static void put_bypass(struct link *l, struct oplog_position at)
@@ -98,7 +151,10 @@ void bypass_read_request(struct link *l, const struct vote_request *q, struct fr
     if (payload->failed || (q->flags & CANDIDATE_LEADS) == 0 || q->term < log->now.promised)
         return;
     learn_bypass(e, !l->is_of_0_6 && (q->flags & CANDIDATE_STALLED) != 0 ? log->now.end : at);
+    if (!e->knows_bypasses)
+        learn_bypass(e, l->replica->bypass_keeper.found);
     e->knows_bypasses = true;
+    store_bypass(l->mesh);
 }
 
 void bypass_read_report(struct link *l, struct frame_reader *payload)

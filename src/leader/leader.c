@@ -1,6 +1,8 @@
 /* What the leader concludes from the answers of its voters. */
 #include "kv/leader/voting.h"
 
+#include "kv/leader/bypass.h"
+
 static uint64_t confirmed_round(const struct vote *v)
 {
     return v->confirmed;
@@ -140,9 +142,19 @@ static void note_stall(struct mesh *mesh, struct moment now)
         e->hides_tail = false;
 }
 
-uint64_t leader_confirmed_round(const struct mesh *mesh, struct moment now)
+/* No client may see a message that has bypassed the log before a quorum keeps the bypass. If none can, the message must be lost
+ * with the term, because reads would wait with it. */
+bool leader_confirm_rounds(struct mesh *mesh, struct moment now)
 {
-    return quorum_value(mesh, now, confirmed_round);
+    struct election *e = &mesh->election;
+    if (e->bypass_round == 0) {
+        e->confirmed = quorum_value(mesh, now, confirmed_round);
+        return true;
+    }
+    e->confirmed = stamp_greater(e->confirmed, bypass_kept_round(mesh, now));
+    if (e->confirmed >= e->bypass_round)
+        e->bypass_round = 0;
+    return e->bypass_round == 0 || bypass_can_be_kept(mesh, now);
 }
 
 bool leader_step(struct mesh *mesh, struct moment now)
@@ -160,7 +172,8 @@ bool leader_step(struct mesh *mesh, struct moment now)
     bool has_begun = r->log.merged.term == e->term;
     if (has_begun && !r->request.paused && e->quorum.rules == QUORUM_LEGACY)
         (void)replica_become_intact(r);
-    e->confirmed = leader_confirmed_round(mesh, now);
+    if (!leader_confirm_rounds(mesh, now))
+        return false;
     bool is_settled = look_at_voters(mesh, now) >= e->nodes_reached && has_begun;
     note_stall(mesh, now);
     /* This node has not made way after all. Only a new term can resume its former guests. */

@@ -85,7 +85,8 @@ bool stand_in_step(struct mesh *mesh, struct moment now)
         if (mesh->members.list[i]->sender != NULL)
             mesh->members.list[i]->sender->vote.is_near = true;
     }
-    e->confirmed = leader_confirmed_round(mesh, now);
+    if (!leader_confirm_rounds(mesh, now))
+        return false;
     e->flags = CANDIDATE_READS | CANDIDATE_LEADS | CANDIDATE_STALLED |
                (e->stage != ELECTION_RUNS ? CANDIDATE_RESIGNS : 0);
     return true;

@@ -35,6 +35,7 @@ unsigned voter_state(const struct mesh *mesh, struct moment now)
            (r->log.is_intact ? 0 : VOTE_BLANK) |
            (disk_hangs(r, now, 1) || mesh->election.stage >= ELECTION_RESIGNS ? VOTE_STALLED : 0) |
            (catch_up_is_under_way(mesh) ? VOTE_FETCHES : 0) |
+           (mesh->election.forgets_bypass ? VOTE_FORGETS : 0) |
            (now.mono_ms - r->started.mono_ms >= ELECTION_REJOIN_MS ? VOTE_MAY_REJOIN : 0);
 }
 

@@ -86,6 +86,15 @@ struct unlogged_stamps {
     uint64_t flushed[STORE_DATABASES]; /* `lasting` at the last flush */
 };
 
+/* What the disk knows of the messages that have bypassed the log: leader/bypass.c. */
+struct bypass_keeper {
+    /* Returns true if the next start finds this position, or none. NULL = there is no disk. */
+    bool (*keep)(void *owner, struct oplog_position at);
+    void *owner;
+    bool has_found; /* this start has found … */
+    struct oplog_position found; /* … this position */
+};
+
 struct replica {
     struct node_config config;
     uint64_t origin; /* of this run; all its writes get it */
@@ -122,6 +131,7 @@ struct replica {
     struct wrong_port wrong_port;
     struct eviction eviction;
     struct unlogged_stamps unlogged;
+    struct bypass_keeper bypass_keeper;
 
     uint64_t memory_refused_mono_ms; /* when max_memory last refused a write; 0 = never */
     uint64_t memory_refused_bytes; /* how much that write would have needed */

@@ -94,7 +94,7 @@ struct disk {
     const char *(*error_text)(struct disk *d, int error);
 
     /* The functions below block. Call them only before the node serves clients, or while the disk
-     * accepts no writes. */
+     * accepts no writes. Only the file of bypass_file.c is also written at other times, which is rare. */
 
     /* Appends the names of all regular files, each padded with NUL to DISK_NAME_BYTES. Skips
      * longer names. */
@@ -108,6 +108,9 @@ struct disk {
 
     /* Reads up to `size` bytes. Returns how many, 0 at the end of the file. */
     int64_t (*read)(struct disk *d, struct disk_file *f, uint64_t offset, uint8_t *at, size_t size);
+
+    /* Creates an empty file if there is none, and syncs nothing. NULL = this disk cannot. */
+    int (*create_now)(struct disk *d, const char *name);
 
     /* Like DISK_SYNC, DISK_REMOVE and DISK_RENAME. */
     int (*sync_now)(struct disk *d, struct disk_file *f);

@@ -14,6 +14,7 @@
  *     set-aside-…                  what a wiped first node has written alone; see set_aside.h
  *     history/                     second names of finished files, for rewinds; see history.c
  *     lock                         locked by the process that uses the directory
+ *     .bypassed                    where a leader has last published beside its log; see bypass_file.c
  *
  * Call storage_recover() until it returns 0. Then call storage_write() and storage_step() every
  * turn, and storage_tick() every tick. Call storage_done() for each request that has ended. */
@@ -66,6 +67,7 @@
 #define STORAGE_REASON_BYTES 384u
 
 #define STORAGE_MEMBERS_NAME "members"
+#define STORAGE_BYPASS_NAME  ".bypassed"
 
 struct history_state;
 struct replica;
@@ -220,6 +222,12 @@ struct storage_sample {
     uint64_t bytes;
 };
 
+/* See bypass_file.c. */
+struct storage_bypass {
+    enum { STORAGE_BYPASS_UNKNOWN, STORAGE_BYPASS_WRITTEN, STORAGE_BYPASS_EMPTY } state;
+    struct oplog_position written;
+};
+
 /* See lost.c. */
 struct storage_lost {
     enum storage_lost_stage stage;
@@ -298,6 +306,7 @@ struct storage {
     struct storage_snapshot snapshot;
     struct disk_request removal;
     struct storage_members members;
+    struct storage_bypass bypass;
     struct storage_lost lost;
     struct storage_history history;
     bool sync_wanted; /* see storage_sync_soon() */

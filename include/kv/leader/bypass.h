@@ -3,6 +3,7 @@
 #ifndef KV_LEADER_BYPASS_H
 #define KV_LEADER_BYPASS_H
 
+#include "kv/base/moment.h"
 #include "kv/data/oplog.h"
 
 struct frame_reader;
@@ -16,6 +17,13 @@ void bypass_note(struct mesh *mesh);
 /* True if all linked nodes would learn of a bypass. An older one could run a guest's PUBLISH again. */
 bool bypass_is_understood(const struct mesh *mesh);
 
+/* False if too many disks have failed to keep a bypass. The leader must then refuse to publish beside its log. */
+bool bypass_can_be_kept(const struct mesh *mesh, struct moment now);
+
+/* Returns the position for the final checkpoint of a connection that has got all that this node has published as the leader.
+ * end: of its log. */
+struct oplog_position bypass_final_position(const struct mesh *mesh, struct oplog_position end);
+
 /* For a leader: true if a message may have bypassed the log at this position, or later. */
 bool bypass_may_follow(const struct mesh *mesh, struct oplog_position at);
 
@@ -23,6 +31,9 @@ bool bypass_may_follow(const struct mesh *mesh, struct oplog_position at);
 
 /* Call it when this node begins to lead, or to stand in. */
 void bypass_begin_term(struct mesh *mesh);
+
+/* Returns the last round that a quorum has confirmed while it has kept the bypasses. */
+uint64_t bypass_kept_round(struct mesh *mesh, struct moment now);
 
 /* Write and read the last field of a request, and of a report. */
 void bypass_put_request(struct link *l);

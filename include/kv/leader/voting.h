@@ -167,8 +167,8 @@ void orders_step(struct mesh *mesh, struct moment now);
 
 /* Commits what a quorum keeps, and notes which round it has confirmed. Returns false if another node must lead. */
 bool leader_step(struct mesh *mesh, struct moment now);
-/* Returns the last round that a quorum has confirmed. */
-uint64_t leader_confirmed_round(const struct mesh *mesh, struct moment now);
+/* Notes the last round that a quorum has confirmed. Returns false if this node must give up its term. */
+bool leader_confirm_rounds(struct mesh *mesh, struct moment now);
 
 /* --- stand_in.c --- */
 

@@ -37,6 +37,7 @@ _Static_assert(1 + MEMBERS_MAX <= UINT8_MAX, "a reach has 8 bits");
 #define VOTE_FETCHES    128u /* it needs a delta */
 #define VOTE_MAY_REJOIN 256u /* it has run for ELECTION_REJOIN_MS */
 #define VOTE_NOT_AHEAD  512u /* it keeps no change that the candidate has not merged */
+#define VOTE_FORGETS    1024u /* after a start, it could deny a bypass that it knows now */
 
 /* A forgotten node that has started again votes after this time. A pod that is about to be deleted does not get so old. */
 #define ELECTION_REJOIN_MS 30000u
@@ -201,6 +202,9 @@ struct election {
     struct oplog_position
         bypassed; /* the latest end of a log beside which a leader has published */
     bool knows_bypasses; /* also those from before its start: leader/bypass.c */
+    bool forgets_bypass; /* for VOTE_FORGETS */
+    uint64_t
+        bypass_round; /* the first one after this leader's last bypass; 0 = a quorum keeps that */
     enum election_mode mode;
     uint16_t expect; /* for this node's profile, like the order */
     struct operator_order order; /* of a client of this node, while it runs */

@@ -2,6 +2,7 @@
 #include "route_internal.h"
 
 #include "kv/base/check.h"
+#include "kv/leader/bypass.h"
 
 struct oplog_position checkpoints_position(const struct clients *clients)
 {
@@ -51,7 +52,8 @@ void checkpoints_make(struct route *r, bool is_final)
     news->point = r->told = (struct checkpoint){
         .input = checkpoints_input(r),
         .output = r->output + buffer_size(&s->out),
-        .position = is_final ? s->clients->routes_position : checkpoints_position(s->clients),
+        .position = is_final ? bypass_final_position(s->clients->mesh, s->clients->routes_position)
+                             : checkpoints_position(s->clients),
         .state = session_state_number(s),
         .obstacle = checkpoints_obstacle(r),
         .is_final = is_final};

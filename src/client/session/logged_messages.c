@@ -27,22 +27,34 @@ static void note_publisher(struct session *publisher)
         route_owe_receipt(publisher);
 }
 
+/* A stand-in has no log, so logged_messages_add() does not see its messages. */
+static bool admit_bypass(struct command_call *call)
+{
+    struct mesh *mesh = call->clients->mesh;
+    bool is_of_guest = call->replica->request.author != 0;
+    if ((!is_of_guest || bypass_is_understood(mesh)) && bypass_can_be_kept(mesh, call->now)) {
+        if (mesh->election.stands_in)
+            bypass_note(mesh);
+        return true;
+    }
+    if (mesh->clock_disagrees)
+        command_refuse_over_clock(call);
+    else if (!command_refuse_unwritable(call))
+        reply_coded_error(call->reply, "MISCONF", "the log takes no writes; try again");
+    return false;
+}
+
 bool logged_messages_admit(struct command_call *call)
 {
     struct replica *r = call->replica;
     struct session *caller = call->session->caller;
-    if (!call->session->of_leader_port || r->request.author == 0 ||
+    if (!call->session->of_leader_port ||
         (!r->request.logged && !call->clients->mesh->election.stands_in))
         return true;
-    if (!can_extend_log(call->clients) || !r->request.logged) {
-        if (bypass_is_understood(call->clients->mesh))
-            return true;
-        if (call->clients->mesh->clock_disagrees)
-            command_refuse_over_clock(call);
-        else if (!command_refuse_unwritable(call))
-            reply_coded_error(call->reply, "MISCONF", "the log takes no writes; try again");
-        return false;
-    }
+    if (!can_extend_log(call->clients) || !r->request.logged)
+        return admit_bypass(call);
+    if (r->request.author == 0)
+        return true;
     if (replica_extend_entry(r, call->now) != 0) {
         reply_error(call->reply, "out of memory");
         return false;

@@ -114,6 +114,13 @@ static int sync_now(struct disk *d, struct disk_file *f)
 
 /* --- the directory ------------------------------------------------------------------------- */
 
+static int create_now(struct disk *d, const char *name)
+{
+    int fd = openat(of(d)->directory, name, O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW,
+                    DIRECTORY_FILE_MODE);
+    return fd < 0 ? -errno : directory_outcome(close(fd));
+}
+
 static int remove_now(struct disk *d, const char *name)
 {
     struct file_disk *disk = of(d);
@@ -351,6 +358,7 @@ int file_disk_open(struct file_disk *d, const char *path, enum file_disk_mode mo
                             .open = file_disk_open_file,
                             .read = read_some,
                             .sync_now = sync_now,
+                            .create_now = create_now,
                             .remove_now = remove_now,
                             .rename_now = rename_now};
     int error = directory_open(d, reason);
