@@ -4,6 +4,7 @@
 #include "checker.h"
 #include "keeping.h"
 #include "leader.h"
+#include "parts.h"
 
 #include "kv/base/check.h"
 #include "kv/base/hash.h"
@@ -33,6 +34,8 @@ void disk_open(struct sim *s, struct sim_node *n)
                                         .snapshot_percent = 200,
                                         .snapshot_step_bytes = 1, /* a record a turn */
                                         .expects_peers = true};
+    if (s->plan.parts == PARTS_FAILOVER) /* no other mode looks at bypasses */
+        d->memory.disk.create_now = memory_disk_create_now;
     d->memory.dials.latency_ms = 5u << 3 * draw(s, 3);
 }
 

@@ -98,19 +98,81 @@ static bool no_disk_is_blocked(struct sim *s)
     return true;
 }
 
-/* Rule 13: the disks of the followers take no writes, and the gateways miss what is published meanwhile. The next leader learns
- * that from the last one; from a voter; or from no node, because all have started again. */
+/* ms: for how long. */
+static void fill_disks_of_followers(struct sim *s, struct sim_node *leader, uint32_t ms)
+{
+    s->leader->watched = leader;
+    for (uint32_t i = 1; i < s->size; i++)
+        disk_refuse_writes(s, after(s, leader, i), ms);
+    leader_ask(s, leader, "SET value #");
+    if (!callers_await(s, watched_is_stalled, REPLY_MS))
+        sim_fail(s, 54, "%s does not notice the full disks", leader->name);
+    callers_pass(s, 800);
+}
+
+/* The followers get room only while they are down, so no leader tells them of the bypass again. */
+static void restart_all_with_room(struct sim *s, struct sim_node *leader)
+{
+    for (uint32_t i = 1; i < s->size; i++)
+        operator_restart(s, after(s, leader, i), MEMORY_KILL, 300);
+    kill_leader(s, leader, 3000);
+}
+
+static void keep_only_listener_of_gateway(struct sim *s)
+{
+    let_close(s, NULL);
+    if (dialogues_of(s)->seats[ALL_SEATS - 1] != NULL && !leader_has_old_node(s))
+        dialogues_of(s)->seats[ALL_SEATS - 1]->must_stay = true;
+}
+
+/* No disk was full, and the voters still know that after a start. */
+static void restart_beside_listener(struct sim *s, bool also_leader)
+{
+    struct sim_node *leader = gather_listeners(s);
+    keep_only_listener_of_gateway(s);
+    restart_followers(s, leader);
+    if (also_leader)
+        kill_leader(s, leader, 0);
+    callers_pass(s, 3000);
+    finish(s);
+}
+
+/* The listener has got the message when the leader makes way for the first nodes with room. */
+static void make_way_after_bypass(struct sim *s)
+{
+    struct sim_node *leader = gather_listeners(s);
+    keep_only_listener_of_gateway(s);
+    fill_disks_of_followers(s, leader, 1500);
+    disk_refuse_writes(s, leader, 4000);
+    ask_seat(s, GATEWAY_SEAT, ASK_PUBLISH);
+    await_successor(s, leader);
+    callers_pass(s, 4000);
+    finish(s);
+}
+
+/* The followers can neither note the bypass nor forget that there was none, so the message must not leave. */
+static void publish_on_broken_disks(struct sim *s)
+{
+    struct sim_node *leader = gather_listeners(s);
+    let_close(s, NULL);
+    fill_disks_of_followers(s, leader, 1000);
+    for (uint32_t i = 1; i < s->size; i++)
+        after(s, leader, i)->disk.memory.dials.is_read_only = true;
+    deafen_gateways(s, leader);
+    ask_seat(s, leader->index * SEATS, ASK_PUBLISH);
+    callers_pass(s, 100);
+    restart_all_with_room(s, leader);
+    callers_pass(s, 3000);
+    finish(s);
+}
+
+/* Rule 14: the disks of the followers take no writes, and the gateways miss what is published meanwhile. The next leader learns
+ * that from the last one; from a voter; or from no node, because the voters have started again. */
 static void tell_bypass(struct sim *s, struct sim_node *leader)
 {
     for (uint32_t round = 0; round < 3; round++) {
         leader = gather_listeners(s);
-        s->leader->watched = leader;
-        for (uint32_t i = 1; i < s->size; i++)
-            disk_refuse_writes(s, after(s, leader, i), 1000);
-        leader_ask(s, leader, "SET value #");
-        if (!callers_await(s, watched_is_stalled, REPLY_MS))
-            sim_fail(s, 54, "%s does not notice the full disks", leader->name);
-        callers_pass(s, 800);
+        fill_disks_of_followers(s, leader, 1000);
         let_close(s, NULL);
         deafen_gateways(s, leader);
         s->blocked[leader->index][heir_of(s, leader)->index] = round == 1;
@@ -119,13 +181,19 @@ static void tell_bypass(struct sim *s, struct sim_node *leader)
         if (!s->leader->excused &&
             dialogues_of(s)->messages[dialogues_of(s)->message_count - 1].known_beat == 0)
             sim_fail(s, 54, "%s delivers no message while the disks are full", leader->name);
-        (void)callers_await(s, no_disk_is_blocked, 2000);
-        if (round == 2)
-            restart_followers(s, leader);
-        kill_leader(s, leader, round == 2 ? 0 : 3000);
+        if (round == 2) {
+            restart_all_with_room(s, leader);
+        } else {
+            (void)callers_await(s, no_disk_is_blocked, 2000);
+            kill_leader(s, leader, 3000);
+        }
         callers_pass(s, 3000);
         finish(s);
     }
+    restart_beside_listener(s, false);
+    restart_beside_listener(s, true);
+    make_way_after_bypass(s);
+    publish_on_broken_disks(s);
 }
 
 /* Rules 5 and 11: the reply to ACL SETUSER is lost; or the command itself is. */

@@ -216,7 +216,8 @@ static int disk_truncate(struct disk *disk, struct disk_file *handle, uint64_t s
 {
     struct memory_disk *d = memory_of(disk);
     step(d);
-    if (happens(d, d->dials.write_error_one_in))
+    bool is_hidden = file_of(d, handle)->name[0] == '.';
+    if (is_hidden ? d->dials.is_read_only : happens(d, d->dials.write_error_one_in))
         return -EIO;
     change_size(file_of(d, handle), size);
     return 0;
@@ -356,6 +357,13 @@ static int create_file(struct memory_disk *d, const char *name, uint64_t bytes,
     if (bytes > 0)
         change_size(*created, bytes);
     return 0;
+}
+
+int memory_disk_create_now(struct disk *disk, const char *name)
+{
+    struct memory_file *f;
+    int error = create_file(memory_of(disk), name, 0, &f);
+    return error == -EEXIST ? 0 : error;
 }
 
 static int look(const struct memory_disk *d, struct disk_request *r)

@@ -66,6 +66,7 @@ struct memory_dials {
     uint64_t other_bytes; /* that other programs use, beyond the capacity */
     uint32_t short_one_in; /* writes take less than was given */
     uint32_t write_error_one_in; /* EIO */
+    bool is_read_only; /* with write errors: even a hidden file cannot be cut, as it can on a full disk */
     uint32_t read_error_one_in;
     uint32_t request_error_one_in; /* of creations, publications, renames and removals */
     int claim_error; /* of every claim; 0 = they succeed */
@@ -112,6 +113,9 @@ enum memory_crash {
 
 /* d: the caller's memory. Empty. */
 void memory_disk_init(struct memory_disk *d, uint64_t seed);
+
+/* For disk.create_now, which memory_disk_init() leaves NULL. */
+int memory_disk_create_now(struct disk *disk, const char *name);
 
 /* Every handle must have been closed. */
 void memory_disk_close(struct memory_disk *d);

@@ -84,7 +84,7 @@ static void prepare_keys(struct sim *s, struct watchers *w)
     await_replies(s);
 }
 
-/* Keys can share their bound with one that the local ports write. */
+/* Keys can share their bound with one that the local ports delete, or write in other ways than by a SET without an expiry. */
 static bool seems_written_locally(const struct watchers *w, uint32_t seat)
 {
     char key[16];
@@ -233,6 +233,24 @@ static void exec_unheard(struct sim *s)
     finish(s);
 }
 
+/* A local port sets enough other keys to reach many groups of replica_unlogged_stamp(). */
+static void change_others_outside_log(struct sim *s)
+{
+    char text[COMMANDS_BYTES];
+    struct watchers w;
+    prepare_keys(s, &w);
+    watch_keys(s, &w);
+    for (uint32_t key = 0; key < UNLOGGED_GROUPS / 2;) {
+        int size = snprintf(text, sizeof text, "MULTI;SELECT 3");
+        for (uint32_t i = 0; i < 8; i++)
+            size += snprintf(text + size, 32, ";SET far%u 1", key++);
+        snprintf(text + size, 32, ";SELECT 0;EXEC");
+        (void)requests_ask(s, after(s, w.leader, 1), text);
+    }
+    crash(s, w.leader);
+    end_watches(s, &w, false);
+}
+
 static void tell_watches(struct sim *s, struct sim_node *leader)
 {
     (void)leader;
@@ -241,6 +259,7 @@ static void tell_watches(struct sim *s, struct sim_node *leader)
     change_in_vain(s);
     change_meanwhile(s);
     exec_unheard(s);
+    change_others_outside_log(s);
 }
 
 static void tell_watches_in_chain(struct sim *s, struct sim_node *leader)
@@ -283,6 +302,32 @@ static void change_forgotten(struct sim *s)
     end_watches(s, &w, true);
 }
 
+static void play_case(struct watchers *w, const struct watch_case *c)
+{
+    for (uint32_t seat = 0; seat < ALL_SEATS; seat++)
+        w->cases[seat] = c;
+}
+
+/* A local port creates the keys, and the log has only their removal. The muted entrances hear of neither. */
+static void undo_in_log(struct sim *s, uint32_t database, const char *removal)
+{
+    struct watchers w;
+    struct watch_case c = {database, "", "SET # 1", ABORTS};
+    prepare_keys(s, &w);
+    play_case(&w, &c);
+    watch_keys(s, &w);
+    let_close(s, NULL);
+    mute(s, w.leader, after(s, w.leader, 1));
+    change_keys_at_local_port(s, &w, after(s, w.leader, 2));
+    callers_pass(s, REPLY_MS / 2);
+    c.change = removal;
+    change_keys(s, &w, first_at(s, w.leader));
+    callers_pass(s, REPLY_MS / 2);
+    kill_leader(s, w.leader, 3000);
+    await_successor(s, w.leader);
+    end_watches(s, &w, true);
+}
+
 static void tell_watches_in_doubt(struct sim *s, struct sim_node *leader)
 {
     (void)leader;
@@ -290,6 +335,8 @@ static void tell_watches_in_doubt(struct sim *s, struct sim_node *leader)
         change_outside_log(s);
         change_forgotten(s);
     }
+    undo_in_log(s, 9, "DEL #");
+    undo_in_log(s, 10, "FLUSHDB");
 }
 
 static const struct operator_story STORIES[] = {

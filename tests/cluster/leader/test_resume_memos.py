@@ -29,13 +29,17 @@ def test_replies_and_messages_stay_out_of_the_journal(kv):
         assert b"the last write" in written and b"only read or published" not in written
 
 
-def test_guests_publish_while_disks_are_full(kv, tmp_path):
+def start_with_faults(kv, tmp_path):
     nodes = prepare_nodes(kv, **PATIENT)
     faults = {node.name: Faults(tmp_path / f"{node.name}.faults") for node in nodes}
     for node in nodes:
         node.env = faults[node.name].environment()
     leader = wait_voters([node.start() for node in nodes])
-    rest = [node for node in nodes if node is not leader]
+    return leader, [node for node in nodes if node is not leader], faults
+
+
+def test_guests_publish_while_disks_are_full(kv, tmp_path):
+    leader, rest, faults = start_with_faults(kv, tmp_path)
     with connect(rest[0]) as listener, connect(rest[1]) as publisher, connect(leader) as writer:
         listener.value("SUBSCRIBE", "news")
         assert publisher.value("PING") == b"PONG"
@@ -53,6 +57,40 @@ def test_guests_publish_while_disks_are_full(kv, tmp_path):
             faults[node.name].set()
         assert listener.rest() == b"", "no log shows whether it has got all messages"
     assert resume_counts(rest[:1]).get("message") == 1
+
+
+def test_a_subscriber_that_has_got_all_messages_outlives_full_disks(kv, tmp_path):
+    leader, rest, faults = start_with_faults(kv, tmp_path)
+    with connect(rest[0]) as listener, connect(leader) as writer:
+        listener.value("SUBSCRIBE", "news")
+        for node in rest:
+            faults[node.name].set("pwrite ENOSPC")
+        writer.send(encode(["SET", "never", "answered"]))
+        assert writer.rest() == b""
+        assert ask(leader, "PUBLISH", "news", "first") == 1
+        assert listener.reply().plain()[2] == b"first"
+
+        for node in rest:
+            faults[node.name].set()
+        for node in rest:
+            node.wait_log("writable again")
+        eventually(lambda: ask(leader, "FAILOVER") == b"OK", 30, "the leader hands over")
+        eventually(lambda: wait_leader(rest) is not leader, 30, "another node leads")
+        assert listener.value("PING") == [b"pong", b""]
+
+
+def test_an_idle_subscriber_outlives_a_restart_of_the_followers(kv):
+    cluster = start_cluster(kv, leader_timeout="1m")
+    wait_voters(cluster)
+    rest, gateway = followers(cluster), start_gateway(kv, cluster)
+    with gateway.client() as listener:
+        listener.value("SUBSCRIBE", "news")
+        for node in rest:
+            node.kill()
+        for node in rest:
+            node.start()
+        wait_voters(cluster)
+        assert listener.value("PING") == [b"pong", b""]
 
 
 def counts(conn):
