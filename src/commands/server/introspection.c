@@ -180,6 +180,19 @@ static void reply_all(struct command_call *call)
     }
 }
 
+/* Also finds a subcommand, by a name such as "config|get". */
+static const struct command *find_by_full_name(const struct command_call *call, struct bytes name)
+{
+    const uint8_t *bar = name.size == 0 ? NULL : memchr(name.data, '|', name.size);
+    if (bar == NULL)
+        return find_offered(call, name);
+    size_t size = (size_t)(bar - name.data);
+    const struct bytes words[] = {bytes_of(name.data, size), bytes_after(name, size + 1)};
+    const struct command *c = find_offered(call, words[0]);
+    const struct command *row = c == NULL ? NULL : command_row(c, words, 2);
+    return row != c && command_is_offered(call, row) ? row : NULL;
+}
+
 static void cmd_command_info(struct command_call *call)
 {
     if (call->word_count == 2) {
@@ -188,7 +201,7 @@ static void cmd_command_info(struct command_call *call)
     }
     reply_list(call->reply, call->word_count - 2);
     for (size_t i = 2; i < call->word_count; i++) {
-        const struct command *c = find_offered(call, call->words[i]);
+        const struct command *c = find_by_full_name(call, call->words[i]);
         if (c != NULL)
             reply_command(call->reply, c);
         else

@@ -872,6 +872,9 @@ def test_command_list_names_subcommands(kv, redis):
                 sorted(theirs.value("COMMAND", "LIST", "FILTERBY", *words))
         assert sorted(ours.value("COMMAND", "LIST")) == \
             sorted(row[0] for command in ours.value("COMMAND") for row in (command, *command[9]))
+        names = "config|get", "OBJECT|Freq", "config|", "config|frob", "get|x", "frob|get", "config|get|x", "|", ""
+        assert [row and row[:2] for row in ours.value("COMMAND", "INFO", *names)] == \
+            [row and row[:2] for row in theirs.value("COMMAND", "INFO", *names)]
 
 
 def test_slow_commands_are_listed_as_redis_lists_them(kv, redis):
