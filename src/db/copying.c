@@ -1,6 +1,7 @@
 /* Copies keys for RENAME, COPY, MOVE and SWAPDB. */
 #include "key_record.h"
 #include "kv/base/check.h"
+#include "kv/client/large.h"
 #include "kv/db/keyspace.h"
 
 #include <errno.h>
@@ -163,8 +164,9 @@ bool db_copy(struct command_call *call, const struct db_key *key, const struct d
         return (to->moves ||
                 db_string_admits(call, to->name, key->inside.value.size, key->expires_ms)) &&
                copy_value(call, key, to);
-    return (to->moves ||
-            db_admits_memory(call, to->name, db_memory_bytes(call, key), key->expires_ms)) &&
+    uint64_t bytes = db_memory_bytes(call, key);
+    return large_admits_rewrite(call, bytes) &&
+           (to->moves || db_admits_memory(call, to->name, bytes, key->expires_ms)) &&
            copy_parts(call, key->name, to);
 }
 

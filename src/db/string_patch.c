@@ -191,11 +191,12 @@ static bool admits_pieces(const struct db_patch *c)
 /* Each piece is a record of its own, and the pieces that it replaces are kept for undo_pieces(). */
 static bool admits_many_pieces(const struct db_patch *c)
 {
+    uint64_t bytes = c->pieces * piece_record_bytes(c);
     if (c->pieces * PIECE_BYTES <= LARGE_VALUE_BYTES)
-        return true;
+        return large_admits_patch(c->call, c->size, bytes);
     uint64_t has_bytes = c->key.type == DB_NONE ? 0 : db_memory_bytes(c->call, &c->key);
     return large_admits_data(c->call, has_bytes + c->added_bytes) &&
-           large_admits_rewrite(c->call, c->pieces * piece_record_bytes(c));
+           large_admits_rewrite(c->call, bytes);
 }
 
 bool db_patch_begin(struct db_patch *c)

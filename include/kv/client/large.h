@@ -35,6 +35,9 @@ bool large_admits_write(struct command_call *call, uint64_t value_bytes);
 /* The same for a value that is in the store, and is first copied from there. */
 bool large_admits_rewrite(struct command_call *call, uint64_t value_bytes);
 
+/* The same for a change within a large string, which can fill the memory step by step. */
+bool large_admits_patch(struct command_call *call, uint64_t string_bytes, uint64_t patch_bytes);
+
 /* Checks that --max-memory of all nodes can hold a new value in the call's first key. Otherwise they would evict all other keys, and
  * still be over the limit. Admits anything within a transaction or script: half of it would be worse. */
 bool large_admits_data(struct command_call *call, uint64_t value_bytes);

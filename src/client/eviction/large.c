@@ -17,6 +17,9 @@
 /* Beside the request: the store, and the journal. Without a disk, the second copy is that of a reply or a backup. */
 #define LARGE_COPIES 2u
 
+/* For a smaller change of a string, asking the kernel would be much of the cost. */
+#define LARGE_PATCH_BYTES (64u << 10)
+
 /* The copy of an argument in Lua. */
 #define LARGE_SCRIPT_COPIES 1u
 
@@ -78,15 +81,19 @@ static unsigned large_copies_of_write(const struct command_call *call)
            (call->session->of_leader_port ? 1 : mesh_linked_count(call->clients->mesh));
 }
 
-static bool large_admits_everywhere(struct command_call *call, uint64_t value_bytes,
-                                    unsigned more_copies)
+static bool large_ask_everywhere(struct command_call *call, uint64_t value_bytes,
+                                 unsigned more_copies)
 {
-    if (value_bytes <= LARGE_VALUE_BYTES)
-        return true;
     uint64_t wanted = (large_copies_of_write(call) + more_copies) * value_bytes;
     return large_fits_limit(call->clients, wanted,
                             large_lowest_process_limit(call->clients->mesh)) ||
            large_refuse(call, value_bytes, wanted);
+}
+
+static bool large_admits_everywhere(struct command_call *call, uint64_t value_bytes,
+                                    unsigned more_copies)
+{
+    return value_bytes <= LARGE_VALUE_BYTES || large_ask_everywhere(call, value_bytes, more_copies);
 }
 
 bool large_admits_write(struct command_call *call, uint64_t value_bytes)
@@ -97,6 +104,13 @@ bool large_admits_write(struct command_call *call, uint64_t value_bytes)
 bool large_admits_rewrite(struct command_call *call, uint64_t value_bytes)
 {
     return large_admits_everywhere(call, value_bytes, 1);
+}
+
+bool large_admits_patch(struct command_call *call, uint64_t string_bytes, uint64_t patch_bytes)
+{
+    if (string_bytes <= LARGE_VALUE_BYTES || patch_bytes <= LARGE_PATCH_BYTES)
+        return true;
+    return large_ask_everywhere(call, patch_bytes, 1);
 }
 
 /* --- the data -------------------------------------------------------------------------------- */
