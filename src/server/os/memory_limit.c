@@ -12,6 +12,12 @@
 #include <unistd.h>
 #include <uv.h>
 
+/* The watchdog and the four threads of libuv start when they are first needed. */
+#define MEMORY_LATER_STACKS_BYTES (5 * (UINT64_C(8) << 20))
+
+/* A buffer that doubles maps more than it fills: of six copies' addresses, five get pages. */
+#define MEMORY_UNFILLED_PART 6
+
 static const struct {
     const char *controllers; /* as /proc/self/cgroup names them, between colons */
     const char *root, *file;
@@ -56,13 +62,49 @@ static uint64_t memory_limit_of_group(char *line)
     return least;
 }
 
+/* Both are 0 on error. */
+struct memory_use {
+    uint64_t mapped_bytes, resident_bytes;
+};
+
+static struct memory_use memory_read_use(void)
+{
+    char text[64] = "", *rest = text;
+    struct memory_use use = {0};
+    FILE *file = fopen("/proc/self/statm", "re");
+    if (file == NULL)
+        return use;
+    if (fgets(text, sizeof text, file) != NULL) {
+        uint64_t page_bytes = (uint64_t)sysconf(_SC_PAGESIZE);
+        use.mapped_bytes = strtoull(text, &rest, 10) * page_bytes;
+        use.resident_bytes = strtoull(rest, NULL, 10) * page_bytes;
+    }
+    (void)fclose(file);
+    return use;
+}
+
+uint64_t memory_resident_bytes(void)
+{
+    return memory_read_use().resident_bytes;
+}
+
+/* ulimit -v also counts what is mapped but not resident, such as most of the stacks and libraries. */
+static uint64_t memory_limit_of_addresses(void)
+{
+    struct rlimit addresses;
+    if (getrlimit(RLIMIT_AS, &addresses) != 0 || addresses.rlim_cur == RLIM_INFINITY)
+        return UINT64_MAX;
+    struct memory_use use = memory_read_use();
+    uint64_t taken = memory_lower(use.mapped_bytes + MEMORY_LATER_STACKS_BYTES, addresses.rlim_cur);
+    uint64_t left = addresses.rlim_cur - taken;
+    return use.resident_bytes + left - left / MEMORY_UNFILLED_PART;
+}
+
 uint64_t memory_limit_bytes(void)
 {
     char line[PATH_MAX];
-    struct rlimit addresses;
     uint64_t least = uv_get_total_memory() != 0 ? uv_get_total_memory() : UINT64_MAX;
-    if (getrlimit(RLIMIT_AS, &addresses) == 0)
-        least = memory_lower(least, addresses.rlim_cur);
+    least = memory_lower(least, memory_limit_of_addresses());
     FILE *groups = fopen("/proc/self/cgroup", "re");
     if (groups == NULL)
         return least;
@@ -70,18 +112,6 @@ uint64_t memory_limit_bytes(void)
         least = memory_lower(least, memory_limit_of_group(line));
     (void)fclose(groups);
     return least;
-}
-
-uint64_t memory_resident_bytes(void)
-{
-    char text[64] = "", *resident = text;
-    FILE *file = fopen("/proc/self/statm", "re");
-    if (file == NULL)
-        return 0;
-    if (fgets(text, sizeof text, file) != NULL)
-        resident += strcspn(text, " ");
-    (void)fclose(file);
-    return strtoull(resident, NULL, 10) * (uint64_t)sysconf(_SC_PAGESIZE);
 }
 
 /* The mapping gets no pages. It fails under ulimit, and if the kernel does not overcommit. */

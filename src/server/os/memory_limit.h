@@ -5,7 +5,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Returns the least of: the machine's memory, the limits of the process' cgroup and its parents, and ulimit -v. */
+/* Returns the most resident memory that the machine, the process' cgroup and its parents, and ulimit -v allow. */
 uint64_t memory_limit_bytes(void);
 
 /* Returns 0 on error. */

@@ -49,6 +49,11 @@ def container(mib, version=2):
     return {"prefix": ["unshare", "-m", "sh", "-c", f'({mounts}) && exec "$@"', "sh"], "binary": PLAIN_BINARY}
 
 
+def ulimit(mib):
+    """Options of a node that starts under ulimit -v."""
+    return {"prefix": ["prlimit", f"--as={mib * MIB}"], "binary": PLAIN_BINARY}
+
+
 def peak_mib(node):
     return int(re.findall(r"VmHWM:\s*(\d+)", Path(f"/proc/{node.pid}/status").read_text())[0]) // 1024
 
@@ -184,6 +189,40 @@ def test_a_value_that_a_follower_cannot_hold_gets_oom(kv):
         assert conn.value("SET", "k", LARGE) == b"OK"
     eventually(lambda: nodes[2].cmd("STRLEN", "k") == str(len(LARGE)), 30, "the follower has the value")
     assert peak_mib(nodes[2]) < 160
+
+
+def test_a_peer_under_ulimit_gets_each_value_that_was_accepted(kv):
+    writer = kv.node(max_value="512MiB", data_dir=kv.directory / "writer", binary=PLAIN_BINARY)
+    peer = kv.node(data_dir=kv.directory / "peer", peers=f"{writer.host}:{writer.port}", **ulimit(320))
+    peer.cmd("SET", "other", "1")  # follows the news of the limit
+    eventually(lambda: writer.cmd("GET", "other") == "1", 15, "the write has arrived")
+    with client(writer) as conn:
+        count = 1
+        while not is_oom(conn.ask("SET", count, b"v" * (20 * MIB))):
+            count += 1
+            eventually(lambda: peer.cmd("COUNT") == str(count), 30, "the peer has the value")
+    assert count > 1 and "out of memory" not in peer.log()
+
+
+def test_a_collection_that_cannot_be_copied_leaves_the_destination(kv):
+    node = kv.node(max_value="512MiB", data_dir=kv.directory / "data", **container(200))
+    with client(node) as conn:
+        conn.value("RPUSH", "to", "precious")
+        for _ in range(60):
+            conn.value("RPUSH", "from", b"v" * MIB)
+        for words in ["RENAME", "from", "to"], ["COPY", "from", "to", "REPLACE"], ["MOVE", "from", 1]:
+            assert is_oom(conn.ask(*words)), words[0]
+        assert conn.value("LRANGE", "to", 0, -1) == [b"precious"] and conn.value("LLEN", "from") == 60
+
+
+@pytest.mark.parametrize("command", ["APPEND", "SETRANGE"])
+def test_a_string_that_outgrows_the_process_gets_no_half_of_a_change(kv, command):
+    node = kv.node(max_value="512MiB", data_dir=kv.directory / "data", **ulimit(250))
+    with client(node) as conn:
+        size, more = 0, b"v" * (4 * MIB)
+        while (reply := conn.ask(command, "k", *([size] if command == "SETRANGE" else []), more)).raw[:1] == b":":
+            size += len(more)
+        assert is_oom(reply) and conn.value("STRLEN", "k") == size > len(LARGE)
 
 
 # --- time
