@@ -66,7 +66,7 @@ struct memory_dials {
     uint64_t other_bytes; /* that other programs use, beyond the capacity */
     uint32_t short_one_in; /* writes take less than was given */
     uint32_t write_error_one_in; /* EIO */
-    bool is_read_only; /* with write errors: even a hidden file cannot be cut, as it can on a full disk */
+    bool is_read_only; /* with write errors: not even a hidden file can be cut */
     uint32_t read_error_one_in;
     uint32_t request_error_one_in; /* of creations, publications, renames and removals */
     int claim_error; /* of every claim; 0 = they succeed */

@@ -14,9 +14,9 @@ from resumetest import resume_counts
 from sentineltest import PATIENT
 
 # The reason, and commands of which each is answered.
-STATES = [("transaction", "MULTI; INCR n; CONFIG RESETSTAT"), ("observer", "CLIENT TRACKING ON"), ("observer", "MONITOR"),
-          ("message", "SET due v EX 3600; SUBSCRIBE __keyevent@0__:expired"), ("state", "TRANSFER STATUS"),
-          ("state", "CLIENT PAUSE 600000 WRITE")]
+STATES = [("transaction", "MULTI; INCR n; CONFIG RESETSTAT"), ("observer", "CLIENT TRACKING ON"),
+          ("observer", "MONITOR"), ("message", "SET due v EX 3600; SUBSCRIBE __keyevent@0__:expired"),
+          ("state", "TRANSFER STATUS"), ("state", "CLIENT PAUSE 600000 WRITE")]
 
 
 @pytest.fixture
