@@ -257,7 +257,7 @@ static void end_run(struct sim *s)
             operator_add(s, n);
     }
     faults_end(s);
-    operator_tidy(s);
+    operator_tidy_patiently(s);
     for (uint32_t i = 0; i < s->size * CALLERS_MAX; i++)
         s->leader->nodes[i / CALLERS_MAX].callers[i % CALLERS_MAX].answered_ms = 0;
     if (!callers_await(s, all_are_served, RECOVER_MS))

@@ -411,8 +411,10 @@ void operator_copy(struct sim *s, struct sim_node *n, const struct sim_node *of)
 /* The node and its disk are gone, and the others are not told. */
 void operator_destroy(struct sim *s, struct sim_node *n);
 void operator_upgrade(struct sim *s, struct sim_node *n);
-/* Forgets the names that are gone, and lowers a --bootstrap-expect that keeps the cluster waiting. */
-void operator_tidy(struct sim *s);
+/* Forgets the names that are gone, and lowers a --bootstrap-expect that keeps the cluster waiting. Returns false if the operator
+ * has given up. */
+bool operator_tidy(struct sim *s);
+void operator_tidy_patiently(struct sim *s);
 
 /* operator_chance.c */
 void operator_act(struct sim *s);

@@ -192,7 +192,7 @@ static bool tidy_node(struct sim *s, struct sim_node *n)
     return true;
 }
 
-void operator_tidy(struct sim *s)
+bool operator_tidy(struct sim *s)
 {
     bool has_work = true;
     for (uint32_t round = 0; round < MEND_ROUNDS && has_work; round++) {
@@ -201,4 +201,14 @@ void operator_tidy(struct sim *s)
         for (uint32_t i = 0; i < s->size; i++)
             has_work = tidy_node(s, &s->nodes[i]) || has_work;
     }
+    return !has_work;
+}
+
+/* A node answers FORGET with "try again" until an earlier order has timed out, which can take longer than all rounds. */
+void operator_tidy_patiently(struct sim *s)
+{
+    if (operator_tidy(s))
+        return;
+    callers_pass(s, ORDER_TIMEOUTS * s->leader->timeout_ms);
+    operator_tidy(s);
 }
