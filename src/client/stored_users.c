@@ -5,6 +5,7 @@
 #include "kv/data/replica.h"
 #include "kv/leader/election.h"
 #include "kv/leader/voting.h"
+#include "kv/peer/link.h"
 #include "kv/peer/mesh.h"
 #include "kv/peer/versions.h"
 
@@ -120,6 +121,7 @@ void stored_users_update(struct clients *clients)
         /* The journal notes the commit at once. Otherwise a crash would bring the old users back. */
         if (!bytes_equal(buffer_bytes(&table), buffer_bytes(&s->table)))
             r->outbox.patient_records = 0;
+        s->is_late = s->is_late && rec.origin != r->log.term && rec.origin != r->origin;
         is_short = !adopt_table(clients, &table);
     }
     buffer_close(&table);
@@ -170,9 +172,17 @@ static void join_pages(struct clients *clients, struct moment now)
     buffer_close(&table);
 }
 
+static bool may_have_missed_users(const struct mesh *mesh)
+{
+    if (mesh->delta_source != NULL)
+        return !mesh->delta_source->delta_in.scrub;
+    return mesh->replica->has_peers && mesh_linked_count(mesh) == 0;
+}
+
 void stored_users_turn(struct clients *clients, struct moment now)
 {
-    const struct stored_users *s = &clients->stored;
+    struct stored_users *s = &clients->stored;
+    s->is_late = may_have_missed_users(clients->mesh);
     if (s->replaced.notes_are_due)
         replaced_users_write_notes(clients, now);
     if ((s->form == ACL_TORN && clients->mesh->delta_source == NULL) ||

@@ -13,6 +13,11 @@ enum user_change {
     STORED_USERS_ARRIVE /* they are older than the logins */
 };
 
+static enum user_change change_of_table(const struct clients *clients)
+{
+    return clients->stored.is_late ? STORED_USERS_ARRIVE : STORED_USERS_CHANGE;
+}
+
 /* Returns the user as whom the session's login still counts, or NULL. Updates the index of its password. */
 static const struct user *renew_login(struct session *s, const struct users *users,
                                       enum user_change change)
@@ -152,7 +157,7 @@ bool access_follow_table(struct clients *clients, const struct bytes *before)
     bool is_noted =
         settle_replaced(clients, before != NULL ? *before : buffer_bytes(&clients->stored.table));
     continue_sessions(clients, users->cluster,
-                      before != NULL ? STORED_USERS_CHANGE : STORED_USERS_ARRIVE);
+                      before != NULL ? change_of_table(clients) : STORED_USERS_ARRIVE);
     /* One warning stands for all hidden users. */
     const struct user *hidden =
         find_twin(&users->of_files, &(struct user_table){0}, &users->stored);
@@ -194,7 +199,7 @@ bool access_store(struct clients *clients, struct user *u)
     if (!user_table_add(&clients->users.stored, u))
         return false;
     if (old != NULL)
-        continue_sessions(clients, clients->users.cluster, STORED_USERS_CHANGE);
+        continue_sessions(clients, clients->users.cluster, change_of_table(clients));
     user_free(old);
     return true;
 }

@@ -177,6 +177,7 @@ struct users_node {
     uint32_t floor; /* the node has this change, or a later one */
     bool has_guest;
     struct session guest; /* stays logged in on the local port */
+    bool guest_has_lagged; /* the node has had to catch up since the login */
     uint32_t guest_name, guest_since;
 };
 

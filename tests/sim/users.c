@@ -158,21 +158,34 @@ static void log_in(struct sim *s, struct sim_node *n, struct login l)
     session_init(&un->guest, &n->node->clients);
     local_send(s, n, &un->guest, line);
     un->has_guest = true;
+    un->guest_has_lagged = n->node->clients.stored.is_late;
     un->guest_name = l.name;
     un->guest_since = un->floor;
 }
 
-/* A connection ends with its user, and only then. */
+/* A node that catches up cannot tell whether a login came before the change of its password. */
+static bool guest_may_be_outdated(const struct users_run *run, const struct users_node *un)
+{
+    for (uint32_t i = un->guest_since + 1; un->guest_has_lagged && i <= run->count; i++) {
+        if (run->changes[i].is_committed && run->changes[i].name == un->guest_name)
+            return true;
+    }
+    return false;
+}
+
+/* A connection ends with its user, or with a change that its node has missed, and only then. */
 static void check_guest(struct sim *s, const struct sim_node *n)
 {
     const struct users_run *run = users_of(s);
     struct users_node *un = &users_of(s)->nodes[n->index];
     if (!un->has_guest || s->leader->excused)
         return;
+    un->guest_has_lagged = un->guest_has_lagged || n->node->clients.stored.is_late;
     if (!un->guest.killed && was_deleted(run, un->guest_name, un->guest_since, un->floor))
         sim_fail(s, 47, "%s keeps a connection of user%u after its delete", n->name,
                  un->guest_name);
     if (un->guest.killed && !plan_has(&s->plan, FAULT_ALLOCATION) &&
+        !guest_may_be_outdated(run, un) &&
         !was_deleted(run, un->guest_name, un->guest_since, run->count))
         sim_fail(s, 47, "%s closes a connection of user%u without a delete", n->name,
                  un->guest_name);

@@ -22,6 +22,7 @@ struct stored_users {
     const struct oplog *log; /* borrowed */
     struct buffer table; /* from which the users were made */
     bool has_table; /* false until the node has joined, and while are_missing */
+    bool is_late; /* the node catches up, so a table that arrives now can be older than logins */
     enum acl_form form; /* of the records */
     struct replaced_users replaced;
     bool are_missing; /* memory has run out, so the node has no stored users for now */

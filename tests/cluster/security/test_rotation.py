@@ -107,6 +107,26 @@ def test_a_joining_node_lets_nobody_stay_with_a_replaced_password(kv):
     wait_password(cluster, "new")
 
 
+def test_a_node_that_has_served_alone_closes_what_a_missed_change_forbids(kv):
+    cluster = start_with(kv, *[APP + APP.replace("app ", "leaked ")] * 3)
+    away = followers(cluster)[0]
+    assert tell(away, "SET", "k", "v") == b"OK"  # a node without data would not serve alone
+    away.stop()
+    others = [node for node in cluster if node is not away]
+    assert ask(others[0], "ACL", "SETUSER", "app", "resetpass", ">new") == b"OK"
+    assert ask(others[0], "ACL", "SETUSER", "leaked", "off") == b"OK"
+    for node in others:
+        node.pause()
+    away.options["join_timeout"] = "1s"
+    away.start().wait_ready()
+    with Resp(away.host, away.port) as app, Resp(away.host, away.port) as leaked:
+        app.value("AUTH", "app", "old")
+        leaked.value("AUTH", "leaked", "old")
+        for node in others:
+            node.resume()
+        assert app.rest() == leaked.rest() == b""
+
+
 def test_a_user_that_leaves_the_file_is_gone_with_its_change(kv):
     node = deploy(kv.prepare(data_dir=kv.directory / "data"), APP).start().wait_ready()
     assert tell(node, "ACL", "SETUSER", "app", "resetpass", ">new") == b"OK"
