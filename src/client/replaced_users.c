@@ -97,6 +97,31 @@ static bool holds_for_newcomer(const struct replica *r, const struct stored_line
     return r->has_peers ? is_followed || !has_ended_elsewhere : is_followed && !has_ended_elsewhere;
 }
 
+/* The node had these lines before the change, and another one has got them after it. So new files were being rolled out,
+ * and the change was made from the old ones. */
+static bool is_overtaken(const struct store *store, const struct stored_line *line, uint64_t lines)
+{
+    struct user_note other;
+    if (line->replaces == 0 || lines == line->replaces)
+        return false;
+    for (size_t i = 0; next_note(store, &i, line->name, &other);) {
+        if (!other.holds && other.lines == lines && other.change == hash_key(line->whole))
+            return true;
+    }
+    return false;
+}
+
+bool replaced_users_are_outdated(const struct clients *clients)
+{
+    for (struct bytes table = buffer_bytes(&clients->stored.table); table.size > 0;) {
+        struct stored_line line = stored_lines_take(&table);
+        const struct user *u = user_table_find(&clients->users.of_files, line.name);
+        if (u != NULL && u->yields && is_overtaken(clients->replica->store, &line, u->lines))
+            return true;
+    }
+    return false;
+}
+
 /* Returns the new note about a line. lines: of the files' user; 0 = there is none. is_news: the line has just arrived. */
 static struct user_note renew_note(const struct replica *r, const struct stored_line *line,
                                    uint64_t lines, struct user_note old, bool is_news)
@@ -113,6 +138,7 @@ static struct user_note renew_note(const struct replica *r, const struct stored_
         note.holds = is_news || (old.holds && lines == old.lines);
     else
         note.holds = is_news || lines == old.lines || holds_for_newcomer(r, line, note);
+    note.holds = note.holds && !is_overtaken(r->store, line, lines);
     return note;
 }
 

@@ -123,6 +123,9 @@ void stored_users_update(struct clients *clients)
             r->outbox.patient_records = 0;
         s->is_late = s->is_late && rec.origin != r->log.term && rec.origin != r->origin;
         is_short = !adopt_table(clients, &table);
+    } else if (!is_short && s->has_table && replaced_users_are_outdated(clients)) {
+        struct bytes same = buffer_bytes(&s->table);
+        is_short = !access_follow_table(clients, &same);
     }
     buffer_close(&table);
     s->are_missing = is_short || !s->has_table;

@@ -28,6 +28,9 @@ struct replaced_users {
  * Returns false if memory has run out; the users are right all the same. */
 bool replaced_users_decide(struct clients *clients, struct bytes before);
 
+/* True if the notes of another node call for a new decision. */
+bool replaced_users_are_outdated(const struct clients *clients);
+
 /* Writes the notes if the store is free. Call it while notes_are_due. */
 void replaced_users_write_notes(struct clients *clients, struct moment now);
 

@@ -127,6 +127,18 @@ def test_a_node_that_has_served_alone_closes_what_a_missed_change_forbids(kv):
         assert app.rest() == leaked.rest() == b""
 
 
+def test_nodes_agree_after_a_command_during_the_rollout_of_a_file(kv):
+    cluster = start_with(kv, *[APP] * 3)
+    leader = wait_leader(cluster)
+    for node in followers(cluster):
+        deploy(node, APP.replace("old", "filed"))
+    assert ask(leader, "ACL", "SETUSER", "app", "-flushall") == b"OK"
+    wait_password(cluster, "old")
+    deploy(leader, APP.replace("old", "filed"))
+    wait_password(cluster, "filed")
+    eventually(lambda: "files of users differ" not in warnings(leader), 30, "the files are equal")
+
+
 def test_a_user_that_leaves_the_file_is_gone_with_its_change(kv):
     node = deploy(kv.prepare(data_dir=kv.directory / "data"), APP).start().wait_ready()
     assert tell(node, "ACL", "SETUSER", "app", "resetpass", ">new") == b"OK"
