@@ -9,6 +9,9 @@
 #include "kv/peer/mesh.h"
 #include "kv/peer/versions.h"
 
+/* After so long without a change, the table is written whole, which 0.5.0 can read. */
+#define STORED_USERS_QUIET_MS 5000u
+
 /* --- the users -------------------------------------------------------------------------------- */
 
 /* Returns false if out of memory. */
@@ -65,6 +68,7 @@ static bool adopt_table(struct clients *clients, struct buffer *table)
     s->table = *table;
     *table = old;
     s->has_table = true;
+    s->quiet_mono_ms = 0;
     return access_follow_table(clients, had_table ? &before : NULL);
 }
 
@@ -163,12 +167,13 @@ static void join_pages(struct clients *clients, struct moment now)
         clients->mesh->clock_disagrees || replica_is_paused(r) || clients->script_session != NULL)
         return;
     buffer_init(&table, r->allocator);
-    if (acl_record_read(r->store, &table) != ACL_WHOLE && !buffer_failed(&table)) {
+    enum acl_form form = acl_record_read(r->store, &table);
+    if (form != ACL_WHOLE && !buffer_failed(&table)) {
         replica_begin(r);
         if (leads)
             replica_use_log(r, 0);
-        (void)acl_record_write(r, now, acl_record_next_version(r, now, true), buffer_bytes(&table),
-                               false);
+        (void)acl_record_write(r, now, acl_record_next_version(r, now, form == ACL_TORN),
+                               buffer_bytes(&table), false);
         (void)replica_commit(r);
         (void)replica_take_store(r); /* as after a command that changes users */
     }
@@ -186,15 +191,20 @@ void stored_users_turn(struct clients *clients, struct moment now)
 {
     struct stored_users *s = &clients->stored;
     s->is_late = may_have_missed_users(clients->mesh);
+    if (s->quiet_mono_ms == 0)
+        s->quiet_mono_ms = now.mono_ms;
+    bool is_quiet = now.mono_ms >= s->quiet_mono_ms + STORED_USERS_QUIET_MS;
     if (s->replaced.notes_are_due)
         replaced_users_write_notes(clients, now);
     if ((s->form == ACL_TORN && clients->mesh->delta_source == NULL) ||
-        (s->form == ACL_PAGED && versions_find_before_0_6(clients->mesh, true) != NULL))
+        (s->form == ACL_PAGED &&
+         (is_quiet || versions_find_before_0_6(clients->mesh, true) != NULL)))
         join_pages(clients, now);
 }
 
 void stored_users_stop(struct clients *clients, struct moment now)
 {
-    if (clients->stored.form != ACL_WHOLE && !clients->replica->has_peers)
+    enum acl_form form = clients->stored.form;
+    if (form == ACL_PAGED || (form == ACL_TORN && !clients->replica->has_peers))
         join_pages(clients, now);
 }

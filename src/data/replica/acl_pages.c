@@ -177,15 +177,17 @@ int acl_record_write(struct replica *r, struct moment now, uint64_t version, str
                      bool may_split)
 {
     struct bytes value = acl_record_get(r->store).value;
-    struct page_writer w = {r, now, version, page_take_root(&value).family};
+    struct page_root old = page_take_root(&value);
+    struct page_writer w = {r, now, version,
+                            old.family != 0 ? old.family : page_find_family(r->store)};
     char root[ROOT_BYTES];
     if (!may_split || table.size <= ACL_WHOLE_BYTES_MAX) {
         int error = page_write_record(&w, RECORD_ACL_NAME, table);
-        if (error == 0 && w.family != 0) /* only so that no disk keeps the hashes */
+        /* Pages that are right stay for the next change. Others go, so that no disk keeps old hashes. */
+        if (error == 0 && w.family != 0 && (old.family == 0 || old.sum != page_sum(table)))
             (void)page_write_changed(&w, bytes_text(""));
         return error;
     }
-    w.family = w.family != 0 ? w.family : page_find_family(r->store);
     w.family = w.family != 0 ? w.family : hash_mix(r->origin, version) | 1;
     snprintf(root, sizeof root, ROOT_NAME " %" PRIu64 " %" PRIu64 "\n", w.family, page_sum(table));
     int error = page_write_changed(&w, table);
