@@ -148,7 +148,12 @@ static void log_in(struct sim *s, struct sim_node *n, struct login l)
     snprintf(line, sizeof line, "AUTH user%u %u", l.name, l.password);
     bool works = requests_ask(s, n, line) != NULL;
     const char *reply = (const char *)buffer_bytes(&s->scratch).data;
-    bool lacks_memory = n->failing_until_ms > s->now_ms && oplog_lacks_users(&r->log);
+    const struct stored_users *stored = &n->node->clients.stored;
+    /* Users that were lost for lack of memory cannot be made again from torn pages. */
+    bool awaits_pages =
+        plan_has(&s->plan, FAULT_ALLOCATION) && stored->are_missing && stored->form == ACL_TORN;
+    bool lacks_memory =
+        awaits_pages || (n->failing_until_ms > s->now_ms && oplog_lacks_users(&r->log));
     if (reply[0] != 0 && (strstr(reply, "LOADING") == reply) != (r->joining || lacks_memory))
         sim_fail(s, 47, "%s %s, and answers a login with '%s'", n->name,
                  r->joining ? "joins" : "has joined", reply);
