@@ -236,6 +236,22 @@ PAIR_TEST(2, due_fields_are_deleted_without_calling_off_a_watch)
     assert_int_equal(parts_at(p, A), 2); /* i, and the share of n */
 }
 
+/* No tick passes, so the sweep of A has not reached the deadline, as after a start. */
+PAIR_TEST(2, due_fields_are_freed_by_a_peer_without_calling_off_a_watch)
+{
+    struct pair *p = started(state);
+    pair_command(p, A, "HSET h g 1\nHSETEX h PX 10 FIELDS 1 f 1");
+    pair_settle(p);
+    p->now.wall_ms += 10;
+    assert_at(p, A, "WATCH h", "OK");
+    struct record f = {.key = bytes_text("h"), .part = bytes_text("f"), .kind = RECORD_FIELD};
+    assert_int_equal(replica_end_due_field(&p->nodes[B].node->replica, p->now, &f), 0);
+    pair_settle(p);
+    assert_int_equal(parts_at(p, A), 1);
+    pair_command(p, A, "MULTI\nINCR n\nEXEC");
+    assert_at(p, A, "GET n", "1");
+}
+
 PAIR_TEST(1, due_fields_that_return_with_the_clock_call_off_a_watch)
 {
     struct pair *p = started(state);

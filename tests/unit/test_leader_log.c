@@ -2,6 +2,8 @@
 #include "unit.h"
 #include "visitor.h"
 
+#include "kv/data/replica_log.h"
+
 #include <stdio.h>
 
 static void cut_off(struct pair *p, uint32_t node)
@@ -66,6 +68,19 @@ PAIR_TEST(3, log_hides_the_tail_from_the_local_port_which_does_not_wait)
     for (uint32_t i = 0; i < 3; i++)
         assert_string_equal(pair_command(p, i, "GET n"), "2");
     session_close(&v.session);
+}
+
+/* Otherwise the next sync would count for that entry, and the node would acknowledge it without one if it came again. */
+PAIR_TEST(3, log_takes_no_voters_for_its_newest_that_the_tail_has_lost)
+{
+    struct pair *p = *state;
+    pair_start_with_leader(p);
+    struct replica *r = &p->nodes[0].node->replica;
+    assert_int_equal(replica_write_voters(r, p->now, &r->log.committed.roster), 0);
+    struct oplog_position lost = r->log.now.voters;
+    assert_true(oplog_is_before(r->log.committed.at, lost));
+    oplog_clear(&r->log);
+    assert_true(oplog_is_before(r->log.now.voters, lost));
 }
 
 /* The leader stands still until the others have elected another one. It then reads the answer of one voter long before

@@ -157,6 +157,55 @@ PAIR_TEST(3, route_leaves_nothing_of_an_unanswered_append_behind_an_answered_one
     session_close(&next.session);
 }
 
+static void hold_back_entries(struct pair *p, bool holds)
+{
+    p->stalled[0][1] = p->stalled[0][2] = holds;
+}
+
+static void fill_leaders_disk(struct pair *p, bool is_full)
+{
+    p->nodes[0].node->replica.outbox.blocked = is_full;
+    pair_run(p, NODE_TICK_MS);
+}
+
+/* Its timeout would say that the item is gone, although the LPOP may never count. */
+PAIR_TEST(3, route_ends_in_a_stall_if_it_waits_for_an_item_that_the_tail_has_taken)
+{
+    struct pair *p = *state;
+    struct visitor taker, waiter;
+    pair_start_with_leader(p);
+    assert_true(visitor_open(&taker, p, 0) && visitor_open(&waiter, p, 0));
+    assert_string_equal(visitor_ask(&taker, "RPUSH jobs first\n"), "1\n");
+    hold_back_entries(p, true);
+    assert_string_equal(visitor_ask(&taker, "LPOP jobs\n"), "");
+    assert_string_equal(visitor_ask(&waiter, "BLPOP jobs 1\n"), "");
+    fill_leaders_disk(p, true);
+    assert_string_equal(visitor_wait(&waiter), "");
+    assert_true(session_finished(&waiter.session));
+    session_close(&taker.session);
+    session_close(&waiter.session);
+}
+
+/* The leader has sent the guest on to its successor. Only a new term can resume it. */
+PAIR_TEST(3, guest_gets_its_reply_if_the_leader_does_not_make_way_after_all)
+{
+    struct pair *p = *state;
+    struct visitor guest, writer;
+    pair_start_with_leader(p);
+    assert_true(visitor_open(&guest, p, 1) && visitor_open(&writer, p, 0));
+    visitor_ask(&guest, "MULTI\nINCRBY n 42\n");
+    hold_back_entries(p, true);
+    assert_string_equal(visitor_ask(&writer, "SET k v\n"), "");
+    fill_leaders_disk(p, true);
+    assert_true(p->nodes[0].node->mesh.election.has_sent_guests_on);
+    fill_leaders_disk(p, false);
+    hold_back_entries(p, false);
+    pair_run(p, 1000);
+    assert_non_null(strstr(visitor_ask(&guest, "EXEC\n"), "42"));
+    session_close(&guest.session);
+    session_close(&writer.session);
+}
+
 PAIR_TEST(3, election_keeps_a_leader_that_stops_until_the_next_one_can_do_without_it)
 {
     struct pair *p = *state;

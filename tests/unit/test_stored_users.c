@@ -166,7 +166,7 @@ CLIENT_TEST(stored_users_refuse_oversized_rules_before_they_are_parsed)
 
 /* --- tables from peers ------------------------------------------------------------------------ */
 
-static void receive_table(struct pair *p, uint64_t version, const char *table)
+static void merge_table(struct pair *p, uint64_t version, const char *table)
 {
     struct replica *r = replica_of(p);
     struct record rec = {.key = bytes_text(""),
@@ -177,6 +177,11 @@ static void receive_table(struct pair *p, uint64_t version, const char *table)
                          .stamp = clock_stamp(&r->clock, p->now),
                          .origin = 77};
     assert_int_equal(replica_receive(r, &rec), 0);
+}
+
+static void receive_table(struct pair *p, uint64_t version, const char *table)
+{
+    merge_table(p, version, table);
     pair_turn(p);
 }
 
@@ -187,6 +192,18 @@ static uint64_t leaders_version(struct pair *p, bool revokes)
     uint64_t version = acl_record_next_version(r, p->now, revokes);
     r->request.logged = false;
     return version;
+}
+
+/* A link handles frames that have waited when it sends, which is after the node's turn. */
+CLIENT_TEST(stored_users_lose_their_connections_between_a_turn_and_its_replies)
+{
+    struct pair *p = *state;
+    pair_start(p, 0);
+    assert_resp(p, "ACL SETUSER bob on >secret", "+OK");
+    assert_resp(p, "AUTH bob secret", "+OK");
+    merge_table(p, leaders_version(p, true), "");
+    node_begin_replies(p->nodes[0].node);
+    assert_true(p->nodes[0].session.killed);
 }
 
 CLIENT_TEST(stored_users_stay_deleted_if_the_other_side_of_a_fork_adds_users)
