@@ -291,6 +291,33 @@ TEST(storage_history_removes_a_file_later_if_the_first_try_fails)
     stored_close(&t);
 }
 
+/* Ends so many segments that the list of files must grow. Returns false if none of them needs an n-th allocation. */
+static bool link_without_allocation(uint64_t n)
+{
+    struct stored t;
+    uint64_t first, chain;
+    bool has_failed = false;
+    open_with_history(&t, PERIOD_MS);
+    put_value(&t, "key", bytes_text("value"));
+    live_for(&t, PERIOD_MS / 30);
+    assert_int_not_equal(newest_chain(&t, &first), 0);
+    for (unsigned i = 0; i < 20; i++) {
+        put_value(&t, "key", bytes_text("value"));
+        failing_allocator_arm(&t.allocator, n);
+        live_for(&t, PERIOD_MS / 30);
+        has_failed = failing_allocator_disarm(&t.allocator) || has_failed;
+    }
+    assert_true(newest_chain(&t, &chain) > 20 && chain == first);
+    stored_close(&t);
+    return has_failed;
+}
+
+TEST(storage_history_keeps_its_chain_whichever_allocation_fails)
+{
+    for (uint64_t n = 1; link_without_allocation(n);)
+        assert_in_range(++n, 2, 100);
+}
+
 TEST(storage_history_finds_a_file_again_if_it_has_no_memory_to_note_a_failed_removal)
 {
     struct stored t;
