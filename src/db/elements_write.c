@@ -501,7 +501,8 @@ static int64_t admit_copies(struct db_elements *e, struct bytes rest)
             return -1;
         bytes += PARTS_HEAD_BYTES + sizeof(uint32_t) + copy.name.size + more;
     }
-    return db_admits_memory(e->call, e->key, bytes, 0) ? count : -1;
+    bool fits = large_admits_write(e->call, bytes) && db_admits_memory(e->call, e->key, bytes, 0);
+    return fits ? count : -1;
 }
 
 /* Returns like db_elements_store(). */

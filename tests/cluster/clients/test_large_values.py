@@ -215,6 +215,18 @@ def test_a_collection_that_cannot_be_copied_leaves_the_destination(kv):
         assert conn.value("LRANGE", "to", 0, -1) == [b"precious"] and conn.value("LLEN", "from") == 60
 
 
+def test_a_result_that_cannot_be_stored_leaves_the_destination(kv):
+    node = kv.node(max_value="512MiB", data_dir=kv.directory / "data", **container(200))
+    with client(node) as conn:
+        conn.value("SET", "to", "precious")
+        for i in range(60):
+            conn.value("SADD", "from", bytes([i]) * MIB)
+        for words in (["SUNIONSTORE", "to", "from"], ["ZUNIONSTORE", "to", 1, "from"],
+                      ["SORT", "from", "BY", "nosort", "STORE", "to"]):
+            assert is_oom(conn.ask(*words)), words[0]
+        assert conn.value("GET", "to") == b"precious"
+
+
 @pytest.mark.parametrize("command", ["APPEND", "SETRANGE"])
 def test_a_string_that_outgrows_the_process_gets_no_half_of_a_change(kv, command):
     node = kv.node(max_value="512MiB", data_dir=kv.directory / "data", **ulimit(250))
