@@ -357,7 +357,6 @@ enum gate_verdict gate_check(struct command_call *call)
         return GATE_REFUSED;
     if ((call->command->flags & COMMAND_READS_FIRST) != 0 && command_refuse_rmw(call))
         return GATE_REFUSED;
-    if (!keys_are_valid(call) || !keys_are_in_reach(call))
-        return GATE_REFUSED;
-    return words_fit_memory(call) ? GATE_RUN : GATE_REFUSED;
+    bool fits = keys_are_valid(call) && keys_are_in_reach(call) && words_fit_memory(call);
+    return fits ? GATE_RUN : GATE_REFUSED;
 }
