@@ -853,7 +853,9 @@ def test_command_tells_what_a_call_does_with_its_keys(kv, redis):
     seed = one_seed()
     print("seed:", seed)
     rng, pair = random.Random(seed), Pair(redis, kv.node(), 3)
-    calls = [words for name in FORMS for words in forms_of(name, rng)]
+    # Of several targets, Redis names the first one, but writes the last one.
+    calls = [words for name in FORMS for words in forms_of(name, rng)
+             if sum(word.upper() in (b"STORE", b"STOREDIST") for word in words) < 2]
     calls += [text.split() for text in (b"SET k v GET", b"SET k get", b"BITFIELD k OVERFLOW SAT GET u8 0")]
     compared = pair.run([[b"COMMAND", b"GETKEYSANDFLAGS", *words] for words in calls])
     pair.close()
