@@ -69,7 +69,7 @@ def test_nodes_without_a_common_list_form_a_mesh_from_one_address(kv):
         eventually(lambda node=node: node.number("peers_linked") == 8, 40, f"{node.name} links")
     for node in nodes:
         assert {peer["name"] for peer in node.peers()} == {n.name for n in nodes if n is not node}
-        assert {peer["state"] for peer in node.peers()} == {"live"}
+        eventually(lambda node=node: {peer["state"] for peer in node.peers()} == {"live"}, 20, "all deltas have ended")
         assert node.number("members") == node.number("peers_expected") == 8
         node.cmd("SET", node.name, "was here")
     eventually(lambda: {node.cmd("COUNT") for node in nodes} == {"9"}, 10, "all have all writes")
