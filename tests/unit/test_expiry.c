@@ -131,6 +131,30 @@ PAIR_TEST(2, expiry_rule_5_is_not_inherited_by_a_new_key)
     }
 }
 
+/* A has deleted the expiry, as a node does by itself. The third node gets the new key before this delete. */
+PAIR_TEST(3, expiry_rule_5_is_not_inherited_where_its_delete_arrives_late)
+{
+    static const char *const EMPTIED[] = {
+        "SADD k old\nEXPIRE k 100\nSREM k old", "SADD j old\nEXPIRE j 100\nRENAME j k\nSREM k old",
+        "SET k 1 EX 100\nDEL k\nSADD k old\nEXPIRE k 100\nSREM k old"};
+    struct pair *p = meshed(state, "PING");
+    for (size_t i = 0; i < sizeof EMPTIED / sizeof EMPTIED[0]; i++) {
+        pair_command(p, A, EMPTIED[i]);
+        pair_settle(p);
+        pair_cut(p, A, 2);
+        assert_int_equal(replica_clear_expiry(&p->nodes[A].node->replica, pair_now(p, A),
+                                              &(struct record){.key = bytes_text("k")}),
+                         0);
+        pair_run(p, 100);
+        pair_command(p, B, "SADD k new");
+        pair_run(p, 100);
+        assert_string_equal(pair_command(p, 2, "TTL k"), "-1");
+        pair_command(p, A, "DEL k");
+        pair_heal(p, A, 2);
+        pair_run(p, HEALING_MS);
+    }
+}
+
 PAIR_TEST(2, expiry_rule_6_of_a_new_life_does_not_bring_expired_elements_back)
 {
     struct pair *p = meshed(state, "PING");

@@ -139,6 +139,25 @@ static int end_due_hash(struct replica *r, struct moment now, const struct recor
         &(struct expiry){.expires_ms = last_ms, .stamp = store_parts_newest(r->store, key)});
 }
 
+/* Rule 5: nodes delete leftover expiries by themselves, so no client can wait for such a delete. A third node may get the
+ * new key first. So the writer of the key repeats the delete of another. */
+static int repeat_clearing(struct replica *r, struct moment now, const struct record *key)
+{
+    struct record own = {0}, old, gone = about_key(key, RECORD_EXPIRY);
+    store_find_in(r->store, key->database, key->key, &own);
+    if (!store_find_removed(r->store, &gone, &old) || record_since(&old) < record_since(&own)) {
+        if (own.expires_ms != 0 || record_since(&own) == own.stamp)
+            return 0;
+        old = own;
+        gone.kind = RECORD_KEY;
+    }
+    gone.since = record_since(&old);
+    gone.tombstone = true;
+    if (old.origin == replica_writer(r) || gone.since <= store_flushed(r->store, key->database))
+        return 0;
+    return replica_write(r, now, &gone);
+}
+
 /* Makes a key ready for a client's write of a part. *x: out, the expiry under which the client writes.
  * The delete of a due field creates no key, so it leaves the expiry (rule 4). */
 static int prepare_key(struct replica *r, struct moment now, struct record *part, struct expiry *x)
@@ -156,7 +175,7 @@ static int prepare_key(struct replica *r, struct moment now, struct record *part
     }
     part->first =
         r->marks_first && !has_expiry && !part->tombstone && store_is_vacant(r->store, part);
-    return error;
+    return error == 0 && part->first ? repeat_clearing(r, now, part) : error;
 }
 
 /* Rule 2: returns `since` for a part, so that a delete which ends the expiry also ends the part. Other nodes can still
