@@ -77,15 +77,27 @@ static int longer_bytes(const struct sim *s)
                : 0;
 }
 
-/* Sends lines, with the names f0, f1, … as long as they are in this run. */
+/* Writes the name f0, f1, … as long as it is in this run, and returns its end. If the names differ in their middle, the
+ * ranks of members with equal scores keep only half of them. */
+static char *put_name(const struct sim *s, char digit, char *to)
+{
+    size_t zeros = (size_t)longer_bytes(s);
+    to[0] = 'f';
+    memset(to + 1, '0', zeros + 1);
+    to[1 + (hash_mix(s->plan.seed, 9) % 4 == 0 ? zeros / 2 : zeros)] = digit;
+    return to + 2 + zeros;
+}
+
 static void send_lines(struct sim *s, struct sim_node *n, struct session *client, const char *lines)
 {
     char sent[sizeof((struct order *)0)->lines + 2 * LONGER_BYTES], *to = sent;
     for (const char *from = lines; *from != 0; from++) {
-        size_t zeros = *from == 'f' ? (size_t)longer_bytes(s) : 0;
-        CHECK(to + zeros < sent + sizeof sent);
-        *to++ = *from;
-        to = (char *)memset(to, '0', zeros) + zeros;
+        bool is_name = *from == 'f' && longer_bytes(s) > 0;
+        CHECK(to + (is_name ? 1 + LONGER_BYTES : 0) < sent + sizeof sent);
+        if (is_name)
+            to = put_name(s, *++from, to);
+        else
+            *to++ = *from;
     }
     session_read(client, sim_now(s, n), bytes_of(sent, (size_t)(to - sent)));
 }
@@ -114,7 +126,7 @@ static bool run_lines(struct sim *s, struct sim_node *n, const char *lines, char
 static uint64_t field_of(const struct sim *s, uint32_t key, uint32_t field)
 {
     char name[LONGER_BYTES + 16];
-    snprintf(name, sizeof name, "f%0*u", longer_bytes(s) + 1, field);
+    *put_name(s, (char)('0' + field), name) = 0;
     struct record rec = {.key = bytes_text(parts_name(key)),
                          .database = PARTS_DATABASE,
                          .part = bytes_text(key < KEY_HASH ? "" : name),

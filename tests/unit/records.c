@@ -36,6 +36,30 @@ struct record records_random(struct random *r, const struct records_space *space
     return rec;
 }
 
+struct bytes records_long_name(uint32_t i, uint8_t to[RECORDS_LONG_NAME_BYTES])
+{
+    /* XXH3 multiplies the next word by 0 if this word stands at offset 64 of a name of 129 to 240 bytes. */
+    static const uint8_t cancels[] = {0x3c, 0x28, 0x52, 0xbb, 0x91, 0xc3, 0x00, 0xcb};
+    uint16_t number = (uint16_t)(i / 4);
+    size_t middle = 60 + number % 5u * 35;
+    CHECK(i < RECORDS_LONG_NAMES);
+    memset(to, 'j', RECORDS_LONG_NAME_BYTES);
+    switch (i % 4) {
+    case 0:
+        put_u16(to, number);
+        return bytes_of(to, 120 + number % 4u * 300);
+    case 1:
+        return bytes_of(to, 60 + (number % 32u * 32 + number / 32u));
+    case 2:
+        put_u16(to + middle, number);
+        return bytes_of(to, middle + 2 + number % 3u * 200);
+    default:
+        memcpy(to + 64, cancels, sizeof cancels);
+        put_u16(to + 72, number);
+        return bytes_of(to, 240);
+    }
+}
+
 bool records_equal(const struct record *a, const struct record *b)
 {
     return bytes_equal(a->key, b->key) && record_compare(a, b) == 0;

@@ -22,6 +22,13 @@ struct record records_random(struct random *r, const struct records_space *space
 /* Key number i of the above. */
 struct bytes records_key(uint32_t i);
 
+#define RECORDS_LONG_NAMES      4096u
+#define RECORDS_LONG_NAME_BYTES (60 + RECORDS_LONG_NAMES / 4)
+
+/* Writes long name number i. By i % 4, the names differ in their first bytes, begin with each other, differ somewhere in
+ * the middle, or have the same hash. */
+struct bytes records_long_name(uint32_t i, uint8_t to[RECORDS_LONG_NAME_BYTES]);
+
 /* Every field, key included. */
 bool records_equal(const struct record *a, const struct record *b);
 

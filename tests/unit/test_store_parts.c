@@ -16,10 +16,12 @@ struct fixture {
     struct random random;
     uint32_t keys, names; /* how many there are */
     uint8_t kind; /* of most parts */
+    bool short_members; /* otherwise those of sorted sets are long in half of the rounds */
     struct record records[RECORDS];
     uint8_t sums[RECORDS][EXPIRY_VALUE_BYTES];
     uint8_t positions[RECORDS][POSITION_BYTES];
     uint8_t pending[RECORDS][XPENDING_NAME_BYTES];
+    uint8_t members[RECORDS][RECORDS_LONG_NAME_BYTES];
 };
 
 static const char *const NAMES[] = {"",  "a",  "b", "c", "field", "another field",
@@ -29,6 +31,7 @@ static const char *const NUMBERS[] = {"9", "-9", "99999", "-999999999999", "9223
 
 static void open_fixture(struct fixture *f, const char *test)
 {
+    f->short_members = false;
     failing_allocator_init(&f->allocator);
     random_init(&f->random, unit_seed(test));
 }
@@ -116,6 +119,8 @@ static void make_record(struct fixture *f, uint32_t i)
     }
     if (rec->kind == RECORD_ITEM)
         make_item(f, i);
+    else if (rec->kind == RECORD_SCORE && !f->short_members && f->names % 2 == 0)
+        rec->part = records_long_name((uint32_t)below(f, f->names) * 4 / 3, f->members[i]);
     else if (rec->kind > RECORD_COUNT)
         rec->part = bytes_text(NAMES[below(f, f->names)]);
     rec->tombstone = rec->kind != RECORD_COUNT && below(f, 3) == 0;
@@ -271,7 +276,7 @@ TEST(store_parts_are_the_same_in_any_order)
 /* With this seed, a late delete ends all ranks of a key that is also a stream, but not all increments of a member. */
 TEST(store_parts_show_a_sorted_set_whose_ranks_have_ended)
 {
-    struct fixture f;
+    struct fixture f = {.short_members = true};
     failing_allocator_init(&f.allocator);
     random_init(&f.random, 1798428960221565455u);
     merge_in_any_order(&f, ROUNDS);

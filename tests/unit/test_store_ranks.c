@@ -1,5 +1,6 @@
 /* A sorted set gets ranks when it grows, and loses them when it shrinks. Readers see no difference. */
 #include "failing_allocator.h"
+#include "records.h"
 #include "unit.h"
 
 #include "kv/base/random.h"
@@ -8,11 +9,14 @@
 #include "kv/data/store.h"
 
 #include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
 
 #define MEMBERS        48u
 #define MEMBERS_MAX    160u
 #define SCORES         9u /* few, so that names decide, too */
 #define NAME_BYTES_MAX 900u
+#define LONG_NAMES     0u /* instead of a size: from records_long_name() */
 
 struct model {
     uint8_t scores[MEMBERS_MAX]; /* 0 = no member */
@@ -23,12 +27,24 @@ struct fixture {
     struct store *store;
     struct model model;
     uint64_t stamp;
-    size_t name_bytes;
+    struct bytes names[MEMBERS_MAX]; /* in their order */
+    uint8_t texts[MEMBERS_MAX][RECORDS_LONG_NAME_BYTES];
 };
+
+static int compare_names(const void *a, const void *b)
+{
+    return bytes_compare(*(const struct bytes *)a, *(const struct bytes *)b);
+}
 
 static void open_fixture(struct fixture *f, size_t name_bytes)
 {
-    *f = (struct fixture){.name_bytes = name_bytes};
+    memset(f, 0, sizeof *f);
+    for (uint8_t i = 0; i < MEMBERS_MAX; i++) {
+        f->texts[i][0] = i;
+        f->names[i] = name_bytes == LONG_NAMES ? records_long_name(i, f->texts[i])
+                                               : bytes_of(f->texts[i], name_bytes);
+    }
+    qsort(f->names, MEMBERS_MAX, sizeof f->names[0], compare_names);
     failing_allocator_init(&f->allocator);
     f->store = store_new(&f->allocator.allocator, 1);
     assert_non_null(f->store);
@@ -44,9 +60,9 @@ static void close_fixture(struct fixture *f)
 /* score: 0 removes the member. */
 static int put(struct fixture *f, uint8_t member, uint8_t score)
 {
-    uint8_t name[NAME_BYTES_MAX] = {member}, value[SCORE_BYTES];
+    uint8_t value[SCORE_BYTES];
     struct record rec = {.key = bytes_text("z"),
-                         .part = bytes_of(name, f->name_bytes),
+                         .part = f->names[member],
                          .value = score == 0 ? bytes_of(NULL, 0) : score_write(score, value),
                          .stamp = ++f->stamp,
                          .origin = 1,
@@ -72,7 +88,8 @@ static uint64_t check(struct fixture *f)
             if (f->model.scores[member] != score)
                 continue;
             assert_true(parts_next(&w, &part));
-            assert_true(part.name.data[0] == member && score_read(part.value) == score);
+            assert_true(bytes_equal(part.name, f->names[member]) &&
+                        score_read(part.value) == score);
             rank--;
             assert_int_equal(parts_before_score(&sorted, score_order(score), part.name), rank);
         }
@@ -133,14 +150,86 @@ TEST(store_keeps_a_set_sorted_that_grows_and_shrinks_through_faults)
     }
 }
 
+/* Checks the place of each name with each score, also if it is no member, and reads the names as ZRANGE does. */
+static void check_places(struct fixture *f)
+{
+    struct parts members = {.store = f->store, .kind = RECORD_SCORE};
+    struct bytes texts[PARTS_TEXTS_MAX];
+    size_t count = 0, next = 0;
+    uint64_t rank = 0;
+    assert_true(parts_use(&members, 0, bytes_text("z"), 0));
+    struct parts sorted = parts_by_score(&members);
+    struct parts_walk w = parts_walk(&sorted, 0);
+    for (unsigned i = 0; i < SCORES * MEMBERS_MAX; i++) {
+        unsigned score = 1 + i / MEMBERS_MAX, member = i % MEMBERS_MAX;
+        assert_int_equal(parts_before_score(&sorted, score_order(score), f->names[member]), rank);
+        if (f->model.scores[member] != score)
+            continue;
+        if (next == count) {
+            count = parts_next_texts(&w, sorted.count, PARTS_NAMES, texts);
+            next = 0;
+        }
+        assert_true(next < count && bytes_equal(texts[next++], f->names[member]));
+        rank++;
+    }
+    assert_int_equal(rank, sorted.count);
+}
+
+TEST(store_orders_long_members_that_begin_alike_through_faults)
+{
+    uint8_t one[RECORDS_LONG_NAME_BYTES], other[RECORDS_LONG_NAME_BYTES];
+    assert_int_equal(hash_key(records_long_name(3, one)), hash_key(records_long_name(7, other)));
+    struct random r;
+    random_init(&r, unit_seed(__func__));
+    for (uint64_t scores = 1; scores <= SCORES; scores *= 3) {
+        struct fixture f;
+        open_fixture(&f, LONG_NAMES);
+        for (unsigned i = 0; i < 500; i++) {
+            bool removes = random_below(&r, 10) < (i < 300 ? 1u : 8u);
+            uint8_t member = (uint8_t)random_below(&r, MEMBERS_MAX);
+            put_through_faults(&f, member, (uint8_t)(removes ? 0 : 1 + random_below(&r, scores)));
+            if (i % 20 == 0)
+                check_places(&f);
+        }
+        close_fixture(&f);
+    }
+}
+
+/* Jobs of a scheduler: they begin alike, and have different times or all the same one. */
+TEST(store_keeps_long_members_once)
+{
+    enum { JOBS = 2000, JOB_BYTES = 1000 };
+    char job[JOB_BYTES] = "";
+    uint8_t score[SCORE_BYTES];
+    for (unsigned times = 1; times <= JOBS; times *= JOBS) {
+        struct fixture f;
+        open_fixture(&f, 1);
+        uint64_t empty = store_memory_bytes(f.store);
+        for (unsigned i = 0; i < JOBS; i++) {
+            snprintf(job, sizeof job, "%0100u", i * 7919 % JOBS);
+            struct record rec = {.key = bytes_text("z"),
+                                 .part = bytes_of(job, sizeof job),
+                                 .value = score_write(i % times, score),
+                                 .stamp = 1 + i,
+                                 .origin = 1,
+                                 .kind = RECORD_SCORE};
+            assert_int_equal(store_merge(f.store, &rec, false), STORE_MERGED);
+        }
+        assert_in_range(store_memory_bytes(f.store) - empty, 0, JOBS * JOB_BYTES * 13 / 10);
+        close_fixture(&f);
+    }
+}
+
 /* With few cells in a page, a new rank often splits the page of its member, or a node above it. */
 TEST(store_finds_a_member_that_its_new_rank_has_moved)
 {
+    /* Smaller cells halve a page. The smallest have whole ranks. */
+    static const size_t sizes[] = {NAME_BYTES_MAX, 200, 120, LONG_NAMES};
     struct random r;
     random_init(&r, unit_seed(__func__));
     for (unsigned round = 0; round < 150; round++) {
         struct fixture f;
-        open_fixture(&f, round % 2 == 0 ? NAME_BYTES_MAX : 200); /* smaller cells halve a page */
+        open_fixture(&f, sizes[round % 4]);
         for (unsigned i = 0; i < 4 * MEMBERS_MAX; i++) {
             uint8_t member = (uint8_t)random_below(&r, 1 + i / 4);
             assert_int_equal(put(&f, member, (uint8_t)random_below(&r, SCORES + 1)), STORE_MERGED);

@@ -64,7 +64,7 @@ static uint64_t pick(struct script *c, uint64_t end)
 
 struct written {
     struct record rec;
-    uint8_t name[300], value[3000];
+    uint8_t name[RECORDS_LONG_NAME_BYTES], value[3000];
 };
 
 static uint64_t now_ms(const struct script *c)
@@ -85,7 +85,9 @@ static void name_part(struct fixture *f, struct script *c, struct written *w)
     uint64_t name = pick(c, f->names);
     memset(w->name, 0, sizeof w->name);
     put_u16(w->name + name % 2 * 8, (uint16_t)name); /* half of them have the same order */
-    rec->part = bytes_of(w->name, name % 50 == 49 ? sizeof w->name : POSITION_BYTES + 2);
+    rec->part = bytes_of(w->name, name % 50 == 49 ? 300 : POSITION_BYTES + 2);
+    if (rec->kind == RECORD_SCORE && f->names % 2 == 0 && name % 4 != 3)
+        rec->part = records_long_name((uint32_t)name, w->name);
     if (rec->kind == RECORD_COUNT || rec->kind == RECORD_EXPIRY)
         rec->part.size = 0;
     if (rec->kind == RECORD_XPENDING)

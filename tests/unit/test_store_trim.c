@@ -16,7 +16,7 @@ enum ending { BY_DELETE, BY_FLUSH, BY_EXPIRY, ENDINGS };
 
 struct written {
     struct record rec;
-    uint8_t name[300], value[EXPIRY_VALUE_BYTES];
+    uint8_t name[RECORDS_LONG_NAME_BYTES], value[EXPIRY_VALUE_BYTES];
 };
 
 struct fixture {
@@ -25,6 +25,7 @@ struct fixture {
     uint8_t kind; /* of most parts */
     uint32_t names, name_bytes, count;
     uint32_t shares; /* of four parts, so many are increments */
+    bool has_long_names; /* from records_long_name() */
     bool has_expiries; /* some parts are expiries that have not passed */
     struct written *parts; /* owned */
     struct record end; /* the delete, or one that does the same as the flush or the expiry */
@@ -73,6 +74,8 @@ static const struct record *next_part(struct fixture *f)
                            .kind = below(f, 50) == 0 ? RECORD_FIELD : f->kind};
     memset(w->name, 0, sizeof w->name);
     put_u16(w->name, (uint16_t)below(f, f->names));
+    if (f->has_long_names)
+        rec->part = records_long_name(get_u16(w->name), w->name);
     if (f->has_expiries && below(f, 300) == 0) {
         rec->kind = RECORD_EXPIRY;
         rec->part.size = 0;
@@ -241,7 +244,8 @@ FIXTURE_TEST(store_trim_shows_what_an_early_delete_would_leave)
     for (uint64_t round = 0; round < rounds; round++) {
         f->kind = kinds[below(f, sizeof kinds)];
         f->names = 1 + (uint32_t)below(f, 1u << (3 + below(f, 9)));
-        f->name_bytes = below(f, 2) == 0 ? 8 : sizeof f->parts->name;
+        f->name_bytes = below(f, 2) == 0 ? 8 : 300;
+        f->has_long_names = f->kind == RECORD_SCORE && round % 2 == 0;
         f->shares = (uint32_t)below(f, 5);
         f->has_expiries = round % ENDINGS != BY_EXPIRY;
         f->count = 0;

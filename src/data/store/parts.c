@@ -1,6 +1,7 @@
 /* Finds parts in the tree of a key. */
 #include "kv/data/parts.h"
 
+#include "rank_cut.h"
 #include "store_deadlines.h"
 
 #include "kv/base/check.h"
@@ -137,6 +138,12 @@ bool parts_use(struct parts *parts, uint8_t database, struct bytes key, uint64_t
     return true;
 }
 
+static struct bytes member_of_cut(const struct parts *ranked, struct packed rank)
+{
+    struct tree t = tree_of(ranked);
+    return rank_cut_member(&t, rank, 0);
+}
+
 static inline void view(const struct parts *parts, struct packed cell, struct part *part)
 {
     struct cell c;
@@ -144,8 +151,8 @@ static inline void view(const struct parts *parts, struct packed cell, struct pa
     cell_read(cell, &c);
     part->since = c.since;
     if (c.kind == RECORD_RANK) {
-        part->name = bytes_after(c.name, SCORE_BYTES);
         part->value = score_shortened(c.name.data);
+        part->name = rank_is_cut(cell) ? member_of_cut(parts, cell) : rank_kept(cell);
         return;
     }
     if (cell_is_xcell(c.kind, c.name)) {
@@ -382,6 +389,24 @@ bool parts_next(struct parts_walk *w, struct part *part)
     return true;
 }
 
+/* Reads up to `most` ranks of the walk's page. A member whose rank is cut can have any size, so it comes last. */
+static size_t next_rank_names(struct parts_walk *w, size_t most, struct bytes *names)
+{
+    const struct tree_page *p = w->page;
+    uint32_t offset = w->offset;
+    size_t count = 0;
+    for (bool cut = false; !cut && count < most && offset < p->used; count++) {
+        struct packed rank = page_cell(p, offset);
+        cut = rank_is_cut(rank);
+        names[count] = cut ? member_of_cut(w->parts, rank) : rank_kept(rank);
+        offset += rank.size;
+    }
+    w->parts->store->steps += count;
+    w->rank += count;
+    w->offset = offset;
+    return count;
+}
+
 size_t parts_next_texts(struct parts_walk *w, uint64_t end, enum parts_texts which,
                         struct bytes texts[PARTS_TEXTS_MAX])
 {
@@ -395,8 +420,9 @@ size_t parts_next_texts(struct parts_walk *w, uint64_t end, enum parts_texts whi
         parts_go_to(w, w->rank);
     const struct tree_page *p = w->page;
     const uint8_t *at = p->cells + w->offset, *after = p->cells + p->used;
-    size_t skipped = w->parts->kind == RECORD_RANK ? SCORE_BYTES : 0;
     uint64_t most = end - w->rank < PARTS_TEXTS_MAX / 2 ? end - w->rank : PARTS_TEXTS_MAX / 2;
+    if (w->parts->kind == RECORD_RANK)
+        return next_rank_names(w, most, texts);
     uint64_t left = most;
     struct bytes *text = texts;
     while (left > 0 && at < after) {
@@ -406,7 +432,7 @@ size_t parts_next_texts(struct parts_walk *w, uint64_t end, enum parts_texts whi
             struct bytes name = bytes_of(at + l.head, cell_name_size(at, &l));
             struct bytes value = bytes_of(name.data + name.size, cell_value_size(at, &l));
             if ((which & PARTS_NAMES) != 0)
-                *text++ = bytes_of(name.data + skipped, name.size - skipped);
+                *text++ = name;
             if ((which & PARTS_VALUES) != 0)
                 *text++ = cell_is_counted(at, &l) ? tally_shown(value) : value;
             at = value.data + value.size;
@@ -438,7 +464,7 @@ uint64_t parts_before_score(struct parts *ranked, uint64_t score, struct bytes n
     struct tree t = tree_of(ranked);
     struct target target = target_of_rank(score, name);
     parts_count(ranked);
-    return ranked->root == NULL ? 0 : tree_rank(&t, &target) - ranked->first;
+    return ranked->root == NULL ? 0 : rank_cut_before(&t, &target) - ranked->first;
 }
 
 struct xid parts_xid_at(struct parts *entries, uint64_t rank)

@@ -359,7 +359,7 @@ bool tree_get(const struct tree *t, const struct target *target, struct tree_pla
 }
 
 /* A split keeps the indexes of its left half, and a join those of its left page. An index of the right half is beyond
- * the left one, which the later cell does not enter. */
+ * the left one, which later cells do not enter. */
 bool tree_retrace(const struct tree *t, struct tree_place *at)
 {
     struct tree_node *n = t->root;
