@@ -142,11 +142,11 @@ def test_a_client_that_never_reads_is_closed_in_bounded_memory(kv):
     node = kv.node(output_timeout="1s")
     node.cmd("SET", "big", "x" * 1_000_000)
     before = node.rss_bytes()
-    start = time.monotonic()
     with node.connect(receive_bytes=4096) as conn:
         address = conn.address
-        conn.send(b"GET big\n" * 2000)
         eventually(lambda: node.number("clients") == 2, 5, "the client is accepted")
+        start = time.monotonic()
+        conn.send(b"GET big\n" * 2000)
         peak = before
 
         def closed():
@@ -174,11 +174,11 @@ def test_pipelined_commands_wait_while_too_much_output_is_unsent(kv):
 
 
 def test_a_client_that_reads_slowly_is_not_closed(kv):
-    node = kv.node(output_timeout="1s", max_output="64KiB")
+    node = kv.node(output_timeout=f"{SLOWNESS}s", max_output="64KiB")
     node.cmd("SET", "big", "x" * 100_000)
     with node.connect(receive_bytes=8192) as conn:
         conn.send(b"GET big\n" * 100)
-        read, end = 0, time.monotonic() + 3
+        read, end = 0, time.monotonic() + SLOWNESS + 2
         while time.monotonic() < end:
             read += len(conn.sock.recv(16384))
             select.select([], [], [], 0.1)

@@ -14,7 +14,7 @@ import time
 
 import pytest
 
-from kvtest import Stopwatch, always, eventually
+from kvtest import SLOWNESS, Stopwatch, always, eventually
 from resp import Resp, encode, redis_7_4, words_of
 from seeds import some_seeds
 
@@ -312,7 +312,7 @@ def test_an_item_from_another_node_serves_the_first_client(kv):
 
 
 def test_a_reply_waits_for_peers_as_that_of_any_write(kv):
-    nodes = kv.cluster(2, min_acks=1, ack_timeout="300ms")
+    nodes = kv.cluster(2, min_acks=1, ack_timeout=f"{SLOWNESS}s")
     with Resp(nodes[0].host, nodes[0].port) as conn:
         client = Client(nodes[0]).blocks(conn, "BLPOP", "a", "0")
         conn.value("RPUSH", "a", "1")

@@ -136,7 +136,7 @@ def test_changes_of_different_pieces_on_two_nodes_both_stay(kv):
 
 def test_pieces_expire_with_the_value_on_all_nodes(kv):
     with Pair(kv, max_clock_drift="500ms") as pair:
-        pair.a(f"SET k {'x' * 2000} PX 500", "SETBIT k 100000 1")
+        pair.a("MULTI", f"SET k {'x' * 2000} PX 500", "SETBIT k 100000 1", "EXEC")
         pair.settle()
         eventually(lambda: pair.a("EXISTS k") == pair.b("EXISTS k") == 0, 10, "the key has expired")
         pair.b("SETBIT k 50000 1")

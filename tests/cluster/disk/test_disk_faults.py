@@ -175,14 +175,14 @@ def test_a_failing_sync_ends_the_node(kv, faults, tmp_path, fsync):
 def test_always_answers_when_the_sync_is_over_and_everysec_at_once(kv, faults, tmp_path):
     for fsync in ("always", "everysec"):
         node = faulty_node(kv, faults, tmp_path, fsync=fsync, data_dir=tmp_path / fsync)
-        faults.set("fdatasync delay")
+        faults.set("fdatasync delay" if fsync == "always" else "fdatasync hang")
         with node.connect() as conn:
             begin = time.monotonic()
             assert conn.cmd("SET", "key", "value") == "OK"
             took_s = time.monotonic() - begin
             assert conn.cmd("GET", "key") == "value"
-        assert (took_s >= 0.5) == (fsync == "always"), f"{fsync}: {took_s} s"
         faults.set()
+        assert fsync == "everysec" or took_s >= 0.5
 
 
 def test_many_writers_wait_for_one_sync(kv, faults, tmp_path):

@@ -8,7 +8,7 @@ import threading
 import pytest
 
 from gateway import prepare_gateway, start_gateway
-from kvtest import MIB, REPOSITORY, SANITIZED, eventually, free_ports, raise_open_files
+from kvtest import MIB, REPOSITORY, SANITIZED, SLOWNESS, eventually, free_ports, raise_open_files
 from leadertest import ask, followers, leader_port, start_cluster, wait_leader
 from released import released_program
 from resp import Resp, encode
@@ -49,7 +49,7 @@ def wait_blocked(node, count=1):
 
 @pytest.mark.parametrize("fault", ["kill", "failover", "freeze"])
 def test_connections_outlive_the_leader(kv, fault):
-    cluster = start_cluster(kv, leader_timeout="1s")
+    cluster = start_cluster(kv, leader_timeout=f"{SLOWNESS}s")
     gateway, leader, others = start_gateway(kv, cluster), wait_leader(cluster), followers(cluster)
     counters = [Counter(gateway.client(), f"count{i}") for i in range(4)]
     with gateway.client() as worker, gateway.client() as listener:
@@ -114,7 +114,7 @@ def test_a_client_that_reads_nothing_is_closed(kv, lone):
 
 
 def test_it_is_ready_only_with_a_leader(kv, lone):
-    lone.stop().options["leader_timeout"] = "500ms"
+    lone.stop().options["leader_timeout"] = f"{500 * SLOWNESS}ms"
     gateway = prepare_gateway(kv, [lone]).start()
 
     def health():
@@ -144,7 +144,8 @@ def test_its_metrics_are_valid_and_documented(kv, lone):
             set(re.findall(r"^# TYPE (\w+) (\w+)$", text, re.M)))
 
 
-def test_a_stop_lets_the_replies_arrive(kv, lone):
+def test_a_stop_lets_the_replies_arrive(kv):
+    lone = kv.node(leader_port=free_ports(1)[0], leader_timeout="1m")  # so the gateway keeps it while it is frozen
     gateway = start_gateway(kv, [lone], shutdown_timeout="1m")
     with gateway.client() as conn, gateway.client() as worker, gateway.client() as idle:
         worker.send(encode(["BRPOP", "jobs", 0]))

@@ -94,16 +94,18 @@ def test_a_node_with_nothing_to_fetch_is_ready_at_once(kv, tmp_path):
 
 
 def test_what_keeps_a_node_from_joining_is_said_in_its_answers_and_its_log(kv):
-    one, two = kv.prepare("one", join_timeout="3s"), kv.prepare("two")
-    one.options["peers"] = two.address
-    two.options["cluster"] = "another"
+    two = kv.node("two", cluster="another")
+    two.pause()  # for a peer that is not running, a node would wait only a second
+    one = kv.prepare("one", peers=two.address)
     client = Impatient(one, "GET", "k")
     one.start()
     assert one.cmd("GET", "k").startswith(f"ERROR LOADING this node is joining: looking for {two.address}")
     assert one.info()["ready"] == "no" and one.cmd("PING").startswith("ERROR LOADING")
+    two.resume()
     assert client.wait() == "NOT_FOUND"
     one.wait_log(r"no link to any peer: this node serves alone")
-    assert one.info()["ready"] == "yes"
+    two.stop()  # a node that its peers refuse is not ready
+    eventually(lambda: one.info()["ready"] == "yes", 15, "it is only alone, and ready")
 
 
 def test_a_new_node_starts_alone_once_it_is_told_to(kv):

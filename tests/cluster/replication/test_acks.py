@@ -105,6 +105,7 @@ def test_wait_answers_what_it_has_when_the_time_is_over(kv):
     cluster = kv.cluster(2)
     with cluster[0].connect() as conn:
         conn.cmd("SET", "k", "v")
+        assert conn.cmd("WAIT", 1, 0) == "1"
         reply, took = timed(lambda: conn.cmd("WAIT", 2, 300))
     assert reply == "1" and took >= 0.28
     with kv.node().connect() as conn:
@@ -168,11 +169,10 @@ def test_waitaof_counts_what_is_synced_here_and_at_peers(kv, tmp_path):
         node.wait_ready()
     with nodes[0].connect() as conn:
         assert conn.cmd("SET", "k", "v") == "OK"
-        conn.send(b"WAITAOF 1 1 10000\n")
+        conn.send(b"WAITAOF 1 1 0\n")
         assert [conn.line() for _ in range(3)] == [b"2", b"1", b"1"]
         # Nobody else has a disk: it answers what there is when the time is over.
-        assert conn.cmd("SET", "k", "w") == "OK"
-        conn.send(b"WAITAOF 1 2 3000\n")
+        conn.send(b"WAITAOF 1 2 300\n")
         assert [conn.line() for _ in range(3)] == [b"2", b"1", b"1"]
     with nodes[2].connect() as conn:
         assert conn.cmd("WAITAOF", 1, 0, 100).startswith("ERROR ")

@@ -34,11 +34,15 @@ def test_no_node_tells_more_time_than_was_given(kv, words):
 
 @BOTH
 def test_the_memory_of_expired_values_comes_back_without_a_read(kv, forms):
+    def write(seconds):
+        with node.connect() as conn:
+            replies = conn.pipeline(forms["SETEX"].format(f"k{i}", seconds, "x" * 10_000).encode() for i in range(1000))
+        assert set(replies) <= {b"OK", b"1"}
+
     node = kv.node()
-    with node.connect() as conn:
-        replies = conn.pipeline(forms["SETEX"].format(f"k{i}", 1, "x" * 10_000).encode() for i in range(1000))
-    assert set(replies) <= {b"OK", b"1"}
+    write(1000)
     assert node.number("memory_bytes") > 10_000_000
+    write(1)
     eventually(lambda: node.number("memory_bytes") < 3_000_000, 15, "expired values are freed")
     eventually(lambda: node.number("keys") == 0, 5, "they are no longer counted")
 
@@ -67,8 +71,9 @@ def test_an_expiry_is_replicated_and_ends_everywhere(kv, forms):
     def everywhere(name, key, *replies):
         eventually(lambda: all(ask(node, forms, name, key) in replies for node in cluster), 5, f"{name} {key}")
 
+    ask(cluster[0], forms, "SETEX", "e", 100, "v")
+    everywhere("TTL", "e", *range(90, 101))
     ask(cluster[0], forms, "SETEX", "e", 2, "v")
-    everywhere("TTL", "e", 1, 2)
     ask(cluster[1], forms, "SET", "p", "v")
     everywhere("GET", "p", b"v")
     assert ask(cluster[2], forms, "EXPIRE", "p", 100) == 1

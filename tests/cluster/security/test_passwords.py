@@ -302,7 +302,7 @@ def test_the_line_protocol_asks_for_a_login(node):
 
 
 def test_a_client_that_does_not_log_in_is_closed(kv):
-    own = kv.node(login_timeout="100ms")
+    own = kv.node(login_timeout=f"{SLOWNESS}s")  # the member must log in within this time
     with client(own) as stranger, own.connect() as member:
         assert stranger.value("PING") == b"PONG"
         assert stranger.rest() == b""

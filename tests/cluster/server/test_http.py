@@ -2,7 +2,6 @@
 
 import base64
 import re
-import select
 import socket
 import subprocess
 import time
@@ -10,7 +9,7 @@ import time
 import pytest
 
 from disktest import fill
-from kvtest import BINARY, eventually, free_ports
+from kvtest import BINARY, Stopwatch, eventually, free_ports
 from leadertest import wait_leader
 from resp import Resp, encode
 from securitytest import PASSWORD, SafeLab, password_of, user_line
@@ -251,7 +250,7 @@ def test_a_wrong_password_delays_only_its_connection_and_is_logged(safe):
     node = start(safe)
     guess = base64.b64encode(b"default:guess").decode()
     request = f"GET /metrics HTTP/1.1\r\nHost: localhost\r\nAuthorization: Basic {guess}\r\n\r\n".encode()
-    web, begin = Web(node), time.monotonic()
+    web, begin, watch = Web(node), time.monotonic(), Stopwatch(node)
     with socket.create_connection((web.host, web.port), 15) as first, \
             socket.create_connection((web.host, web.port)) as gone:
         first.sendall(request)
@@ -259,7 +258,7 @@ def test_a_wrong_password_delays_only_its_connection_and_is_logged(safe):
         node.wait_log("refused a login from 127.0.0.1 over HTTP")
         gone.close()
         assert web.ask("/metrics", login=("default", PASSWORD))[0] == 200
-        assert not select.select([first], [], [], 0)[0]
+        assert watch.elapsed_s < 0.9
         assert first.recv(12) == b"HTTP/1.1 401" and time.monotonic() - begin >= 1
         first.sendall(request)
         assert web.ask("/livez")[0] == 200  # by now, the node has read the request

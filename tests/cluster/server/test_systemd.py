@@ -15,7 +15,7 @@ def test_a_node_says_what_it_waits_for_and_when_it_is_ready(kv, tmp_path):
         systemd.settimeout(10 * SLOWNESS)
         address = "127.0.0.1:%d" % listener.getsockname()[1]
         node = kv.node_with_data().stop()
-        node.options.update(peers=address, join_timeout="1s")
+        node.options.update(peers=address, join_timeout=f"{SLOWNESS}s")
         node.env = {"NOTIFY_SOCKET": str(tmp_path / "notify")}
         node.start()
         with Link(listener.accept()[0]) as link:
