@@ -77,15 +77,22 @@ def test_all_data_is_written_again(kv, tmp_path, harm, fsync):
     directory = tmp_path / "run" / "nodes" / "data"
     directory.parent.mkdir(parents=True)
     node = filled(kv, directory, fsync=fsync)
+    node.pause()  # otherwise it could write new files while the harm goes on
     harm(directory)
+    node.resume()
     write_when_possible(node)
     assert_restart_has_all(node, "later")
 
 
 def test_writes_after_an_edit_are_not_lost(kv, tmp_path):
     node = filled(kv, tmp_path / "data")
-    edit(tmp_path / "data")
-    assert node.cmd("SET", "later", "value") == "OK"
+    with node.connect() as conn:
+        assert conn.cmd("PING") == "+PONG"
+        node.pause()  # so it gets the write before it notices the edit
+        edit(tmp_path / "data")
+        conn.send(b"SET later value\n")
+        node.resume()
+        assert conn.line() == b"OK"
     node.wait_log(r"client writes are refused until all data is written again", NOTICED_WITHIN_S)
     node.wait_log(r"disk: writable again; accepting client writes", NOTICED_WITHIN_S)
     assert_restart_has_all(node, "later")

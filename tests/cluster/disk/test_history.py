@@ -197,7 +197,11 @@ def test_the_history_gives_way_on_a_disk_that_fills_suddenly(disk, kv, need):
     if need == "dump":
         shutil.copy(data / "dump.rdb", data / "copy")
         (data / "copy").replace(data / "dump.rdb")
+    if node.running:
+        node.pause()  # otherwise the history could give way to the ballast
     fill(disk / "ballast")
+    if node.running:
+        node.resume()
     if need == "write":
         write_mib(node, 2)
     elif need == "snapshot":
