@@ -90,7 +90,7 @@ def test_deleted_keys_on_the_disk_of_a_returning_node_do_not_come_back(kv, tmp_p
     delete(a, keys)
     eventually(lambda: b.cmd("COUNT") == "50", 10, "b has heard of the deletes")
     if how == "by hand":
-        eventually(lambda: a.peer(name="node3")["state"] != "linked", 10, "a sees that c is gone")
+        a.wait_let_go("node3")
         assert a.cmd("FORGET", "node3") == "OK"
     drop_tombstones([a, b])
     if saved:

@@ -105,7 +105,7 @@ def test_a_watch_passes_an_entrance_of_0_5_0_but_reaches_no_such_leader(kv):
     new, old = followers(cluster)
     old.stop().binary = released
     old.start()
-    cluster.wait_linked()
+    wait_voters(cluster.wait_linked())
     gateway, cli = start_gateway(kv, cluster, binary=released), Cli(cluster, KV_BINARY=BINARY)
     with gateway.client() as ended, gateway.client() as watching:
         assert [conn.value("WATCH", "key") for conn in (ended, watching)] == [b"OK"] * 2

@@ -109,7 +109,7 @@ def test_a_name_with_several_addresses_stands_for_several_nodes(kv, dns):
     others = [kv.node(host=host, port=port, advertise=f"{host}:{port}") for host in (first, second, third)]
     dns.answer({"kv.test": [first, second, gone]})
     node = kv.node(port=port, prefix=dns.prefix, peers=f"kv.test:{port}")
-    assert node.number("peers_linked") == 2
+    eventually(lambda: node.number("peers_linked") == 2, 10, "it links to both")
     assert addresses(node) == sorted(f"{host}:{port}" for host in (first, second, gone))
 
     dns.answer({"kv.test": ["127.0.0.1", second, third]})

@@ -108,4 +108,4 @@ def test_nodes_that_have_forgotten_each_other_link_again_after_both_have_restart
                    f"{other.name} 127.0.0.1" not in members.read_text(), 10, "the disk lacks the peer")
     b.stop()
     a.start(), b.start()
-    assert cluster.wait_equal() == 2
+    assert cluster.wait_linked().wait_equal() == 2

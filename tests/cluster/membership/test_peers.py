@@ -5,6 +5,7 @@ for network namespaces."""
 
 import re
 import subprocess
+import time
 
 from kvtest import eventually
 
@@ -37,12 +38,14 @@ def test_every_state_of_a_member_and_its_lag(net, kv):
 
     b.pause()
     a.write_many((f"few{i}", "x") for i in range(500))
+    written_s = time.monotonic()
     lagging = a.peer(name="node2")
     assert lagging["lag_records"] == "500", lagging
     seen = eventually(state_is(a, "node2", "down"), 12, "the one that hangs is let go")
     a.wait_log("link to node2 .*nothing was heard")  # PEERS shows it only until the next attempt fails
-    assert seen["lag_records"] == "500" and int(seen["lag_ms"]) >= 4000, seen
-    assert int(seen["last_seen_ms"]) >= 4500, seen
+    assert seen["lag_records"] == "500" and int(seen["last_seen_ms"]) >= 4500, seen
+    waited_ms = (time.monotonic() - written_s) * 1000
+    assert int(a.peer(name="node2")["lag_ms"]) >= 0.9 * waited_ms
     hello = eventually(state_is(a, "node2", "hello"), 12, "its kernel still accepts connections")
     assert hello["lag_records"] == "500", hello
     eventually(lambda: "no answer to the handshake" in a.peer(name="node2")["reason"], 12,
@@ -64,9 +67,9 @@ def test_every_state_of_a_member_and_its_lag(net, kv):
     c.start()
     cluster.wait_linked()
     assert a.number("members_forgotten") == 0
-    caught_up = eventually(lambda: (peer := a.peer(name="node2"))["lag_records"] == "0" and peer, 10,
-                           "the one that hung has caught up")
-    assert caught_up["state"] == "live" and caught_up["lag_ms"] == "0", caught_up
+    caught_up = eventually(lambda: (peer := a.peer(name="node2"))["lag_records"] == "0" and
+                           peer["state"] == "live" and peer, 10, "the one that hung has caught up")
+    assert caught_up["lag_ms"] == "0", caught_up
     cluster.wait_equal()
 
 

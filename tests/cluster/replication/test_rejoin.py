@@ -40,7 +40,7 @@ def test_100000_keys_written_while_a_node_is_down_reach_it_at_their_own_cost(kv)
     assert received <= 1.2 * missed + HANDSHAKE_AND_HEARTBEAT_BYTES
     assert two.cmd("GET", "test_key") == "test_value"
     assert two.cmd("GET", pairs[77_777][0]) == pairs[77_777][1]
-    assert two.number("deltas_received") >= 1
+    eventually(lambda: two.number("deltas_received") >= 1, 10, "the delta ends, after its last record")
     cluster.wait_linked()
 
 
