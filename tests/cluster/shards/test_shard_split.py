@@ -6,7 +6,7 @@ import pytest
 
 from clitest import Cli
 from kvtest import BINARY, eventually
-from leadertest import connect, wait_leader
+from leadertest import connect, wait_leader, wait_voters
 from released import released_program
 from shardtest import Shards, leader_address
 
@@ -64,6 +64,7 @@ class Split(Shards):
         return cli(*self.nodes)("reshard", "--max-pause", "60", path)
 
     def lead(self, node):
+        wait_voters(self["a"], 30)
         assert cli(*self["a"])("failover", node.name).returncode == 0
 
 
