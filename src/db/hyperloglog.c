@@ -98,15 +98,15 @@ static void hll_read(struct hll *h, uint8_t registers[HLL_REGISTERS])
                        registers + (size_t)registers_page(share.name) * REGISTERS_PER_PAGE);
 }
 
-/* The same for several keys, or replies with an error. */
+/* The same for several keys, or replies with an error. registers: NULL = only checks the keys. */
 static bool hll_read_keys(struct command_call *call, const struct bytes *names, size_t count,
-                          uint8_t registers[HLL_REGISTERS])
+                          uint8_t *registers)
 {
     bool valid = true;
     for (size_t i = 0; valid && i < count; i++) {
         struct hll h;
         valid = hll_open(call, names[i], DB_READ, &h);
-        if (valid)
+        if (valid && registers != NULL)
             hll_read(&h, registers);
         hll_close(&h);
     }
@@ -203,16 +203,18 @@ static enum hll_outcome hll_raise_page(struct command_call *call, struct bytes k
                                        const uint8_t *old, const uint8_t *wanted)
 {
     struct own_share own;
+    uint8_t raised[REGISTERS_PER_PAGE], any = 0;
     size_t first = (size_t)page * REGISTERS_PER_PAGE;
-    unsigned i = 0;
-    while (i < REGISTERS_PER_PAGE && wanted[first + i] <= old[first + i])
-        i++;
-    if (i == REGISTERS_PER_PAGE)
+    for (size_t i = 0; i < REGISTERS_PER_PAGE; i++) {
+        uint8_t value = wanted[first + i];
+        raised[i] = value > old[first + i] ? value : 0;
+        any |= raised[i];
+    }
+    if (any == 0)
         return HLL_SAME;
     own_share_read(call, key, page, &own);
-    for (; i < REGISTERS_PER_PAGE; i++)
-        if (wanted[first + i] > old[first + i])
-            registers_set(&own.registers, i, wanted[first + i]);
+    registers_read(own_share_value(&own), raised);
+    registers_write(&own.registers, raised);
     return own_share_write(call, key, &own) ? HLL_CHANGED : HLL_FAILED;
 }
 
@@ -331,7 +333,7 @@ bool db_hll_count(struct command_call *call, const struct bytes *names, size_t c
 bool db_hll_merge(struct command_call *call, const struct bytes *names, size_t count)
 {
     uint8_t wanted[HLL_REGISTERS] = {0};
-    return hll_admits(call, names[0], REGISTERS_PAGES) &&
-           hll_read_keys(call, names, count, wanted) &&
+    return hll_admits(call, names[0], REGISTERS_PAGES) && hll_read_keys(call, names, 1, NULL) &&
+           hll_read_keys(call, names + 1, count - 1, wanted) &&
            hll_raise(call, names[0], wanted) != HLL_FAILED;
 }

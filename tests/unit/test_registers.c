@@ -54,6 +54,20 @@ TEST(registers_give_a_string_with_the_maximum_of_all_shares)
     }
 }
 
+TEST(registers_written_at_once_have_the_bytes_of_those_set_one_by_one)
+{
+    struct random random;
+    random_init(&random, 3);
+    for (unsigned round = 0; round < 2000; round++) {
+        uint8_t page[REGISTERS_PER_PAGE] = {0};
+        struct registers one_by_one, at_once;
+        random_share(&random, HLL_REGISTER_MAX, &one_by_one, page);
+        registers_write(&at_once, page);
+        assert_int_equal(at_once.size, one_by_one.size);
+        assert_memory_equal(at_once.bytes, one_by_one.bytes, at_once.size);
+    }
+}
+
 TEST(registers_replace_a_damaged_string)
 {
     struct allocator allocator = allocator_of_c_library();

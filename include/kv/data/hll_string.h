@@ -46,8 +46,11 @@ void hll_string_raise(struct buffer *string, unsigned first, const uint8_t *valu
 uint8_t hll_dense_get(const uint8_t *dense, unsigned index);
 void hll_dense_set(uint8_t *dense, unsigned index, uint8_t value);
 
-/* Raises each of `count` registers to that in `dense`. count: a multiple of 4. */
+/* Raises each of `count` registers to that in `dense`. count: a multiple of 16. */
 void hll_dense_read(const uint8_t *dense, uint8_t *registers, unsigned count);
+
+/* Sets the first `count` registers in `dense`. count: a multiple of 8. */
+void hll_dense_write(uint8_t *dense, const uint8_t *registers, unsigned count);
 
 static inline uint8_t hll_greater(uint8_t a, uint8_t b)
 {

@@ -41,6 +41,9 @@ void registers_set(struct registers *r, unsigned index, uint8_t value);
 /* Raises each register of the page to that of the value. */
 void registers_read(struct bytes value, uint8_t page[REGISTERS_PER_PAGE]);
 
+/* Replaces the value by one with the registers of the page. */
+void registers_write(struct registers *r, const uint8_t page[REGISTERS_PER_PAGE]);
+
 /* For the table of kinds. If the string is no HyperLogLog, registers_apply() replaces it: a SET on one node has met a
  * newer PFADD on another node. */
 bool registers_are_valid(struct bytes name, const struct bytes *value);

@@ -41,16 +41,35 @@ void hll_dense_set(uint8_t *dense, unsigned index, uint8_t value)
     at[2] = (uint8_t)(four >> 16);
 }
 
+/* Two words, or their 16 bytes. The compiler keeps them in a vector register if the processor has one. */
+typedef uint64_t hll_words __attribute__((vector_size(16)));
+typedef uint8_t hll_bytes __attribute__((vector_size(16)));
+
+/* Gives each of the eight registers in the lowest 48 bits of a word its own byte: halves, then quarters, then eighths. */
+static inline hll_bytes spread(hll_words w)
+{
+    w = (w & 0xffffff) | (w << 8 & 0x00ffffff00000000);
+    w = (w & 0x00000fff00000fff) | (w << 4 & 0x0fff00000fff0000);
+    return (hll_bytes)((w & 0x003f003f003f003f) | (w << 2 & 0x3f003f003f003f00));
+}
+
 void hll_dense_read(const uint8_t *dense, uint8_t *registers, unsigned count)
 {
-    for (uint8_t *at = registers; at < registers + count; at += 4, dense += 3) {
-        uint32_t four = four_registers(dense);
-        uint32_t bytes = (four & 0x3f) | (four << 2 & 0x3f00) | (four << 4 & 0x3f0000) |
-                         (four << 6 & 0x3f000000);
-        /* Compares all four at once: a byte keeps its highest bit if the old register is not smaller. */
-        uint32_t old = get_u32(at);
-        uint32_t stays = (((old | 0x80808080u) - bytes) >> 7 & 0x01010101u) * 0xffu;
-        put_u32(at, (old & stays) | (bytes & ~stays));
+    for (uint8_t *at = registers; at < registers + count; at += 16, dense += 12) {
+        hll_bytes values = spread((hll_words){get_u64(dense), get_u64(dense + 4) >> 16});
+        for (unsigned i = 0; i < 16; i++)
+            at[i] = hll_greater(at[i], values[i]);
+    }
+}
+
+void hll_dense_write(uint8_t *dense, const uint8_t *registers, unsigned count)
+{
+    for (const uint8_t *at = registers; at < registers + count; at += 8, dense += 6) {
+        uint64_t w = get_u64(at); /* the reverse of spread() */
+        w = (w & 0x003f003f003f003f) | (w >> 2 & 0x0fc00fc00fc00fc0);
+        w = (w & 0x00000fff00000fff) | (w >> 4 & 0x00fff00000fff000);
+        w = (w & 0xffffff) | (w >> 8 & 0xffffff000000);
+        memcpy(dense, &w, 6);
     }
 }
 

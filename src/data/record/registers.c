@@ -67,6 +67,24 @@ void registers_read(struct bytes value, uint8_t page[REGISTERS_PER_PAGE])
         page[value.data[at]] = hll_greater(page[value.data[at]], value.data[at + 1]);
 }
 
+void registers_write(struct registers *r, const uint8_t page[REGISTERS_PER_PAGE])
+{
+    unsigned count = 0;
+    for (unsigned i = 0; i < REGISTERS_PER_PAGE; i++)
+        count += page[i] != 0;
+    if (count * PAIR_BYTES >= REGISTERS_DENSE_BYTES) {
+        r->size = REGISTERS_DENSE_BYTES;
+        hll_dense_write(r->bytes, page, REGISTERS_PER_PAGE);
+        return;
+    }
+    r->size = (size_t)count * PAIR_BYTES;
+    for (size_t i = 0, at = 0; at < r->size; i++) {
+        r->bytes[at] = (uint8_t)i;
+        r->bytes[at + 1] = page[i];
+        at += page[i] != 0 ? PAIR_BYTES : 0;
+    }
+}
+
 bool registers_are_valid(struct bytes name, const struct bytes *value)
 {
     if (name.size != REGISTERS_NAME_BYTES || registers_page(name) >= REGISTERS_PAGES)
