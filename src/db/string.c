@@ -66,33 +66,44 @@ struct bytes db_string_piece(struct db_string *s, uint64_t offset)
 
 /* --- walks ----------------------------------------------------------------------------------- */
 
-static void find_next_piece(struct db_string_walk *w)
-{
-    struct part part;
-    while (w->pieces.parts != NULL && parts_next(&w->pieces, &part)) {
-        w->piece = (struct db_span){piece_offset(part.name), part.value};
-        if (w->piece.offset + part.value.size > w->at)
-            return;
-    }
-    w->piece.offset = UINT64_MAX;
-}
-
-struct db_string_walk db_string_walk(struct db_string *s, uint64_t offset, uint64_t end)
+void db_string_walk(struct db_string *s, uint64_t offset, uint64_t end, struct db_string_walk *w)
 {
     uint8_t name[PIECE_NAME_BYTES];
     uint64_t first = offset - offset % PIECE_BYTES;
-    struct db_string_walk w = {.string = s, .at = offset, .end = end};
+    w->string = s;
+    w->at = offset;
+    w->end = end;
+    w->pieces.parts = NULL;
+    w->next = w->count = 0;
     /* To find one piece by its name is faster than by its rank. */
-    if (end - first <= PIECE_BYTES) {
-        struct bytes piece = db_string_piece(s, offset);
-        w.piece = (struct db_span){first + piece.size > offset ? first : UINT64_MAX, piece};
-        return w;
+    if (end - first <= PIECE_BYTES)
+        w->ahead[w->count++] = (struct parts_piece){first, db_string_piece(s, offset)};
+    else if (s->inside.pieces.count > 0)
+        w->pieces = parts_walk(&s->inside.pieces,
+                               parts_before_name(&s->inside.pieces, piece_name(offset, name)));
+}
+
+/* Returns false if there are no more pieces. */
+static bool read_ahead(struct db_string_walk *w)
+{
+    uint64_t most = (w->end - 1) / PIECE_BYTES - w->at / PIECE_BYTES + 1;
+    if (w->pieces.parts == NULL)
+        return false;
+    w->next = 0;
+    w->count = parts_next_pieces(&w->pieces, w->ahead,
+                                 most < DB_STRING_PIECES_AHEAD ? most : DB_STRING_PIECES_AHEAD);
+    return w->count > 0;
+}
+
+/* Returns the first piece that ends after w->at, or NULL. */
+static const struct parts_piece *next_piece(struct db_string_walk *w)
+{
+    for (; w->next < w->count || read_ahead(w); w->next++) {
+        const struct parts_piece *piece = &w->ahead[w->next];
+        if (piece->offset + piece->bytes.size > w->at)
+            return piece;
     }
-    if (s->inside.pieces.count > 0)
-        w.pieces = parts_walk(&s->inside.pieces,
-                              parts_before_name(&s->inside.pieces, piece_name(offset, name)));
-    find_next_piece(&w);
-    return w;
+    return NULL;
 }
 
 bool db_string_next(struct db_string_walk *w, struct db_span *span)
@@ -101,18 +112,16 @@ bool db_string_next(struct db_string_walk *w, struct db_span *span)
     uint64_t at = w->at, end = w->end;
     if (at >= end)
         return false;
-    bool in_piece = at >= w->piece.offset;
-    if (in_piece) {
-        rest = bytes_after(w->piece.bytes, (size_t)(at - w->piece.offset));
+    const struct parts_piece *piece = next_piece(w);
+    if (piece != NULL && at >= piece->offset) {
+        rest = bytes_after(piece->bytes, (size_t)(at - piece->offset));
     } else {
-        end = end < w->piece.offset ? end : w->piece.offset;
+        end = piece != NULL && piece->offset < end ? piece->offset : end;
         rest = at < base.size ? bytes_after(base, (size_t)at) : bytes_of(NULL, (size_t)(end - at));
     }
     rest.size = rest.size < end - at ? rest.size : (size_t)(end - at);
     *span = (struct db_span){at, rest};
     w->at += rest.size;
-    if (in_piece && w->at < w->end)
-        find_next_piece(w);
     return true;
 }
 
@@ -121,8 +130,8 @@ bool db_string_next(struct db_string_walk *w, struct db_span *span)
 void db_string_read(struct db_string *s, uint64_t offset, size_t size, uint8_t *to)
 {
     struct db_span span;
-    for (struct db_string_walk w = db_string_walk(s, offset, offset + size);
-         db_string_next(&w, &span);) {
+    struct db_string_walk w;
+    for (db_string_walk(s, offset, offset + size, &w); db_string_next(&w, &span);) {
         if (span.bytes.data == NULL)
             memset(to + (span.offset - offset), 0, span.bytes.size);
         else

@@ -31,6 +31,7 @@ SYMBOLS_OF = {  # … but for these files
     "client/protocol/command": {"qsort"}, "db/algebra": {"qsort"}, "db/elements_some": {"qsort"},
     "db/stream_group": {"qsort"}, "db/difference": {"qsort", "bsearch"}, "rdb/write_groups": {"qsort"},
     "commands/connection/acl": {"qsort"}, "commands/key/sort": {"qsort", "__errno_location"},
+    "commands/string/bits": {"__cpu_model", "__popcountdi2"},
     "commands/shared/floats": {"strtod", "strtold", "__errno_location"},
     "commands/zset/sorted_set_algebra": {"qsort"}, "commands/geo/geo_search": {"qsort"}, "commands/geo/geo": {"llrint"},
     "commands/geo/geohash": {"asin", "cos", "fmax", "fmin", "sin", "sqrt"},

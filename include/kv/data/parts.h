@@ -164,6 +164,16 @@ struct parts parts_by_score(struct parts *members);
  * with a smaller name. ranked: from parts_by_score(). score: from score_order(); one more = after all that have it. */
 uint64_t parts_before_score(struct parts *ranked, uint64_t score, struct bytes name);
 
+/* --- strings --- */
+
+struct parts_piece {
+    uint64_t offset; /* in the string */
+    struct bytes bytes;
+};
+
+/* Like parts_next() for up to `most` pieces, but several times as fast. Returns how many it has read. */
+size_t parts_next_pieces(struct parts_walk *w, struct parts_piece *pieces, size_t most);
+
 /* --- streams --- */
 
 /* Returns the id of the entry with this rank, or 0-0 if there is none. */

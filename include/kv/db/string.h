@@ -75,16 +75,19 @@ struct db_span {
     struct bytes bytes; /* not empty. data NULL = so many zeros */
 };
 
+#define DB_STRING_PIECES_AHEAD 64u
+
 /* A walk over a range, without a copy. Its fields are only for src/db. */
 struct db_string_walk {
     const struct db_string *string;
     uint64_t at, end;
-    struct parts_walk pieces;
-    struct db_span piece; /* the first one that ends after `at`; offset UINT64_MAX = none */
+    struct parts_walk pieces; /* after those in `ahead`; parts NULL = the range has no more */
+    size_t next, count; /* in `ahead` */
+    struct parts_piece ahead[DB_STRING_PIECES_AHEAD];
 };
 
-/* Walks from `offset` to before `end`. Bytes after the end of the string are 0. */
-struct db_string_walk db_string_walk(struct db_string *s, uint64_t offset, uint64_t end);
+/* Begins a walk from `offset` to before `end`. Bytes after the end of the string are 0. */
+void db_string_walk(struct db_string *s, uint64_t offset, uint64_t end, struct db_string_walk *w);
 
 /* False at the end. */
 bool db_string_next(struct db_string_walk *w, struct db_span *span);

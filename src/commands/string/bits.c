@@ -110,9 +110,9 @@ static bool clip(struct range *r, uint64_t value_bytes)
     return true;
 }
 
-static struct db_string_walk walk_range(struct db_string *s, const struct range *r)
+static void walk_range(struct db_string *s, const struct range *r, struct db_string_walk *w)
 {
-    return db_string_walk(s, (uint64_t)r->first / 8, (uint64_t)r->last / 8 + 1);
+    db_string_walk(s, (uint64_t)r->first / 8, (uint64_t)r->last / 8 + 1, w);
 }
 
 /* Returns the bits of a clipped range that are in the span, counted from the span's first bit. */
@@ -123,89 +123,57 @@ static struct range range_in(const struct db_span *span, const struct range *r)
                           .last = r->last - begin < last ? r->last - begin : last};
 }
 
-/* Sums bits in pairs, then pairs in groups of four, and so on. Not __builtin_popcountll: on some
- * processors it calls libgcc, which the core must not. */
-static int64_t count_ones(uint64_t bits)
+/* Without an instruction for it, the compiler calls a function of its own for each word. */
+__attribute__((always_inline)) static inline int64_t count_ones_in(struct bytes b)
 {
-    bits -= bits >> 1 & UINT64_C(0x5555555555555555);
-    bits = (bits & UINT64_C(0x3333333333333333)) + (bits >> 2 & UINT64_C(0x3333333333333333));
-    bits = (bits + (bits >> 4)) & UINT64_C(0x0f0f0f0f0f0f0f0f);
-    return (int64_t)(bits * UINT64_C(0x0101010101010101) >> 56);
-}
-
-/* 128 bits, which the compiler keeps in a vector register if the processor has one. */
-typedef uint64_t lanes __attribute__((vector_size(16)));
-#define BLOCK_BYTES (16 * sizeof(lanes))
-
-static int64_t count_lanes(lanes bits)
-{
-    return count_ones(bits[0]) + count_ones(bits[1]);
-}
-
-/* Adds a and b to *sum, each bit by itself. Returns the carries. */
-static inline lanes add_bits(lanes *sum, lanes a, lanes b)
-{
-    lanes odd = *sum ^ a, carries = (*sum & a) | (odd & b);
-    *sum = odd ^ b;
-    return carries;
-}
-
-/* Adds four vectors to the two lowest digits. Returns the carries. */
-static inline lanes add_four(lanes digits[2], const uint8_t *at)
-{
-    lanes v[4];
-    memcpy(v, at, sizeof v);
-    lanes first = add_bits(&digits[0], v[0], v[1]);
-    return add_bits(&digits[1], first, add_bits(&digits[0], v[2], v[3]));
-}
-
-static inline lanes add_eight(lanes digits[3], const uint8_t *at)
-{
-    lanes first = add_four(digits, at);
-    return add_bits(&digits[2], first, add_four(digits, at + 4 * sizeof(lanes)));
-}
-
-/* The method of Harley and Seal: each of the 128 positions has a counter of four binary digits. Only the overflows of
- * these counters need count_ones(). */
-static int64_t count_blocks(const uint8_t *at, size_t blocks)
-{
-    lanes digits[4] = {{0}};
     int64_t count = 0;
-    for (; blocks > 0; blocks--, at += BLOCK_BYTES) {
-        lanes first = add_eight(digits, at);
-        count += count_lanes(add_bits(&digits[3], first, add_eight(digits, at + BLOCK_BYTES / 2)));
+    size_t i = 0;
+    for (; b.size - i >= 64; i += 64) {
+#pragma GCC unroll 8
+        for (size_t word = 0; word < 8; word++)
+            count += __builtin_popcountll(get_u64(b.data + i + 8 * word));
     }
-    count = 2 * count + count_lanes(digits[3]);
-    count = 2 * count + count_lanes(digits[2]);
-    count = 2 * count + count_lanes(digits[1]);
-    return 2 * count + count_lanes(digits[0]);
+    for (; b.size - i >= 8; i += 8)
+        count += __builtin_popcountll(get_u64(b.data + i));
+    for (; i < b.size; i++)
+        count += __builtin_popcountll(b.data[i]);
+    return count;
 }
 
-static int64_t count_bits(struct bytes value, const struct range *r)
+#ifdef __x86_64__
+/* The first processors of this kind do not have the instruction. */
+__attribute__((target("popcnt"))) static int64_t count_ones_by_popcnt(struct bytes b)
 {
-    const uint8_t *at = value.data + r->first / 8, *last = value.data + r->last / 8;
-    /* Subtract the bits of the first and the last byte that are outside the range. */
-    int64_t count =
-        -count_ones(*at & ~(0xffu >> r->first % 8)) - count_ones(*last & 0x7fu >> r->last % 8);
-    size_t blocks = (size_t)(last + 1 - at) / BLOCK_BYTES;
-    if (blocks > 0)
-        count += count_blocks(at, blocks);
-    for (at += blocks * BLOCK_BYTES; last - at >= 8; at += 8)
-        count += count_ones(get_u64(at));
-    for (; at <= last; at++)
-        count += count_ones(*at);
-    return count;
+    return count_ones_in(b);
+}
+#endif
+
+static int64_t count_ones(struct bytes b)
+{
+#ifdef __x86_64__
+    if (__builtin_cpu_supports("popcnt"))
+        return count_ones_by_popcnt(b);
+#endif
+    return count_ones_in(b);
 }
 
 static int64_t count_in_string(struct db_string *s, const struct range *r)
 {
+    struct db_string_walk w;
     struct db_span span;
     int64_t count = 0;
-    for (struct db_string_walk w = walk_range(s, r); db_string_next(&w, &span);) {
-        struct range part = range_in(&span, r);
-        count += span.bytes.data == NULL ? 0 : count_bits(span.bytes, &part);
+    uint8_t outside[2] = {
+        0}; /* the bits of the first and the last byte that are not in the range */
+    for (walk_range(s, r, &w); db_string_next(&w, &span);) {
+        if (span.bytes.data == NULL)
+            continue;
+        count += count_ones(span.bytes);
+        if (span.offset == (uint64_t)r->first / 8)
+            outside[0] = (uint8_t)(span.bytes.data[0] & ~(0xffu >> r->first % 8));
+        if (span.offset + span.bytes.size > (uint64_t)r->last / 8)
+            outside[1] = (uint8_t)(span.bytes.data[span.bytes.size - 1] & 0x7fu >> r->last % 8);
     }
-    return count;
+    return count - count_ones(bytes_of(outside, sizeof outside));
 }
 
 /* Like Redis, checks the other words only if the key exists. */
@@ -258,7 +226,8 @@ static int64_t find_bit(struct bytes value, const struct range *r, bool bit)
 static int64_t find_in_string(struct db_string *s, const struct range *r, bool bit)
 {
     struct db_span span;
-    for (struct db_string_walk w = walk_range(s, r); db_string_next(&w, &span);) {
+    struct db_string_walk w;
+    for (walk_range(s, r, &w); db_string_next(&w, &span);) {
         struct range part = range_in(&span, r);
         int64_t in_zeros = bit ? -1 : part.first;
         int64_t position = span.bytes.data == NULL ? in_zeros : find_bit(span.bytes, &part, bit);
@@ -321,35 +290,45 @@ struct sources {
     uint64_t bytes; /* in total */
 };
 
-static uint64_t apply(enum operation operation, uint64_t a, uint64_t b)
+/* 128 bits, which the compiler keeps in a vector register if the processor has one. */
+typedef uint64_t lanes __attribute__((vector_size(16)));
+
+/* Combines at most sizeof(lanes) bytes. */
+static inline void apply(enum operation operation, uint8_t *data, const uint8_t *with, size_t size)
 {
-    switch (operation) {
-    case AND:
-        return a & b;
-    case OR:
-        return a | b;
-    case XOR:
-        return a ^ b;
-    case NOT:
-    case OPERATIONS:
-        break;
-    }
-    return ~b;
+    lanes a = {0}, b = {0};
+    memcpy(&a, data, size);
+    memcpy(&b, with, size);
+    a = operation == AND ? a & b : operation == OR ? a | b : operation == XOR ? a ^ b : ~a;
+    memcpy(data, &a, size);
 }
 
-/* with: data NULL = zeros. */
-static void combine(enum operation operation, uint8_t *data, struct bytes with)
+__attribute__((always_inline)) static inline void apply_all(enum operation operation, uint8_t *data,
+                                                            struct bytes with)
 {
     size_t i = 0;
+#pragma GCC unroll 4
+    for (; i < with.size / sizeof(lanes) * sizeof(lanes); i += sizeof(lanes))
+        apply(operation, data + i, with.data + i, sizeof(lanes));
+    if (i < with.size)
+        apply(operation, data + i, with.data + i, with.size - i);
+}
+
+/* Gives each operation a loop of its own. with: data NULL = zeros. */
+static void combine(enum operation operation, uint8_t *data, struct bytes with)
+{
     if (with.data == NULL) {
-        if (operation == AND || operation == NOT)
-            memset(data, operation == AND ? 0 : 0xff, with.size);
-        return;
+        if (operation == AND)
+            memset(data, 0, with.size);
+    } else if (operation == AND) {
+        apply_all(AND, data, with);
+    } else if (operation == OR) {
+        apply_all(OR, data, with);
+    } else if (operation == XOR) {
+        apply_all(XOR, data, with);
+    } else {
+        apply_all(NOT, data, with);
     }
-    for (; with.size - i >= 8; i += 8)
-        put_u64(data + i, apply(operation, get_u64(data + i), get_u64(with.data + i)));
-    for (; i < with.size; i++)
-        data[i] = (uint8_t)apply(operation, data[i], with.data[i]);
 }
 
 /* False after replying with an error, because a key holds no string, or memory has run out. */
@@ -376,25 +355,28 @@ static bool bits_measure(struct command_call *call, struct sources *s)
 static bool operate(struct command_call *call, enum operation operation, const struct sources *s,
                     uint8_t *data)
 {
-    /* AND starts from ones; after the end of the shortest value, its result is 0. */
-    size_t common = operation == AND ? s->shortest : 0;
-    memset(data, 0xff, common);
-    memset(data + common, 0, s->longest - common);
+    /* After the end of the shortest value, the result of AND is 0. */
+    size_t size = operation == AND ? s->shortest : s->longest;
+    memset(data + size, 0, s->longest - size);
     for (size_t i = 3; i < call->word_count; i++) {
         struct db_key key;
         struct db_string string;
+        struct db_string_walk w;
         struct db_span span;
         keys_look_ahead(call, i);
-        if (!db_find(call, call->words[i], DB_PEEK, &key))
-            continue;
+        db_find(call, call->words[i], DB_PEEK, &key);
         if (!db_string_open(call, &key, &string))
             return false;
-        struct db_string_walk w =
-            db_string_walk(&string, 0, operation == AND ? common : string.size);
-        while (db_string_next(&w, &span))
-            combine(operation, data + span.offset, span.bytes);
+        if (i == 3) {
+            db_string_read(&string, 0, size, data);
+        } else {
+            for (db_string_walk(&string, 0, size, &w); db_string_next(&w, &span);)
+                combine(operation, data + span.offset, span.bytes);
+        }
         db_string_close(&string);
     }
+    if (operation == NOT)
+        combine(NOT, data, bytes_of(data, size));
     return true;
 }
 

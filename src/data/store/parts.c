@@ -5,6 +5,7 @@
 #include "store_deadlines.h"
 
 #include "kv/base/check.h"
+#include "kv/data/piece.h"
 #include "kv/data/score.h"
 
 /* parts.first of a set that is read by score, and has no ranks in its tree. */
@@ -442,6 +443,35 @@ size_t parts_next_texts(struct parts_walk *w, uint64_t end, enum parts_texts whi
     w->rank += most - left;
     w->offset = (uint32_t)(at - p->cells);
     return (size_t)(text - texts);
+}
+
+/* Pages lie anywhere in memory, so the processor cannot foresee the next ones. If this is not inlined, GCC drops the call. */
+__attribute__((always_inline)) static inline void prefetch_later_page(const struct tree_place *at)
+{
+    const struct inner *parent = at->above[at->height - 1].node;
+    unsigned later = at->above[at->height - 1].index + 3;
+    for (size_t i = 0; later < parent->node.count && i < PAGE_BYTES; i += 64)
+        __builtin_prefetch((const uint8_t *)parent->children[later].node + i);
+}
+
+/* A page has only three pieces, so this goes from page to page instead of searching for each one. */
+size_t parts_next_pieces(struct parts_walk *w, struct parts_piece *pieces, size_t most)
+{
+    struct tree t = tree_of(w->parts);
+    struct tree_place at;
+    uint64_t left = w->parts->count - w->rank;
+    size_t count = left < most ? (size_t)left : most;
+    for (size_t i = 0; i < count; i++) {
+        CHECK(i == 0 ? tree_at(&t, w->parts->first + w->rank, &at) : tree_next(&at));
+        if (at.slot == 0 && at.height > 0)
+            prefetch_later_page(&at);
+        const uint8_t *cell = at.page->cells + at.offset;
+        pieces[i] = (struct parts_piece){piece_offset(cell_name_at(cell)), cell_value_at(cell)};
+    }
+    w->parts->store->steps += count;
+    w->rank += count;
+    w->page = NULL;
+    return count;
 }
 
 /* Ranks are the last parts of a key. Parts of other types can stand between them and the members. */

@@ -75,6 +75,23 @@ def test_random_calls_on_long_strings_get_the_replies_of_redis(kv, tmp_path, cou
             assert last.value("MGET", *"abc") == theirs.value("MGET", *"abc")
 
 
+def test_ranges_of_hundreds_of_pieces_with_gaps_are_read_whole(kv):
+    r = random.Random(1)
+    model = bytearray(r.randbytes(50_000)) + bytes(150_000)
+    with connect(kv.node()) as conn:
+        conn.value("SET", "k", bytes(model[:50_000]))
+        for at in [len(model) - 300, *r.sample(range(len(model) - 300), 300)]:
+            model[at:at + 300] = r.randbytes(300)
+            conn.value("SETRANGE", "k", at, bytes(model[at:at + 300]))
+        for first, last in [(0, len(model) - 1), *(sorted(r.sample(range(len(model)), 2)) for _ in range(20))]:
+            wanted = bytes(model[first:last + 1])
+            assert conn.value("GETRANGE", "k", first, last) == wanted
+            assert conn.value("BITCOUNT", "k", first, last) == int.from_bytes(wanted, "big").bit_count()
+        conn.value("BITOP", "NOT", "not", "k")
+        conn.value("BITOP", "XOR", "ones", "not", "k")
+        assert conn.value("GET", "ones") == b"\xff" * len(model)
+
+
 def test_numbers_lines_and_sort_see_the_whole_string(kv):
     node = kv.node()
     with connect(node) as conn:
