@@ -172,7 +172,11 @@ bool tombstone_gc(struct mesh *mesh, struct moment now)
         mesh->pass.paid_bytes = mesh->replica->requested_bytes;
     if (replica_expired_excess(mesh->replica) == 0 || !verdict_is_over_limit(mesh))
         mesh->replica->counts_expired = false;
-    if (store_tombstone_count(mesh->replica->store) == 0 || !replica_take_store(mesh->replica))
+    if (store_tombstone_count(mesh->replica->store) == 0) {
+        verdict_note_agreed(mesh); /* EXPIRE of a long string needs it, too */
+        return false;
+    }
+    if (!replica_take_store(mesh->replica))
         return false;
     struct collection c = verdict_plan(mesh, now);
     uint64_t seen = 0;

@@ -229,10 +229,15 @@ static bool runs_are_known(const struct members *members)
     return true;
 }
 
-struct collection verdict_plan(struct mesh *mesh, struct moment now)
+void verdict_note_agreed(struct mesh *mesh)
 {
     for (uint32_t i = 0; i < mesh->members.count; i++)
         note_agreed(mesh->replica, mesh->members.list[i]);
+}
+
+struct collection verdict_plan(struct mesh *mesh, struct moment now)
+{
+    verdict_note_agreed(mesh);
     struct collection c = {.now = now, .shared = UINT64_MAX};
     uint64_t old_enough = stamp_before(mesh, now, mesh->replica->config.max_clock_drift_ms);
     uint64_t unsettled = mesh_unsettled_stamp(mesh);

@@ -21,7 +21,10 @@ struct collection {
 /* STAYS_AS_DATA: the node needs the room of this expired key, and must refuse writes instead. */
 enum verdict { STAYS, STAYS_AS_DATA, GOES, GOES_STRANDED, GOES_UNCONFIRMED, GOES_FOR_ROOM };
 
-/* Notes what the members have confirmed, and returns the limits for a search. */
+/* Advances member.agreed. */
+void verdict_note_agreed(struct mesh *mesh);
+
+/* Does the same, and returns the limits for a search. */
 struct collection verdict_plan(struct mesh *mesh, struct moment now);
 
 /* Judge what the search has found in mesh->pass.partition: a tombstone, or the expiry of an empty key. */
