@@ -10,9 +10,13 @@
 #include "kv/data/piece.h"
 #include "kv/data/type.h"
 #include "kv/peer/mesh.h"
+#include "kv/peer/versions.h"
 
 #include <errno.h>
 #include <inttypes.h>
+
+/* A part keeps a value in memory for seconds after its expiry. That does not matter if it is renewed for this long. */
+#define RENEWAL_MS_MIN 60000u
 
 const struct node_config *db_config(const struct command_call *call)
 {
@@ -157,23 +161,45 @@ static bool change_own_expiry(struct command_call *call, struct bytes name,
     return db_rewrite_record(call, &rec);
 }
 
+static bool is_long(const struct record *own)
+{
+    return own->value.size > PIECE_SHORT_STRING_BYTES;
+}
+
 static bool expires_by_part(const struct record *own)
 {
     return own->value.size > EXPIRY_REWRITE_BYTES_MAX;
 }
 
-/* Returns true if a long value need not be written again with a new expiry part: it was with an earlier one. That is
- * not enough while a member may not know of the parts, and may put an expiry into the key's own record. */
-static bool long_value_stays(const struct mesh *mesh, const struct record *own)
+/* Returns true if a long string should get an expiry part, because more renewals are likely. PERSIST must then write the
+ * part, too, to win against an earlier renewal on another node. 0.5.0 would let the part outlive a SET. */
+static bool begins_renewals(const struct command_call *call, const struct record *own,
+                            uint64_t expires_ms)
 {
-    if (own->value.size <= PIECE_SHORT_STRING_BYTES || own->expires_ms != 0 || own->since == 0)
-        return false;
+    bool persists = expires_ms == 0;
+    return own->expires_ms != 0 && (persists || expires_ms - call->now.wall_ms >= RENEWAL_MS_MIN) &&
+           versions_find_before_0_6(call->clients->mesh, persists) == NULL;
+}
+
+/* Returns true if every member has the record for good, and all that it wrote before it had the record is here. */
+static bool is_agreed(const struct mesh *mesh, const struct record *rec)
+{
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct member *m = mesh->members.list[i];
-        if (m->forgotten_ms == 0 && !vector_covers(&m->agreed, own->origin, own->stamp))
+        if (m->forgotten_ms == 0 && !(vector_covers(&m->agreed, rec->origin, rec->stamp) &&
+                                      vector_covers(member_kept(m), rec->origin, rec->stamp)))
             return false;
     }
     return true;
+}
+
+/* Returns true if a long value need not be written again with a new expiry part: it was with an earlier one. That is
+ * not enough while a member may not know of the parts, and may put an expiry into the key's own record.
+ * proof: a member that has this record knows of the parts. */
+static bool long_value_stays(const struct mesh *mesh, const struct record *own,
+                             const struct record *proof)
+{
+    return is_long(own) && own->expires_ms == 0 && own->since != 0 && is_agreed(mesh, proof);
 }
 
 static bool is_everywhere(const struct mesh *mesh, const struct record *rec)
@@ -204,31 +230,60 @@ static bool find_witness(const struct mesh *mesh, const struct record *key, stru
     return found && element->origin != replica_writer(r) && !is_everywhere(mesh, element);
 }
 
+/* Finds the first expiry part of a plain string: each later one names it as its witness. x: the key's expiry. */
+static bool find_first_part(const struct record *own, const struct expiry *x, struct record *first)
+{
+    bool is_first = x->witness_origin == 0;
+    *first = (struct record){.origin = is_first ? x->origin : x->witness_origin,
+                             .stamp = is_first ? x->stamp : x->witness_stamp};
+    return x->is_part && x->since == record_since(own);
+}
+
+/* key: has the new expiry. x: the old one. */
+static bool change_expiry_part(struct command_call *call, const struct db_key *old,
+                               const struct record *key, const struct expiry *x)
+{
+    const struct mesh *mesh = call->clients->mesh;
+    struct replica *r = call->replica;
+    struct record own, witness;
+    bool witnessed;
+    CHECK(store_find_in(r->store, key->database, key->key, &own));
+    bool stays = (expires_by_part(&own) && own.expires_ms == 0) ||
+                 (x->is_part && long_value_stays(mesh, &own, &own));
+    if (old->inside.holds == RECORD_KEY && is_long(&own) && !expires_by_part(&own)) {
+        /* If renewals come faster than confirmations, the members never have the last record of the value. */
+        witnessed = !stays && find_first_part(&own, x, &witness);
+        stays = stays || (witnessed && long_value_stays(mesh, &own, &witness));
+    } else {
+        witnessed = find_witness(mesh, key, &witness);
+    }
+    if (replica_set_expiry(r, call->now, key, witnessed ? &witness : NULL) != 0) {
+        reply_error(call->reply, DB_NOTHING_WRITTEN_TEXT);
+        return false;
+    }
+    if (stays || own.tombstone)
+        return true;
+    /* The value that the parts change must not expire by its own record, here or on another node. */
+    CHECK(store_find_in(r->store, key->database, key->key, &own));
+    return change_own_expiry(call, key->key, &own, 0);
+}
+
 /* A SET or DEL on another node wins against this, even if it was earlier. */
 static bool change_expiry(struct command_call *call, const struct db_key *old, uint64_t expires_ms)
 {
-    struct replica *r = call->replica;
+    struct store *store = call->replica->store;
     struct record key = db_new_record(call, old->name, bytes_of(NULL, 0), expires_ms), own;
     struct expiry x;
-    store_find_expiry(r->store, &key, &x);
-    CHECK(store_find_in(r->store, call->database, key.key, &own));
-    bool by_part = expires_by_part(&own);
+    store_find_expiry(store, &key, &x);
+    CHECK(store_find_in(store, call->database, key.key, &own));
     if (own.expires_ms != 0 && !large_admits_rewrite(call, own.value.size))
         return false; /* before the new expiry is written */
-    if (old->inside.holds != 0 || x.is_part || by_part) {
-        struct record element;
-        bool witnessed = find_witness(call->clients->mesh, &key, &element);
-        if (replica_set_expiry(r, call->now, &key, witnessed ? &element : NULL) != 0) {
-            reply_error(call->reply, DB_NOTHING_WRITTEN_TEXT);
-            return false;
-        }
-        CHECK(store_find_in(r->store, call->database, key.key, &own));
-        if ((by_part && own.expires_ms == 0) ||
-            (x.is_part && long_value_stays(call->clients->mesh, &own)))
-            return true;
-        /* The value that the parts change must not expire by its own record, here or on another node. */
-        return own.tombstone || change_own_expiry(call, key.key, &own, 0);
-    }
+    /* A part that has lost against the expiry in the key's own record would count again after PERSIST. */
+    bool by_part =
+        is_long(&own) && (expires_by_part(&own) || store_parts_newest(store, &key) != 0 ||
+                          begins_renewals(call, &own, expires_ms));
+    if (old->inside.holds != 0 || x.is_part || by_part)
+        return change_expiry_part(call, old, &key, &x);
     return change_own_expiry(call, key.key, &own, expires_ms);
 }
 

@@ -58,6 +58,9 @@ static const struct type FIELD_TYPES[] = {
     {"HSET life%u f%u v\n", "HLEN life%u\n", true, " FIELDS 2 f0 f1"},
 };
 
+/* In some other runs, sessions are long strings. A long renewal gives them an expiry part. */
+static const struct type LONG_STRING = {"SET life%u 2x%01100u\n", "GET life%u\n", false, NULL};
+
 struct life_write {
     uint64_t origin, stamp;
     uint64_t expires_ms; /* 0 = the write adds an element */
@@ -98,8 +101,15 @@ static bool has_field_types(const struct sim *s)
     return s->plan.seed % 16 >= 6 && s->plan.seed % 16 < 10 && s->plan.story < STORY_SEARCH;
 }
 
+static bool has_long_strings(const struct sim *s)
+{
+    return s->plan.seed % 16 >= 10 && s->plan.seed % 16 < 13 && s->plan.story < STORY_SEARCH;
+}
+
 static const struct type *type_of(const struct sim *s, const struct life *l)
 {
+    if (l->use == USE_SESSION && has_long_strings(s))
+        return &LONG_STRING;
     if (!has_field_types(s) || l->use == USE_MIXED)
         return &TYPES[l->type];
     return &FIELD_TYPES[l->use == USE_SESSION ? l->type % 2 : 0];
@@ -152,10 +162,12 @@ static void add(struct sim *s, struct sim_node *n, struct life *l)
 
 static void expire(struct sim *s, struct sim_node *n, struct life *l, uint64_t in_ms)
 {
-    char line[VISITS_LINE_BYTES];
+    char expiry[96], lines[VISITS_LINE_BYTES];
     uint64_t expires_ms = sim_now(s, n).wall_ms + in_ms;
-    print_expiry(s, l, expires_ms, line, sizeof line);
-    write_lines(s, n, l, line, expires_ms);
+    print_expiry(s, l, expires_ms, expiry, sizeof expiry);
+    snprintf(lines, sizeof lines, "MULTI\nEXPIRE life%u 1000\n%sEXEC\n", l->number, expiry);
+    bool adds_part = type_of(s, l) == &LONG_STRING && draw(s, 3) == 0;
+    write_lines(s, n, l, adds_part ? lines : expiry, expires_ms);
 }
 
 /* Two elements and an expiry, in one request. */

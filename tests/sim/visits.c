@@ -113,7 +113,7 @@ static void vary_limit(struct sim *s, struct sim_node *n)
 
 void visits_step(struct sim *s, struct sim_node *n)
 {
-    char line[TEXT_BYTES];
+    char line[VISITS_LINE_BYTES];
     if (evictions_planned(s)) {
         evictions_step(s, n);
         return;
@@ -127,7 +127,9 @@ void visits_step(struct sim *s, struct sim_node *n)
     const char *change = CHANGES[draw(s, sizeof CHANGES / sizeof CHANGES[0])];
     unsigned key = draw(s, CHANGED_KEYS), number = draw(s, 4);
     snprintf(line, sizeof line, change, key, number);
-    sim_tell(s, "%s: %.*s", n->name, (int)strlen(line) - 1, line);
+    if (strncmp(line, "SET ", 4) == 0 && number >= 2) /* a long string, with an expiry part */
+        snprintf(line, sizeof line, "SETEX c%u 100 %01100u\nEXPIRE c%u 100\n", key, number, key);
+    sim_tell(s, "%s: %.*s", n->name, (int)strcspn(line, "\n") % 100, line);
     visits_ask(s, n, "%s", line);
 }
 

@@ -5,7 +5,7 @@
 #include "sim.h"
 
 #define VISITS_DATABASE   3u
-#define VISITS_LINE_BYTES 1024u
+#define VISITS_LINE_BYTES 4096u
 
 /* Runs lines as a client of the node. The replies are in s->scratch, with a NUL. Returns the stamp of the last write. */
 __attribute__((format(printf, 3, 4))) uint64_t visits_ask(struct sim *s, struct sim_node *n,

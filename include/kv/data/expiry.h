@@ -10,7 +10,8 @@
  *        (16      8  the origin of the witness)
  *        (24      8  its stamp)
  *
- * The witness is an element that the writer had, and that other nodes may get only after the expiry.
+ * The witness is an element that the writer had, and that other nodes may get only after the expiry. For a long
+ * string, it can also be the first expiry part, which came with the value.
  */
 #ifndef KV_DATA_EXPIRY_H
 #define KV_DATA_EXPIRY_H
@@ -21,7 +22,8 @@
 #define EXPIRY_VALUE_BYTES     16u
 #define EXPIRY_WITNESSED_BYTES 32u
 
-/* EXPIRE writes a string up to this size again. A part would keep its value in memory for seconds after the expiry. */
+/* Unless it renews a session, EXPIRE writes a string up to this size again. A part would keep its value in memory for
+ * seconds after the expiry. */
 #define EXPIRY_REWRITE_BYTES_MAX (128u << 10)
 
 /* The expiry that counts for a key. All zeros = it has none. */

@@ -6,6 +6,7 @@
 
 #include "kv/base/check.h"
 #include "kv/data/deadlines.h"
+#include "kv/data/piece.h"
 
 /* --- the expiry ---------------------------------------------------------------------------- */
 
@@ -56,7 +57,7 @@ int replica_set_expiry(struct replica *r, struct moment now, const struct record
      * value does the same, so that a SET wins against EXPIRE whatever the size of the old value. */
     if (!own.tombstone && store_get_in(r->store, key->database, key->key, now.wall_ms, &own) &&
         (own.holds == RECORD_PIECE ||
-         (own.holds == RECORD_KEY && own.value.size > EXPIRY_REWRITE_BYTES_MAX))) {
+         (own.holds == RECORD_KEY && own.value.size > PIECE_SHORT_STRING_BYTES))) {
         struct record part = about_key(key, RECORD_EXPIRY);
         x.since = since_within(r, &own, &part);
     }

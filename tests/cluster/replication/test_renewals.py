@@ -3,6 +3,7 @@
 docs/internals/replication.md ("Expired is not deleted") has the rules.
 """
 
+import os
 import time
 
 import pytest
@@ -10,6 +11,7 @@ import pytest
 from kvtest import eventually
 from leadertest import connect, followers, start_cluster, wait_leader
 from relay import Pair, run
+from resp import Resp
 
 SESSIONS = [f"session:{i}" for i in range(50)]
 
@@ -43,3 +45,29 @@ def test_a_restarted_node_does_not_hide_the_next_life_of_an_expired_key(kv):
         assert [conn.value("INCR", "n"), conn.value("HSETNX", "h", "owner", "ann")] == [1, 1]
         assert conn.value("WAIT", 2, 0) == 2
     assert [run(successor, "INCR n"), run(successor, "HSETNX h owner bob")] == [2, 0]
+
+
+def test_a_session_is_renewed_without_its_value_on_both_ports_and_survives_a_restart(kv):
+    nodes = start_cluster(kv)
+    leader, value = wait_leader(nodes), os.urandom(3000)
+
+    def bytes_of_a_renewal(conn, words):
+        before = leader.number("journal_bytes_on_disk")
+        for key in SESSIONS:
+            assert conn.value(words[0], key, *words[1:]) in (1, value)
+        nodes.wait_equal()
+        return (leader.number("journal_bytes_on_disk") - before) / len(SESSIONS)
+
+    with connect(leader) as of_leader, Resp(leader.host, leader.port) as local:
+        for key in SESSIONS:
+            of_leader.value("SET", key, value, "EX", 600)
+        for conn, words in (of_leader, ("GETEX", "EX", 900)), (local, ("PEXPIRE", 9_000_000)):
+            eventually(lambda conn=conn, words=words: 0 < bytes_of_a_renewal(conn, words) < 500, 30,
+                       "a renewal writes only its expiry")
+    for node in nodes:
+        node.stop()
+    for node in nodes:
+        node.start()
+    for node in nodes:
+        with Resp(node.wait_ready().host, node.port) as conn:
+            assert all(conn.value("GET", key) == value and conn.value("TTL", key) > 8000 for key in SESSIONS)
