@@ -139,7 +139,9 @@ bool parts_use(struct parts *parts, uint8_t database, struct bytes key, uint64_t
     return true;
 }
 
-static struct bytes member_of_cut(const struct parts *ranked, struct packed rank)
+/* Not inlined, so that view() stays short for most parts. */
+static __attribute__((noinline)) struct bytes member_of_cut(const struct parts *ranked,
+                                                            struct packed rank)
 {
     struct tree t = tree_of(ranked);
     return rank_cut_member(&t, rank, 0);
@@ -153,7 +155,8 @@ static inline void view(const struct parts *parts, struct packed cell, struct pa
     part->since = c.since;
     if (c.kind == RECORD_RANK) {
         part->value = score_shortened(c.name.data);
-        part->name = rank_is_cut(cell) ? member_of_cut(parts, cell) : rank_kept(cell);
+        part->name =
+            c.value.size == 0 ? bytes_after(c.name, SCORE_BYTES) : member_of_cut(parts, cell);
         return;
     }
     if (cell_is_xcell(c.kind, c.name)) {
