@@ -5,6 +5,8 @@
 
 #include "kv/data/position.h"
 
+#include <stdio.h>
+
 #define PARTS 300u
 #define NOW   (UINT64_C(1) << 56)
 
@@ -138,6 +140,25 @@ TEST(store_cells_of_one_request_have_heads_of_three_bytes)
         before = i == 0 ? store_memory_bytes(f.store) : before;
     }
     assert_int_equal(store_memory_bytes(f.store) - before, 32 * (3 + 1));
+    store_free(f.store);
+}
+
+/* With heads of 3 bytes, the cells take 2,000 bytes. The rest is for the key, the pages and their parent. */
+TEST(store_cells_of_a_set_of_200_numbers_have_short_heads)
+{
+    struct cells f;
+    char name[16];
+    open_cells(&f, __func__);
+    for (unsigned i = 0; i < 200; i++) {
+        snprintf(name, sizeof name, "%u", 1000000 + i);
+        struct record rec = {.key = bytes_text("set"),
+                             .part = bytes_text(name),
+                             .stamp = NOW + UINT64_C(2) * i,
+                             .origin = 1,
+                             .kind = RECORD_MEMBER};
+        records_merge_all(f.store, &rec, 1);
+    }
+    assert_in_range(store_memory_bytes(f.store), 2000, 2700);
     store_free(f.store);
 }
 

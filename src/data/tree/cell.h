@@ -36,7 +36,7 @@ enum cell_form {
     /* Counted, and without origin and stamp. Not wide: wide tallies have CELL_SINCE. */
     CELL_ONLY_SHARES = CELL_WIDE | CELL_COUNTED,
     /* The short heads, which have no flags. The first three reach over one request. */
-    CELL_NAME = 8,
+    CELL_NAME = 8, /* 256 members of a set */
     CELL_SMALL_PAIR,
     CELL_PAIR,
     CELL_PUSHED, /* 128 ms */
@@ -87,7 +87,7 @@ static inline const struct cell_layout *cell_layout(unsigned form)
         [CELL_WIDE_DEADLINE] = {38, .wide = true, .counted = true},
         [CELL_WIDE | CELL_COUNTED | CELL_SINCE] = {29, .wide = true, .counted = true},
         [CELL_ONLY_SHARES] = {3, 8, 8, 0, 255, 255, .counted = true},
-        [CELL_NAME] = {3, 7, 0, 9, 127, 0},
+        [CELL_NAME] = {3, 6, 0, 10, 63, 0},
         [CELL_SMALL_PAIR] = {3, 4, 6, 6, 15, 63},
         [CELL_PAIR] = {4, 7, 8, 9, 127, 255},
         [CELL_PUSHED] = {5, 1, 7, 24, 1, 127},
