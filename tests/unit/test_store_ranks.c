@@ -195,6 +195,53 @@ TEST(store_orders_long_members_that_begin_alike_through_faults)
     }
 }
 
+/* Returns the member with long name number i. */
+static uint8_t long_member(const struct fixture *f, uint32_t i)
+{
+    uint8_t member = 0;
+    while (f->names[member].data != f->texts[i])
+        member++;
+    return member;
+}
+
+static void increment(struct fixture *f, uint8_t member, uint64_t node)
+{
+    double by = 1;
+    struct record rec = {.key = bytes_text("z"),
+                         .part = f->names[member],
+                         .value = bytes_of(&by, sizeof by),
+                         .stamp = ++f->stamp,
+                         .origin = node,
+                         .share = node,
+                         .kind = RECORD_SCORE};
+    assert_int_equal(store_merge(f->store, &rec, false), STORE_MERGED);
+}
+
+/* During the trim, the tree has members whose ranks are gone, and ranks with scores that their members do not have yet. */
+TEST(store_orders_long_members_with_one_hash_during_a_trim)
+{
+    struct fixture f;
+    open_fixture(&f, LONG_NAMES);
+    put(&f, long_member(&f, 3), 5);
+    for (uint32_t i = 15; i < MEMBERS_MAX; i += 4)
+        increment(&f, long_member(&f, i), 1);
+    struct record late = {
+        .key = bytes_text("z"), .stamp = ++f.stamp, .origin = 2, .tombstone = true};
+    for (uint32_t i = 15; i < MEMBERS_MAX; i += 4) {
+        increment(&f, long_member(&f, i), 3);
+        f.model.scores[long_member(&f, i)] = 1;
+    }
+    for (uint32_t i = 0; i < MEMBERS_MAX; i += 4)
+        put(&f, long_member(&f, i), 9);
+    assert_int_equal(store_merge(f.store, &late, false), STORE_MERGED);
+    f.model.scores[long_member(&f, 3)] = 0;
+    put(&f, long_member(&f, 7), 5);
+    put(&f, long_member(&f, 11), 5);
+    assert_true(store_is_trimming(f.store));
+    check(&f);
+    close_fixture(&f);
+}
+
 /* Jobs of a scheduler: they begin alike, and have different times or all the same one. */
 TEST(store_keeps_long_members_once)
 {
