@@ -14,6 +14,7 @@ enum undo_kind {
     UNDO_KEY_END,
     UNDO_CELL, /* an anchor, and a cell as it was */
     UNDO_NO_CELL, /* an anchor, and the head and name of a cell that was not there */
+    UNDO_NEW_TREE, /* the key had no cells. Up to UNDO_KEY_END, its cells need no steps */
     UNDO_TRIM_ADDED,
     /* These own `what`, until they are kept or rolled back. */
     UNDO_REPLACED, /* an entry */
@@ -35,6 +36,7 @@ struct undo_step {
 struct undo {
     uint32_t spans; /* 0 = the store is not open */
     bool lost; /* a step is missing, because memory has run out */
+    bool is_new_tree; /* the key that changes has an UNDO_NEW_TREE */
     uint64_t cleared_bytes; /* about the memory of the trees that steps own */
     struct buffer steps, bytes; /* oldest first */
     struct tree_node *root; /* of the key that is being rolled back */
@@ -97,7 +99,7 @@ static inline void undo_copy_cell(struct undo *u, enum undo_kind kind, const str
 /* Call it before the cell at the place is changed or removed. */
 static inline void undo_cell_at(struct undo *u, const struct tree_place *at)
 {
-    if (u->spans != 0 && at->found)
+    if (u->spans != 0 && at->found && !u->is_new_tree)
         undo_copy_cell(u, UNDO_CELL, at, tree_cell(at).size);
 }
 
@@ -105,6 +107,10 @@ static inline void undo_cell_at(struct undo *u, const struct tree_place *at)
 static inline void undo_new_cell_at(struct undo *u, const struct tree_place *at)
 {
     if (u->spans == 0)
+        return;
+    if (at->height == 0 && at->page->node.count == 1)
+        u->is_new_tree = undo_note(u, (struct undo_step){.kind = UNDO_NEW_TREE});
+    if (u->is_new_tree)
         return;
     struct packed cell = tree_cell(at);
     undo_copy_cell(u, UNDO_NO_CELL, at, cell_head(cell.data[0]) + cell_name(cell).size);
