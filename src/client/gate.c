@@ -319,6 +319,12 @@ static inline void hide_secret_reply(const struct command_call *call)
     }
 }
 
+/* PING shows no data, so it need not make the leader roll its tail back. */
+static inline bool is_health_check(const struct command_call *call)
+{
+    return call->command != NULL && (call->command->flags & COMMAND_HEALTH) != 0;
+}
+
 enum gate_verdict gate_check(struct command_call *call)
 {
     const struct clients *clients = call->clients;
@@ -327,7 +333,7 @@ enum gate_verdict gate_check(struct command_call *call)
             return GATE_WAITS_FOR_LEADER;
         hide_secret_reply(call);
     } else if (call->replica->log.is_open && !call->in_exec && !call->replica->request.paused &&
-               !replica_take_store(call->replica)) {
+               !is_health_check(call) && !replica_take_store(call->replica)) {
         return GATE_WAITS_FOR_SCRIPT;
     }
     if (clients->replies.bytes >= clients->replies_stop_bytes && !call->in_exec) {
