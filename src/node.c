@@ -338,11 +338,14 @@ bool node_free_some(struct node *n)
 }
 
 /* Runs a part of a sweep: expires records, drops tombstones that are no longer needed, frees what was
- * deleted, and evicts. */
+ * deleted, and evicts. Only its first part can wait for a large request, so a sweep with much to do keeps its pace. */
 static void sweep(struct node *n, struct moment now)
 {
+    struct replica *r = &n->replica;
+    bool has_begun = n->sweep_mono_ms != 0;
     n->sweep_mono_ms = 0;
-    if (!replica_take_store(&n->replica))
+    if (has_begun ? !replica_take_store(r)
+                  : !replica_borrow_store(r, now.mono_ms, &n->sweep_refused_mono_ms))
         return;
     bool more = expiry_sweep(&n->mesh, now);
     more = expiry_free_fields(&n->mesh, now) || more;

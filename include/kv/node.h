@@ -27,6 +27,7 @@ struct node {
     uint64_t heartbeat_tombstones; /* tombstone_gc_made() at that time */
     unsigned heartbeat_crowding; /* mesh.crowding at that time */
     uint64_t sweep_mono_ms; /* when to continue a sweep; 0 = at the next tick */
+    uint64_t sweep_refused_mono_ms; /* for replica_borrow_store() */
 };
 
 /* Creates a node. Borrows the allocator and the texts in config. NULL when out of memory. */

@@ -308,10 +308,18 @@ static void handle_frame(struct link *l, struct moment now, const struct rule *r
         link_fail(l, "malformed frame of type %u", (unsigned)rule->type);
 }
 
-/* Entries do not need the store, but a follower could not take them during a pause. */
-static bool may_handle(const struct link *l, enum frame_type type)
+/* With each heartbeat, a stream says how far it has no writes. */
+static bool only_advances_vector(const struct link *l, const struct frame *frame)
 {
-    if (type == FRAME_ENTRIES)
+    return frame->type == FRAME_RECORDS && frame->payload_bytes == FRAME_RECORDS_PREFIX_BYTES &&
+           buffer_size(&l->unfinished) == 0;
+}
+
+/* Entries do not need the store, but a follower could not take them during a pause. */
+static bool may_handle(const struct link *l, const struct frame *frame)
+{
+    enum frame_type type = frame->type;
+    if (type == FRAME_ENTRIES || only_advances_vector(l, frame))
         return !l->replica->request.paused;
     return (IN(type) & NEED_STORE) == 0 || replica_take_store(l->replica);
 }
@@ -339,7 +347,7 @@ static size_t read_frame(struct link *l, struct moment now, struct bytes from, b
     } else if (frame.payload_bytes < rule->payload_min || frame.payload_bytes > rule->payload_max) {
         link_fail(l, "it sent a frame of type %u with %zu bytes; %zu to %zu are allowed",
                   (unsigned)frame.type, frame.payload_bytes, rule->payload_min, rule->payload_max);
-    } else if (!may_handle(l, frame.type)) {
+    } else if (!may_handle(l, &frame)) {
         l->waits = true;
     } else {
         size_t size = FRAME_HEADER_BYTES + frame.payload_bytes;

@@ -67,6 +67,7 @@ struct server {
     uv_signal_t signals[2];
     struct heap heap;
     uint64_t compact_mono_ms; /* when the next step of a compaction is due */
+    uint64_t compact_refused_mono_ms; /* for replica_borrow_store() */
     struct host host;
     struct http http;
     struct systemd systemd;
@@ -154,7 +155,11 @@ static void free_removed(struct server *s, uint64_t most_ns)
 static void server_compact(struct server *s, struct moment now)
 {
     struct replica *r = &s->loop.node->replica;
-    if (!heap_must_compact(&s->heap) || now.mono_ms < s->compact_mono_ms || !replica_take_store(r))
+    if (!heap_must_compact(&s->heap) || now.mono_ms < s->compact_mono_ms)
+        return;
+    if (s->heap.compaction.runs
+            ? !replica_take_store(r)
+            : !replica_borrow_store(r, now.mono_ms, &s->compact_refused_mono_ms))
         return;
     s->compact_mono_ms = now.mono_ms + NODE_SWEEP_MS;
     heap_compact(&s->heap, r->store, store_has_removed(r->store) ? 0 : COMPACT_NS);

@@ -63,7 +63,8 @@
  *  30 a minority of the voters gives no answer; a node that is alone refuses in time, and its local port takes writes
  *  31 once all faults are over, the clients of every leader port get answers
  *  32 a leader that stops in a calm cluster answers every command that it has run, and hands over
- *  34 clients of the local ports see only requests that count, and wait for no other node
+ *  34 clients of the local ports see only requests that count, and wait for no other node. The sweep waits only for
+ *     large requests, and not for long
  *  39 if most voters are healthy and connected, a write is answered within a bounded time
  *  40 in the end, all nodes vote that were not forgotten since their start; no node of 0.3.0 is left when there are voters
  * 28, 29, 30 and 34 end for a run if no voter has a committed write, or at a limit of the design: see leader_limits.c. */

@@ -97,6 +97,7 @@ void leader_set_up(struct sim *s)
         n->config.leader_port = mixed && i > 0 && leader_draw(s, 2) == 0 ? 0 : SIM_LEADER_PORT;
         n->config.leader_timeout_ms = s->leader->timeout_ms;
         n->config.max_clients = 100;
+        n->config.large_request_records = (uint32_t)(s->plan.seed % 3); /* its requests are small */
         if (s->plan.parts == PARTS_FAILOVER) /* its long replies must not hold up the local port */
             n->config.max_output_total_bytes = 64u << 20;
         n->config.events = s->leader->has_readers ? EVENT_GENERIC | EVENT_KEYEVENT : 0;

@@ -28,6 +28,9 @@ void leader_reply(struct sim *s, struct sim_node *n, struct session *session);
 /* After each turn that the node has survived: its clients read what was taken. */
 void leader_turn(struct sim *s, struct sim_node *n);
 
+/* After each tick: checks that the sweep has run, or has not waited for too long. */
+void leader_ticked(struct sim *s, const struct sim_node *n);
+
 /* Call it when the node has found that it must set its data aside. It starts again, empty. */
 void leader_set_aside(struct sim *s, struct sim_node *n);
 

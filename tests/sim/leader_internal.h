@@ -142,6 +142,8 @@ struct leader_node {
     bool has_forgotten; /* it has an old id, but lacks a part of `kept` */
     struct oplog_state kept; /* what it may have told other nodes that it keeps */
     uint64_t started_ms;
+    uint64_t unswept_ms; /* since when each tick has left the tail open; 0 = the last one has not */
+    uint64_t unswept_records; /* of the largest request meanwhile */
     uint64_t minority_ms, alone_ms; /* since when it is cut off so; 0 = it is not */
     uint64_t began; /* election.began, when it last ran a request, … */
     uint32_t reign; /* … and the reign of that request */

@@ -60,6 +60,26 @@ void local_read(struct sim *s, struct sim_node *n)
     session_close(&client);
 }
 
+/* A sweep rolls the tail back. */
+void leader_ticked(struct sim *s, const struct sim_node *n)
+{
+    if (s->leader == NULL || n->stranger)
+        return;
+    struct leader_node *ln = &s->leader->nodes[n->index];
+    const struct replica *r = &n->node->replica;
+    if (!r->log.is_open || replica_is_paused(r)) {
+        ln->unswept_ms = ln->unswept_records = 0;
+        return;
+    }
+    if (ln->unswept_ms == 0)
+        ln->unswept_ms = s->now_ms;
+    if (ln->unswept_records < r->log.large_records)
+        ln->unswept_records = r->log.large_records;
+    uint64_t ticks = ln->unswept_records / r->config.large_request_records;
+    if (s->now_ms - ln->unswept_ms >= ticks * NODE_TICK_MS)
+        sim_fail(s, 34, "the sweep of %s starves", n->name);
+}
+
 bool local_write(struct sim *s, struct sim_node *n)
 {
     struct session client;

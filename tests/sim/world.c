@@ -304,7 +304,7 @@ static void tick_node(struct sim *s, struct sim_node *n)
 {
     struct moment now = sim_now(s, n);
     s->allocator.fail_one_in = failure_odds(s, n);
-    uint64_t agreed = n->node->replica.clock.due.after;
+    uint64_t agreed = n->node->replica.clock.due.after, last_tick_ms = n->node->tick_mono_ms;
     uint64_t due = node_tick(n->node, now);
     if (n->node->replica.origin != n->config.origin) {
         parts_shifted(s, n);
@@ -313,6 +313,8 @@ static void tick_node(struct sim *s, struct sim_node *n)
         keeping_shifted(s, n);
         checker_shifted(s, n, agreed);
     }
+    if (n->node->tick_mono_ms != last_tick_ms)
+        leader_ticked(s, n);
     uint64_t in_ms = due > now.mono_ms ? due - now.mono_ms : 1;
     n->tick_ms = s->now_ms + in_ms;
 }

@@ -97,6 +97,7 @@ struct node_config {
     bool max_reply_grows; /* … with the data: see command_reply_bytes_max() */
     uint64_t max_query_bytes; /* of one RESP command, or of all that MULTI queues */
     uint64_t max_words; /* of one RESP command */
+    uint32_t large_request_records; /* see replica_borrow_store(); 0 = REPLICA_LARGE_RECORDS */
     uint64_t
         script_timeout_ms; /* then a script pauses for peers, and other clients get BUSY; 0 = never */
     unsigned events; /* --notify-keyspace-events: enum event_class */

@@ -135,6 +135,7 @@ struct oplog {
     bool must_close; /* the store could not roll the tail back yet */
     bool fatal; /* the store never can, so the process must exit */
     bool is_partial; /* replica_reopen() has failed: the last span has only a part of its entry */
+    uint64_t large_stamp, large_records; /* the last large request: see replica_borrow_store() */
     uint64_t reopens_mono_ms; /* replica_reopen() does nothing before this time */
     uint64_t changed[OPLOG_CHANGED_WORDS]; /* the partitions that have changed since the rollback */
 

@@ -33,6 +33,11 @@ enum replica_refusal { REPLICA_DISK_FAILS = 1, REPLICA_MEMORY_FULL = 2 };
 /* How long after a refused write the memory counts as full. */
 #define REPLICA_MEMORY_FULL_MS 60000u
 
+/* A request of the leader port with so many records is large. Routine work waits one tick for each such number of records, but never
+ * longer than REPLICA_PATIENCE_MS. */
+#define REPLICA_LARGE_RECORDS 4096U
+#define REPLICA_PATIENCE_MS   5000U
+
 /* For INFO. */
 struct counters {
     uint64_t commands;
@@ -223,6 +228,10 @@ static inline uint64_t replica_commit(struct replica *r)
     uint64_t written = r->request.written;
     if (r->request.paused)
         return 0;
+    if (r->request.records >= r->config.large_request_records && r->request.logged) {
+        r->log.large_stamp = written;
+        r->log.large_records = r->request.records;
+    }
     r->request.open = r->request.logged = false;
     r->request.written = r->request.records = r->request.bytes = r->request.removal_bytes = 0;
     return written;
@@ -248,6 +257,11 @@ static inline bool replica_take_store(struct replica *r)
 {
     return !r->request.paused && (!r->log.is_open || replica_take_back(r));
 }
+
+/* The same for routine work, which no client waits for. To roll a large request back and merge it again would triple its cost. So this
+ * also returns false while such a request is open, but only for a limited time. Work that has begun must take the store instead.
+ * refused_mono_ms: the caller's, and 0 at first. Each kind of work needs its own, so that no other can use up its turn. */
+bool replica_borrow_store(struct replica *r, uint64_t mono_ms, uint64_t *refused_mono_ms);
 
 /* Stamps and merges a client's record, and adds it to the outbox and the backlog. Its bytes must
  * not point into the store. Returns 0, or -ENOMEM or -ENOSPC with the data unchanged.

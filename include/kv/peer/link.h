@@ -234,6 +234,7 @@ struct link {
     uint64_t asked_mono_ms; /* when it was sent; 0 = never */
     struct delta_out delta_out;
     uint64_t digest_mono_ms; /* when digests were last sent; 0 = due now */
+    uint64_t digest_refused_mono_ms; /* to send or compare digests: for replica_borrow_store() */
     struct buffer messages; /* frames of messages.h that wait for room in `out` */
     size_t messages_due; /* so many of its bytes may be sent once the stream has reached … */
     uint64_t messages_after; /* … this stamp */

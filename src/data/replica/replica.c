@@ -17,6 +17,8 @@ int replica_init(struct replica *r, const struct node_config *config, struct all
 {
     CHECK(config->origin != 0 && config->max_clock_drift_ms != 0);
     r->config = *config;
+    if (config->large_request_records == 0)
+        r->config.large_request_records = REPLICA_LARGE_RECORDS;
     r->origin = config->origin;
     replica_continue(r, config->origin);
     r->log_share = hash_mix(OPLOG_TERM_MARK, hash_key(bytes_text(config->name))) | 1;
@@ -206,6 +208,26 @@ bool replica_take_back(struct replica *r)
     r->log.is_partial = r->log.is_partial && r->log.is_open;
     memset(r->log.changed, 0, sizeof r->log.changed);
     return !r->log.is_open;
+}
+
+/* Returns for how long routine work waits for the commit of what is open. */
+static uint64_t patience_ms(const struct replica *r)
+{
+    const struct oplog *log = &r->log;
+    if (!log->is_open || log->large_stamp <= log->merged.stamp)
+        return 0;
+    uint64_t ms = log->large_records / r->config.large_request_records * NODE_TICK_MS;
+    return ms < REPLICA_PATIENCE_MS ? ms : REPLICA_PATIENCE_MS;
+}
+
+bool replica_borrow_store(struct replica *r, uint64_t mono_ms, uint64_t *refused_mono_ms)
+{
+    if (*refused_mono_ms == 0)
+        *refused_mono_ms = mono_ms;
+    if (mono_ms - *refused_mono_ms < patience_ms(r) || !replica_take_store(r))
+        return false;
+    *refused_mono_ms = 0;
+    return true;
 }
 
 /* --- merging ------------------------------------------------------------------------------- */

@@ -234,7 +234,7 @@ bool replica_resign(struct replica *r)
     if (!replica_take_store(r))
         return false;
     oplog_discard_unsealed(log);
-    log->term = log->last = 0;
+    log->term = log->last = log->large_stamp = 0;
     return true;
 }
 

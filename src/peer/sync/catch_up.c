@@ -163,7 +163,11 @@ static void ask_for_scrub(struct link *l, uint64_t mono_ms, uint32_t group)
 static void scrub(struct link *l, uint64_t mono_ms)
 {
     struct link_scrub *s = &l->scrub;
-    if (!s->under_way || !may_ask(l) || !replica_take_store(l->replica))
+    if (!s->under_way || !may_ask(l))
+        return;
+    if (s->left < STORE_GROUPS
+            ? !replica_take_store(l->replica)
+            : !replica_borrow_store(l->replica, mono_ms, &l->digest_refused_mono_ms))
         return;
     if (s->whole) {
         ask_for_scrub(l, mono_ms, (s->group + STORE_GROUPS - 1) % STORE_GROUPS);

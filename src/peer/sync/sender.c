@@ -154,7 +154,8 @@ void link_sender_tick(struct link *l, struct moment now)
 {
     bool due = l->digest_mono_ms == 0 || now.mono_ms - l->digest_mono_ms >= LINK_DIGEST_MS;
     /* During a delta the digests would differ anyway; send_end() makes them due. */
-    if (due && l->state == LINK_LIVE && !l->delta_out.active && replica_take_store(l->replica) &&
+    if (due && l->state == LINK_LIVE && !l->delta_out.active &&
+        replica_borrow_store(l->replica, now.mono_ms, &l->digest_refused_mono_ms) &&
         !store_is_removing(l->replica->store))
         send_digest(l, now);
 }

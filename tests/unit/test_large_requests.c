@@ -1,0 +1,120 @@
+/* A large request of the leader port is merged once, and is not copied needlessly. Yet no work in the background starves. */
+#include "unit.h"
+#include "visitor.h"
+
+#include "kv/data/score.h"
+
+#define LARGE_RECORDS 100U
+#define FILL          "EVAL \"for i = 1, 400 do redis.call('RPUSH', 'list', i) end\" 0\n"
+#define PATIENCE_MS   (UINT64_C(4) * NODE_TICK_MS) /* for FILL */
+
+/* No follower gets what the leader writes from now on. */
+static struct node *begin_without_commits(struct pair *p, struct visitor *v)
+{
+    p->nodes[0].config.large_request_records = LARGE_RECORDS;
+    pair_start_with_leader(p);
+    assert_true(visitor_open(v, p, 0));
+    assert_string_equal(visitor_ask(v, "SET brief v PX 100\n"), "OK\n");
+    p->stalled[0][1] = p->stalled[0][2] = true;
+    return visitor_node(v);
+}
+
+static void end_with_commits(struct visitor *v)
+{
+    struct pair *p = v->pair;
+    p->stalled[0][1] = p->stalled[0][2] = false;
+    visitor_wait(v);
+    pair_run(p, NODE_TICK_MS);
+    assert_false(oplog_has_tail(&visitor_node(v)->replica.log));
+    assert_true(pair_is_equal(p));
+    session_close(&v->session);
+}
+
+static void make_digests_and_heartbeats_due(struct pair *p)
+{
+    pair_link(p, 0, 1, LINK_SENDER)->digest_mono_ms = 0;
+    pair_link(p, 1, 0, LINK_SENDER)->digest_mono_ms = 0;
+    p->nodes[1].node->heartbeat_mono_ms = 0;
+}
+
+PAIR_TEST(3, large_request_stays_open_through_routine_work)
+{
+    struct pair *p = *state;
+    struct visitor v;
+    const struct replica *r = &begin_without_commits(p, &v)->replica;
+    uint64_t peer = p->nodes[1].node->replica.origin, heard = vector_get(&r->vector, peer);
+    visitor_ask(&v, FILL);
+    make_digests_and_heartbeats_due(p);
+    pair_run(p, PATIENCE_MS - NODE_TICK_MS);
+    assert_string_equal(pair_command(p, 0, "PING"), "+PONG");
+    assert_true(r->log.is_open);
+    assert_true(vector_get(&r->vector, peer) > heard);
+    assert_string_equal(pair_command(p, 0, "LLEN list"), "0");
+    end_with_commits(&v);
+    assert_string_equal(pair_command(p, 0, "LLEN list"), "400");
+}
+
+PAIR_TEST(3, large_requests_in_a_steady_stream_starve_no_routine_work)
+{
+    struct pair *p = *state;
+    struct visitor v;
+    const struct node *n = begin_without_commits(p, &v);
+    uint64_t swept_ms = n->mesh.sweep.goal_ms;
+    make_digests_and_heartbeats_due(p);
+    for (uint64_t ms = 0; ms < PATIENCE_MS + UINT64_C(3) * NODE_TICK_MS; ms += PAIR_STEP_MS) {
+        visitor_ask(&v, FILL);
+        pair_tick(p);
+    }
+    pair_settle(p);
+    assert_int_not_equal(n->mesh.sweep.goal_ms, swept_ms);
+    assert_int_not_equal(pair_link(p, 0, 1, LINK_SENDER)->digest_mono_ms, 0);
+    assert_true(pair_link(p, 0, 1, LINK_RECEIVER)->scrub.left < STORE_GROUPS);
+    end_with_commits(&v);
+}
+
+PAIR_TEST(3, large_request_does_not_hold_up_a_sweep_that_has_begun)
+{
+    struct pair *p = *state;
+    struct visitor v;
+    struct node *n = begin_without_commits(p, &v);
+    visitor_ask(&v, FILL);
+    n->sweep_mono_ms = pair_now(p, 0).mono_ms + NODE_SWEEP_MS;
+    pair_tick(p);
+    assert_false(n->replica.log.is_open);
+    end_with_commits(&v);
+}
+
+/* Returns how much memory the new members take. */
+static uint64_t add_members(struct failing_allocator *allocator, struct store *s, const char *key)
+{
+    uint8_t name[sizeof(uint64_t)];
+    uint8_t score[SCORE_BYTES];
+    uint64_t before = allocator->live_bytes;
+    for (uint64_t i = 1; i <= 5000; i++) {
+        put_u64(name, i);
+        struct record rec = {.key = bytes_text(key),
+                             .part = bytes_of(name, sizeof name),
+                             .value = score_write((double)i, score),
+                             .stamp = i,
+                             .origin = 1,
+                             .kind = RECORD_SCORE};
+        assert_int_equal(store_merge(s, &rec, false), STORE_MERGED);
+    }
+    return allocator->live_bytes - before;
+}
+
+TEST(large_request_needs_no_undo_log_for_a_new_collection)
+{
+    struct failing_allocator allocator;
+    failing_allocator_init(&allocator);
+    struct store *s = store_new(&allocator.allocator, 1);
+    uint64_t closed_bytes = add_members(&allocator, s, "closed");
+    uint64_t before = store_memory_bytes(s);
+    store_open(s);
+    assert_true(add_members(&allocator, s, "open") < closed_bytes + 4096);
+    assert_int_equal(store_rollback(s), 0);
+    assert_int_equal(store_memory_bytes(s), before);
+    assert_int_equal(store_part_count(s), 5000);
+    store_free(s);
+    assert_int_equal(allocator.live, 0);
+}
