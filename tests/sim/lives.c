@@ -328,7 +328,9 @@ static void check_session(struct sim *s, struct sim_node *n, const struct life *
     bool was_early = !s->settled && (type_of(s, l)->adds_up ? (l->seen_early >> n->index) & 1
                                                             : l->seen_early) != 0;
     uint64_t until_ms = sure_until_ms(n, l);
-    if (until_ms <= sim_now(s, n).wall_ms || until_ms <= SIM_START_WALL_MS + s->now_ms ||
+    /* A key that has expired stays so if a clock that was only a little ahead is set back. */
+    uint64_t reached_ms = stamp_greater(sim_now(s, n).wall_ms, n->latest_wall_ms);
+    if (until_ms <= reached_ms || until_ms <= SIM_START_WALL_MS + s->now_ms ||
         until_ms <= l->ended_ms[n->index] ||
         excused(s, CHECK_RENEWED, l->excuses | (was_early ? EXCUSE_BIT(WRONG_CLOCK) : 0)))
         return;
@@ -552,6 +554,8 @@ void lives_turn(struct sim *s, struct sim_node *n)
     n->counted = *now;
     uint64_t right_ms = SIM_START_WALL_MS + s->now_ms, own_ms = sim_now(s, n).wall_ms;
     bool is_ahead = own_ms > right_ms && excuses_clock_is_wrong(s, n);
+    if (!is_ahead)
+        n->latest_wall_ms = stamp_greater(n->latest_wall_ms, own_ms);
     for (unsigned i = 0; i < life_count(s) && (excuses != 0 || is_ahead); i++) {
         struct life *l = life_at(s, i);
         if (is_ahead && expires_within(l, right_ms, own_ms))

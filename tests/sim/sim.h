@@ -240,6 +240,7 @@ struct sim_node {
     uint64_t restart_ms; /* down until then; 0 = until somebody starts it */
     uint64_t failing_until_ms; /* allocations fail now and then */
     struct sim_clock clock;
+    uint64_t latest_wall_ms; /* that its clock has shown while it was not wrong: lives.c */
     struct sim_disk disk;
     struct sim_heap *heap; /* owned; NULL = the store uses the node's allocator: heaps.c */
     struct sim_mixed mixed;
