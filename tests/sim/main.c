@@ -224,6 +224,16 @@ static bool take_value(struct options *o, const char *name, char *value)
     return *value != 0 && *end == 0 && take_number(o, name, number);
 }
 
+static bool story_fits_mode(const struct options *o)
+{
+    uint32_t needed = plan_of(o, o->seed).parts;
+    if (!o->parts_given || needed == o->given.parts)
+        return true;
+    fprintf(stderr, "--story %s does not run in --mode %s; use --mode %s\n",
+            story_names[o->given.story], mode_names[o->given.parts], mode_names[needed]);
+    return false;
+}
+
 static bool parse(struct options *o, int count, char **words)
 {
     for (int i = 1; i < count; i++) {
@@ -247,6 +257,8 @@ int main(int count, char **words)
     o.seed = (uint64_t)t.tv_sec * 1000 % 1000000000;
     if (!parse(&o, count, words))
         return usage();
+    if (!story_fits_mode(&o))
+        return 2;
     o.repeats = o.seed_given && o.seeds == 0 && o.seconds == 0;
     if (o.seeds == 0)
         o.seeds = o.seed_given ? 1 : 100;

@@ -1026,6 +1026,8 @@ void story_plan(struct sim_plan *plan, enum story_kind kind)
         plan->parts = kind == STORY_APPLICATIONS ? PARTS_APPLICATIONS : PARTS_HASHES;
         plan->parts = kind >= STORY_SEARCH ? PARTS_LIVES : plan->parts;
         parts_plan(plan);
+    } else if (plan->parts >= PARTS_BANK) {
+        plan->parts = PARTS_NONE; /* the other modes lack the strings that these stories write */
     }
     if (kind == STORY_SHARE)
         plan->faults |= 1u << FAULT_DISK | 1u << FAULT_POWER;

@@ -31,7 +31,7 @@ enum story_kind {
 /* Which one is told in the run with that plan. */
 enum story_kind story_drawn(const struct sim_plan *plan);
 
-/* Makes the plan one in which the story can be told. */
+/* Makes the plan one in which the story can be told. This can change its mode. */
 void story_plan(struct sim_plan *plan, enum story_kind kind);
 
 void story_open(struct sim *s);
