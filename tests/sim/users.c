@@ -285,7 +285,8 @@ void users_note_change(struct sim *s, const struct command_call *call)
     sim_tell(s, "%s: runs change %u: user%u gets password %u", r->config.name, run->count, c.name,
              c.password);
     for (struct users_node *un = run->nodes; un < run->nodes + s->size; un++) {
-        if (un->number == number)
+        /* A deposed leader may still run a request that the next one has answered. */
+        if (un->number == number && !un->is_answered)
             un->change = run->count;
     }
 }
