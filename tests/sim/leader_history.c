@@ -158,7 +158,7 @@ static void check_may_run(struct sim *s, uint32_t number)
         return;
     if (r->state == REQUEST_REFUSED)
         sim_fail(s, 28, "request %u was refused, and has run", r->of);
-    else if (r->state == REQUEST_SKIPPED)
+    else if (r->state == REQUEST_SKIPPED && run->election >= s->leader->owes_since)
         sim_fail(s, 32, "a leader that stopped has run request %u, and not answered it", r->of);
     else if (r->closed != 0 && run->election > r->closed && !s->leader->upgrades)
         sim_fail(s, 28, "request %u runs on a leader that came after its connection had ended",

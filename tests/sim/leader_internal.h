@@ -218,6 +218,7 @@ struct leader_run {
     uint32_t awaited; /* a check waits for the reply to a request after this one */
     const char *form; /* of the next request; NULL = it is drawn */
     bool owes_all; /* a leader stops in order: what it runs, it must answer */
+    uint32_t owes_since; /* its election. What earlier leaders have run may stay in doubt */
     bool has_lost; /* a node may have lost entries that it had acknowledged */
     unsigned limit; /* EXCUSE_BIT: why the log can fork just now; 0 = it cannot */
     unsigned excused; /* EXCUSE_BIT: why nothing is promised about the data any more; 0 = it is */

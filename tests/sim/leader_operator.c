@@ -116,6 +116,7 @@ void operator_stop(struct sim *s, struct sim_node *n, bool calm)
         return;
     sim_tell(s, "%s: begins to stop%s", n->name, calm ? ", as the leader of a calm cluster" : "");
     s->leader->owes_all = calm;
+    s->leader->owes_since = ln->election;
     if (calm && ln->callers[0].waiting_count < PIPELINE_MAX)
         caller_send(s, n, &ln->callers[0], KIND_BIT(WRITE));
     ln->stops = true;

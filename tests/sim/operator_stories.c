@@ -179,6 +179,7 @@ static void tell_preferred(struct sim *s, struct sim_node *leader)
     operator_restart(s, preferred, MEMORY_KILL, 0);
     s->leader->watched = preferred;
     s->leader->owes_all = true;
+    s->leader->owes_since = 0;
     for (uint32_t i = 0; i < 2; i++) {
         if (!callers_await(s, watched_leads, CHANGE_MS))
             sim_fail(s, 40, "%s has the highest priority, and does not lead", preferred->name);
