@@ -500,8 +500,10 @@ static void on_heartbeat(struct link *l, struct moment now, struct frame_reader 
     if (!of_ended_run(l))
         members_meet_run(&l->mesh->members, l->member, l->origin,
                          vector_get(&l->vector, l->origin));
-    l->member->had_data = (l->member->refusals & MEMBER_IS_NEW) == 0;
-    if (was_new && l->member->had_data && join_peer_has_data(l) != 0)
+    bool is_new = (flags & MEMBER_IS_NEW) != 0;
+    if (!is_new || !was_new) /* a member that has returned damaged still counts as one with data */
+        l->member->had_data = !is_new;
+    if (was_new && !is_new && join_peer_has_data(l) != 0)
         link_fail(l, LINK_VECTOR_FULL);
     l->replica->acks_arrived = true;
     if (l->role == LINK_SENDER)

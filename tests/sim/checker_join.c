@@ -271,8 +271,20 @@ static bool is_fed(const struct mesh *mesh)
     return false;
 }
 
-/* A new node waits as long as it cannot know whether a peer runs, the clocks disagree, or another node has
- * its name. */
+/* True if m has come back damaged while a node was still new. Other new nodes wait with that one. */
+static bool has_returned_damaged(const struct sim *s, const struct sim_node *m)
+{
+    const struct node_view *views = s->checker->views;
+    for (uint32_t i = 0; i < s->size && views[m->index].refilling; i++) {
+        const struct node *other = s->nodes[i].node;
+        if (other != NULL && other->mesh.is_new && views[i].started_ms < views[m->index].started_ms)
+            return true;
+    }
+    return false;
+}
+
+/* A new node waits as long as it cannot know whether a peer runs, the clocks disagree, another node has
+ * its name, or the peer with its data is damaged. */
 static bool may_wait(const struct sim *s, const struct sim_node *n)
 {
     const struct members *members = &n->node->mesh.members;
@@ -282,7 +294,8 @@ static bool may_wait(const struct sim *s, const struct sim_node *n)
             return true;
     }
     for (uint32_t i = 0; i < s->size && n->node->mesh.is_new; i++) {
-        if (is_cut(s, n->index, i) || is_cut(s, i, n->index))
+        if (is_cut(s, n->index, i) || is_cut(s, i, n->index) ||
+            has_returned_damaged(s, &s->nodes[i]))
             return true;
     }
     return false;

@@ -419,7 +419,7 @@ void disk_salvage(struct sim *s, struct sim_node *n)
         d->salvage_ms = s->now_ms + SALVAGE_MS;
     for (uint32_t i = 0; i < s->size; i++) {
         const struct node *other = s->nodes[i].node;
-        if (other != NULL && must_repair(&other->replica, n))
+        if (other != NULL && !other->mesh.is_new && must_repair(&other->replica, n))
             return;
     }
     if (s->now_ms < d->salvage_ms)

@@ -94,7 +94,7 @@ static void set_up_node(struct sim *s, struct sim_node *n)
     if (has(s, FAULT_JOIN) && pick(s, 4) == 0)
         n->peers = 1u << ((n->index + 1) % s->size); /* the mesh has to find the rest */
     n->keeps_disk = plan_uses(&s->plan, FEATURE_HISTORY) || (has(s, FAULT_DISK) && pick(s, 2) == 0);
-    if (s->plan.story == STORY_PART) {
+    if (s->plan.story == STORY_PART || s->plan.story == STORY_WITNESS) {
         n->keeps_disk = n->index == 0;
         n->restart_ms = n->index == 0 ? 0 : 10000; /* or when the story says */
     }

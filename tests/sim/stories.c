@@ -818,9 +818,8 @@ static bool search_end(struct sim *s, struct story *t)
     return true;
 }
 
-/* Only the first node has run so far, and only it has a disk. So the second one gets the data as a stream, and its vector
- * grows while it is still new. */
-static bool part_begin(struct sim *s, struct story *t)
+/* Only the first node has run so far, and only it has a disk. */
+static bool part_write(struct sim *s, struct story *t)
 {
     if (s->nodes[0].node == NULL || s->nodes[0].node->replica.joining || s->nodes[1].exists)
         return false;
@@ -831,6 +830,14 @@ static bool part_begin(struct sim *s, struct story *t)
         t->written_stamp = i == 2 ? stamp : t->written_stamp;
     }
     t->written_origin = s->nodes[0].config.origin;
+    return true;
+}
+
+/* The second node gets the data as a stream, so its vector grows while it is still new. */
+static bool part_begin(struct sim *s, struct story *t)
+{
+    if (!part_write(s, t))
+        return false;
     stop_for(s, &s->nodes[1], RESTART_MS);
     return true;
 }
@@ -864,6 +871,62 @@ static bool part_end(struct sim *s, struct story *t)
     if (n != NULL && !n->replica.joining && n->replica.counters.records_received > 0 &&
         !vector_covers(&n->replica.vector, t->written_origin, t->written_stamp))
         sim_fail(s, 19, "%s serves clients with a part of the data", s->nodes[2].name);
+    return s->now_ms >= t->due_ms;
+}
+
+/* --- a peer that has only begun to fetch the data of a damaged node ------------------------- */
+
+static bool is_written_to_disk(const struct sim *s, const struct story *t)
+{
+    const struct node *n = s->nodes[0].node;
+    return n != NULL && vector_covers(&n->replica.durable, t->written_origin, t->written_stamp);
+}
+
+/* The new run has written nothing, so the second node gets its stream from the beginning, and the data by a delta. */
+static bool witness_restart(struct sim *s, struct story *t)
+{
+    (void)t;
+    stop_for(s, &s->nodes[0], RESTART_MS);
+    stop_for(s, &s->nodes[1], RESTART_MS);
+    s->bytes_per_s[0][1] = LINK_FRAME_BYTES;
+    return true;
+}
+
+static bool witness_interrupt(struct sim *s, struct story *t)
+{
+    const struct link *l = delta_of(&s->nodes[1]);
+    if (l == NULL || l->delta_in.records == 0 || !is_written_to_disk(s, t))
+        return false;
+    network_reset(s, 0, 1);
+    block(s, 0, true);
+    s->bytes_per_s[0][1] = 0;
+    return true;
+}
+
+/* The record stays intact, so a peer that knows its run counts as one that has had the data. */
+static bool witness_write(struct sim *s, struct story *t)
+{
+    t->due_ms = s->now_ms + LATER_MS;
+    return s->nodes[0].node != NULL && visits_ask(s, s->nodes, "SET intact v\n") != 0;
+}
+
+static bool witness_damage(struct sim *s, struct story *t)
+{
+    if (!wait_until_due(s, t) || !is_written_to_disk(s, t))
+        return false;
+    disk_damage_text(s, s->nodes, "large2");
+    block(s, 0, false);
+    t->due_ms = s->now_ms + DOWN_MS;
+    return true;
+}
+
+static bool witness_end(struct sim *s, struct story *t)
+{
+    const struct node *n = s->nodes[0].node;
+    if (n != NULL && !n->replica.joining &&
+        !vector_covers(&n->replica.vector, t->written_origin, t->written_stamp))
+        sim_fail(s, 19, "%s counts as repaired by a peer that never had its data",
+                 s->nodes[0].name);
     return s->now_ms >= t->due_ms;
 }
 
@@ -987,6 +1050,8 @@ static step *const stories[STORY_COUNT][STEPS_MAX] = {
     [STORY_PART] = {part_begin, part_interrupt, part_pass_on, part_end},
     [STORY_FIRST] = {first_begin, first_create_again, first_read},
     [STORY_TYPES] = {types_begin, types_delete, types_count, types_arrive, types_read},
+    [STORY_WITNESS] = {part_write, witness_restart, witness_interrupt, witness_write,
+                       witness_damage, witness_end},
 };
 
 enum story_kind story_drawn(const struct sim_plan *plan)

@@ -764,6 +764,50 @@ JOIN_TEST(a_node_that_is_refilled_is_not_waited_for_and_never_serves_alone)
     assert_string_equal(pair_command(p, 1, "GET k"), "v");
 }
 
+/* b has got the first frame of a's stream, so its vector names that run. a then returns with a damaged disk. */
+JOIN_TEST(a_node_that_has_begun_to_fetch_its_first_data_repairs_no_peer)
+{
+    struct pair *p = *state;
+    struct vector past;
+    char line[LINK_STREAM_FRAME_BYTES + 16];
+    p->nodes[0].peers = 1u << 1;
+    p->nodes[1].peers = 1u << 0;
+    pair_start(p, 0);
+    ready_after_ms(p, 0);
+    for (unsigned i = 0; i < 4; i++) {
+        snprintf(line, sizeof line, "SET k%u %0*u", i, (int)LINK_STREAM_FRAME_BYTES, 0u);
+        assert_string_equal(pair_command(p, 0, line), "OK");
+    }
+    uint64_t origin = p->nodes[0].node->replica.origin;
+    p->chunk_bytes = LINK_STREAM_FRAME_BYTES / 8;
+    pair_start(p, 1);
+    while (vector_get(&p->nodes[1].node->replica.vector, origin) == 0) {
+        if (!pair_turn(p))
+            pair_tick(p);
+    }
+    assert_false(is_ready(p, 1));
+    pair_reset(p, 0, 1);
+    pair_stop(p, 0);
+    pair_start(p, 0);
+    struct replica *damaged = &p->nodes[0].node->replica;
+    vector_init(&past, &p->allocator.allocator);
+    assert_int_equal(vector_advance(&past, origin, 1), 0);
+    damaged->refilling = damaged->has_remains = true;
+    damaged->before_damage = &past;
+    pair_run(p, 4 * TIMEOUT_MS);
+    assert_waits_for(
+        p, 0,
+        "its disk was damaged; waiting for a peer that can bring back what is missing; "
+        "b cannot bring back this node's data. If no node can, restart this one with "
+        "--salvage");
+    assert_waits_for(p, 1, "waiting for a, whose disk was damaged; read its log");
+    pair_stop(p, 0);
+    start_with_data(p, 0);
+    assert_true(ready_after_ms(p, 1) <= TIMEOUT_MS);
+    assert_string_equal(pair_command(p, 1, "GET disk"), "v");
+    vector_close(&past);
+}
+
 /* --- whom a peer names --------------------------------------------------------------------- */
 
 JOIN_TEST(members_named_by_a_peer_are_waited_for)

@@ -247,6 +247,18 @@ static void end_run(struct member *m)
     m->sender = m->receiver = NULL;
 }
 
+/* A member that this run has met with data, and that returns damaged, still counts as one with data. */
+static void handshake_note_flags(struct member *m, const struct hello *h)
+{
+    if ((h->flags & (HELLO_IS_NEW | HELLO_REFILLING)) != 0)
+        m->refusals |= MEMBER_IS_NEW;
+    if ((h->flags & HELLO_SEARCHES) != 0)
+        m->refusals |= MEMBER_SEARCHES;
+    if (m->contact_mono_ms == 0 || (h->flags & HELLO_REFILLING) == 0)
+        m->had_data = (m->refusals & MEMBER_IS_NEW) == 0;
+    m->keeps_disk = (h->flags & HELLO_KEEPS_DISK) != 0;
+}
+
 /* Accepts the other end as a member. If there is no room, returns false and changes nothing. */
 static bool handshake_admit(struct link *l, struct moment now, const struct hello *h)
 {
@@ -278,12 +290,7 @@ static bool handshake_admit(struct link *l, struct moment now, const struct hell
         m->format = handshake_format(h);
         mesh->members.generation++;
     }
-    if ((h->flags & (HELLO_IS_NEW | HELLO_REFILLING)) != 0)
-        m->refusals |= MEMBER_IS_NEW;
-    if ((h->flags & HELLO_SEARCHES) != 0)
-        m->refusals |= MEMBER_SEARCHES;
-    m->had_data = (m->refusals & MEMBER_IS_NEW) == 0;
-    m->keeps_disk = (h->flags & HELLO_KEEPS_DISK) != 0;
+    handshake_note_flags(m, h);
     if (m->forgotten_ms != 0) {
         m->returned_after_ms =
             m->forgotten_ms > m->forgotten_by_peer_ms ? m->forgotten_ms : m->forgotten_by_peer_ms;

@@ -164,12 +164,32 @@ static bool awaits_search(const struct link *l)
            !is_told_to_start(l->mesh);
 }
 
+/* Returns true if this new node has met the peer with data, and the peer's disk was damaged since. If this node
+ * started with the part that it has fetched, the peer would take that part for all of its data. */
+static bool awaits_repair(const struct link *l)
+{
+    return counts(l) && l->mesh->is_new && l->member->had_data &&
+           (l->member->refusals & MEMBER_IS_NEW) != 0;
+}
+
+/* Returns a peer that this node waits for by this rule, or NULL. */
+static const struct member *awaited_member(const struct mesh *mesh,
+                                           bool (*awaits)(const struct link *))
+{
+    list_for_each (item, &mesh->links) {
+        const struct link *l = container_of(item, struct link, all);
+        if (awaits(l))
+            return l->member;
+    }
+    return NULL;
+}
+
 static bool awaits_link(struct link *l, struct moment now)
 {
     struct mesh *mesh = l->mesh;
     struct member *m = l->member;
     if (!is_behind(l))
-        return awaits_search(l);
+        return awaits_search(l) || awaits_repair(l);
     note_progress(l, now);
     if (!is_late(mesh, m, now))
         return true;
@@ -312,7 +332,7 @@ static bool awaits_somebody(struct mesh *mesh, struct moment now)
     hold_times(mesh, now);
     for (uint32_t i = 0; i < mesh->members.address_count; i++)
         awaits = awaits_address(mesh, mesh->members.addresses[i], now) || awaits;
-    mesh->searches = awaits && mesh->is_new;
+    mesh->searches = (awaits && mesh->is_new) || awaited_member(mesh, awaits_repair) != NULL;
     list_for_each (item, &mesh->links) {
         awaits = awaits_link(container_of(item, struct link, all), now) || awaits;
     }
@@ -443,17 +463,6 @@ static const struct link *first_behind(const struct mesh *mesh)
     return NULL;
 }
 
-/* Returns a new peer that this one waits for, because it still looks for other nodes, or NULL. */
-static const struct member *searching_member(const struct mesh *mesh)
-{
-    list_for_each (item, &mesh->links) {
-        const struct link *l = container_of(item, struct link, all);
-        if (awaits_search(l))
-            return l->member;
-    }
-    return NULL;
-}
-
 /* Returns an address where a node may run, or else the one without a link that is awaited longest, or NULL. */
 static const struct address *missing_address(const struct mesh *mesh)
 {
@@ -536,7 +545,8 @@ static void describe_damage(const struct mesh *mesh, char *text)
 void join_describe(const struct mesh *mesh, char text[JOIN_TEXT_BYTES])
 {
     const struct link *source = mesh->delta_source, *behind = first_behind(mesh);
-    const struct member *searching = mesh->searches ? NULL : searching_member(mesh);
+    const struct member *searching = mesh->searches ? NULL : awaited_member(mesh, awaits_search);
+    const struct member *damaged = awaited_member(mesh, awaits_repair);
     if (mesh->replica->loading)
         snprintf(text, JOIN_TEXT_BYTES, "reading its data from disk, %u %% done",
                  mesh->replica->loading_percent);
@@ -553,6 +563,9 @@ void join_describe(const struct mesh *mesh, char text[JOIN_TEXT_BYTES])
     else if (mesh->join_seat_mono_ms != 0 && mesh->election.leader != NULL)
         snprintf(text, JOIN_TEXT_BYTES, "waiting for the log of the leader %s",
                  mesh->election.leader->name);
+    else if (damaged != NULL)
+        snprintf(text, JOIN_TEXT_BYTES, "waiting for %s, whose disk was damaged; read its log",
+                 damaged->name);
     else if (searching != NULL)
         snprintf(text, JOIN_TEXT_BYTES,
                  "waiting for %s to find the other nodes; if this takes long, read its log",

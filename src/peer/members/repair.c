@@ -14,13 +14,19 @@ static bool is_witness(const struct replica *r, const struct vector *theirs)
     return false;
 }
 
+static bool is_new_peer(const struct link *l)
+{
+    return (l->member->refusals & MEMBER_IS_NEW) != 0;
+}
+
 bool repair_may_fetch(const struct link *l)
 {
-    return !l->replica->has_remains || is_witness(l->replica, &l->vector);
+    return !is_new_peer(l) && (!l->replica->has_remains || is_witness(l->replica, &l->vector));
 }
 
 bool repair_is_complete(const struct link *l, const struct vector *theirs)
 {
     const struct replica *r = l->replica;
-    return is_witness(r, theirs) || (!r->has_remains && !store_is_empty(r->store));
+    return !is_new_peer(l) &&
+           (is_witness(r, theirs) || (!r->has_remains && !store_is_empty(r->store)));
 }
