@@ -257,8 +257,9 @@ int db_string_equals(struct command_call *call, const struct db_key *key, struct
 bool db_string_admits(struct command_call *call, struct bytes name, uint64_t value_bytes,
                       uint64_t expires_ms)
 {
-    return db_admits_value(call, value_bytes) && large_admits_data(call, value_bytes) &&
-           large_admits_write(call, value_bytes) &&
+    return db_admits_value(call, value_bytes) &&
+           (value_bytes <= LARGE_VALUE_BYTES ||
+            (large_admits_data(call, value_bytes) && large_admits_write(call, value_bytes))) &&
            db_admits_memory(call, name, value_bytes, expires_ms);
 }
 

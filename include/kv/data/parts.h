@@ -23,6 +23,7 @@ struct parts {
     /* The caller only uses parts_find(), so the store need not finish a trim first: see store_key_waits(). */
     bool by_name;
     bool no_touch; /* parts_use() does not note the use */
+    bool has_deadlines; /* false = no field has one */
     bool only_ids; /* the value of a stream entry has only its size, which is faster */
     /* With by_name: parts that began before this are deleted, but still in the tree. */
     uint64_t ended;
@@ -101,6 +102,7 @@ static inline struct parts parts_beside(const struct parts *parts, enum record_k
                           .root = parts->root,
                           .kind = kind,
                           .by_name = parts->by_name,
+                          .has_deadlines = parts->has_deadlines,
                           .ended = parts->ended,
                           .due_ms = kind == RECORD_FIELD ? parts->due_ms : 0};
 }

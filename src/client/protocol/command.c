@@ -382,6 +382,8 @@ bool command_refuse_unwritable(struct command_call *call)
 {
     if (clients_disk_error(call->clients) != NULL)
         storage_note_refusal(call->clients->storage);
+    else if (!call->clients->mesh->election.is_stalled)
+        return false; /* every write gets here */
     return command_refuse_over_disk(call);
 }
 

@@ -50,6 +50,7 @@ static inline bool find_root(struct parts *parts, struct entry *e)
         !store_trim_all(parts->store, e))
         return false;
     parts->ended = entry_trim_since(e);
+    parts->has_deadlines = entry_has_deadlines(e);
     parts->root = entry_root(e, &hidden);
     return true;
 }
@@ -93,8 +94,7 @@ uint64_t parts_deadline(const struct parts *parts, struct bytes name)
     struct tree t = tree_of(parts);
     struct tree_place at;
     struct cell c;
-    /* find_root() leaves a trim unfinished only if no living field has a deadline. */
-    if (parts->kind != RECORD_FIELD || parts->ended != 0)
+    if (parts->kind != RECORD_FIELD || !parts->has_deadlines)
         return 0;
     struct target target = target_of(RECORD_FIELD, name);
     if (!tree_get(&t, &target, &at))
