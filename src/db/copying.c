@@ -8,17 +8,39 @@
 
 /* --- records that wait to be written ------------------------------------------------------- */
 
-/* Appends a record to `copy`, to be written later. Its bytes may belong to the store. */
-static void copying_add(struct buffer *copy, const struct record *rec)
+/* What a copy keeps of a record. Its key, the name of its part and its value follow. */
+struct copied {
+    uint64_t expires_ms;
+    uint32_t key_bytes, part_bytes, value_bytes;
+    uint8_t database, kind;
+    bool tombstone;
+};
+
+static inline uint8_t *copying_put(uint8_t *at, struct bytes bytes)
 {
-    struct record added = *rec;
-    added.stamp = added.origin = 1; /* a record must have them; the write sets others */
-    added.since = 0;
-    uint8_t *at = buffer_reserve(copy, record_bytes(&added));
+    if (bytes.size > 0)
+        memcpy(at, bytes.data, bytes.size);
+    return at + bytes.size;
+}
+
+/* Appends a record to `copy`, to be written later. Its bytes may belong to the store. */
+static inline void copying_add(struct buffer *copy, const struct record *rec)
+{
+    struct bytes part = bytes_of(rec->part.data, rec->kind == RECORD_ITEM ? 0 : rec->part.size);
+    struct copied head = {.expires_ms = rec->expires_ms,
+                          .key_bytes = (uint32_t)rec->key.size,
+                          .part_bytes = (uint32_t)part.size,
+                          .value_bytes = (uint32_t)rec->value.size,
+                          .database = rec->database,
+                          .kind = rec->kind,
+                          .tombstone = rec->tombstone};
+    size_t size = sizeof head + rec->key.size + part.size + rec->value.size;
+    uint8_t *at = buffer_reserve(copy, size);
     if (at == NULL)
         return;
-    record_encode(&added, at);
-    buffer_added(copy, record_bytes(&added));
+    memcpy(at, &head, sizeof head);
+    copying_put(copying_put(copying_put(at + sizeof head, rec->key), part), rec->value);
+    buffer_added(copy, size);
 }
 
 /* The next part of a key to be copied. A stream has parts of several kinds. */
@@ -102,12 +124,23 @@ static void copying_add_key(struct buffer *copy, const struct command_call *call
 /* Takes the next record of a copy. Its bytes are borrowed. False at the end. */
 static bool copying_next(struct bytes *copy, struct record *rec)
 {
-    int64_t size = copy->size == 0 ? 0 : record_decode(rec, *copy);
-    *copy = bytes_after(*copy, (size_t)size);
-    rec->since = 0;
-    if (size > 0 && rec->kind == RECORD_ITEM) /* is pushed to the new list */
+    struct copied head;
+    if (copy->size == 0)
+        return false;
+    memcpy(&head, copy->data, sizeof head);
+    const uint8_t *key = copy->data + sizeof head, *part = key + head.key_bytes;
+    *rec = (struct record){.key = bytes_of(key, head.key_bytes),
+                           .value = bytes_of(part + head.part_bytes, head.value_bytes),
+                           .expires_ms = head.expires_ms,
+                           .database = head.database,
+                           .kind = head.kind,
+                           .tombstone = head.tombstone};
+    if (head.kind == RECORD_ITEM) /* is pushed to the new list */
         rec->part = bytes_of(NULL, POSITION_RIGHT);
-    return size > 0;
+    else if (head.kind != RECORD_KEY)
+        rec->part = bytes_of(part, head.part_bytes);
+    *copy = bytes_after(*copy, sizeof head + head.key_bytes + head.part_bytes + head.value_bytes);
+    return true;
 }
 
 /* --- RENAME, COPY and MOVE ----------------------------------------------------------------- */
@@ -172,7 +205,7 @@ bool db_copy(struct command_call *call, const struct db_key *key, const struct d
 
 /* --- SWAPDB -------------------------------------------------------------------------------- */
 
-/* Copies the live records of a database, encoded: the writes that follow free them. */
+/* Copies the live records of a database: the writes that follow free them. */
 static void swapdb_copy(struct command_call *call, uint8_t database, struct buffer *copy)
 {
     struct store_cursor cursor;
