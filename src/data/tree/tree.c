@@ -359,7 +359,7 @@ bool tree_get(const struct tree *t, const struct target *target, struct tree_pla
 }
 
 /* A split keeps the indexes of its left half, and a join those of its left page. An index of the right half is beyond
- * the left one, which later cells do not enter. */
+ * the left one, which later cells do not enter. The place of a missing cell can also be the end of the left half. */
 bool tree_retrace(const struct tree *t, struct tree_place *at)
 {
     struct tree_node *n = t->root;
@@ -372,7 +372,7 @@ bool tree_retrace(const struct tree *t, struct tree_place *at)
         n = as_inner(n)->children[at->above[i].index].node;
     }
     at->page = as_page(n);
-    return at->height == 0 || (at->found && at->slot < n->count);
+    return at->height == 0 || at->slot + at->found <= n->count;
 }
 
 /* Most collections are much smaller than a full page. Short heads need the anchor at its end. If this is not inlined,
