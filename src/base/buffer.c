@@ -114,6 +114,37 @@ void buffer_move(struct buffer *into, struct buffer *from)
     buffer_init(from, from->allocator);
 }
 
+/* Returns false if out of memory, with both unchanged. */
+static bool buffer_take_over(struct buffer *into, struct buffer *from, size_t size)
+{
+    struct buffer rest;
+    size_t kept = buffer_size(into);
+    buffer_init(&rest, from->allocator);
+    buffer_append(&rest, bytes_after(buffer_bytes(from), size));
+    if (buffer_failed(&rest) ||
+        (from->capacity - from->end < kept && !buffer_make_room(from, kept))) {
+        buffer_close(&rest);
+        return false;
+    }
+    uint8_t *data = from->data + from->start;
+    memmove(data + kept, data, size);
+    memcpy(data, into->data + into->start, kept);
+    from->end = from->start + kept + size;
+    buffer_move(into, from);
+    buffer_move(from, &rest);
+    return true;
+}
+
+void buffer_transfer(struct buffer *into, struct buffer *from, size_t size)
+{
+    CHECK(size <= buffer_size(from) && size <= into->capacity - into->end);
+    bool is_most = size > buffer_size(into) + (buffer_size(from) - size);
+    if (is_most && !buffer_failed(from) && buffer_take_over(into, from, size))
+        return;
+    buffer_append(into, bytes_of(buffer_bytes(from).data, size));
+    buffer_consume(from, size);
+}
+
 struct bytes buffer_join(struct buffer *pending, struct bytes arrived)
 {
     if (buffer_size(pending) == 0)

@@ -25,3 +25,13 @@ uint32_t hash_checksum(struct bytes bytes)
 {
     return (uint32_t)XXH3_64bits(bytes.data, bytes.size);
 }
+
+uint32_t hash_checksum_joined(struct bytes first, struct bytes second)
+{
+    XXH3_state_t state;
+    XXH3_INITSTATE(&state);
+    XXH3_64bits_reset(&state);
+    XXH3_64bits_update(&state, first.data, first.size);
+    XXH3_64bits_update(&state, second.data, second.size);
+    return (uint32_t)XXH3_64bits_digest(&state);
+}

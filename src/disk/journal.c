@@ -16,6 +16,9 @@
 /* Larger batches free their memory after the write. */
 #define BATCH_BYTES_KEPT (1u << 20)
 
+/* Room for the header and the key of a record that is lent to the outbox. */
+#define LOAN_HEAD_BYTES 64u
+
 /* Preallocated beyond the size limit of a segment, for its last batch and end mark. */
 #define SEGMENT_SLACK_BYTES (64u << 10)
 
@@ -175,7 +178,7 @@ struct changes {
 /* Returns the size of the records that are to be written. */
 static size_t ready_bytes(const struct storage *s)
 {
-    return buffer_size(&s->outbox->batch) - s->outbox->withheld_bytes;
+    return buffer_size(&s->outbox->batch) - s->outbox->withheld_bytes + s->outbox->loan.bytes;
 }
 
 /* The mark of a shift contains the vectors from after the shift. */
@@ -252,21 +255,40 @@ static void note_mark(struct storage *s, struct bytes mark)
         s->lost.first = *m;
 }
 
+/* offset: in the current segment. */
+static int write_loan(struct storage *s, uint64_t offset)
+{
+    struct record rec = s->outbox->loan.first;
+    struct bytes rest = s->outbox->loan.values;
+    uint8_t head[LOAN_HEAD_BYTES];
+    int error = 0;
+    CHECK(rest.size == 0 || record_bytes(&rec) <= sizeof head);
+    for (; error == 0 && outbox_next_piece(&rec, &rest); offset += record_bytes(&rec)) {
+        size_t size = record_encode_head(&rec, head);
+        error = storage_write_all(s, s->current.file, offset, bytes_of(head, size));
+        if (error == 0)
+            error = storage_write_all(s, s->current.file, offset + size, rec.value);
+    }
+    return error;
+}
+
 /* Writes the ready records and their mark, if possible with one call. The batch must not grow for the mark: after a
  * request that has used up the memory, it could never be written. */
 static int write_marked(struct storage *s, size_t ready, struct bytes mark)
 {
     struct buffer *batch = &s->outbox->batch;
-    size_t records_bytes = buffer_size(batch);
+    size_t records_bytes = buffer_size(batch), own = ready - s->outbox->loan.bytes;
     bool joined = ready == records_bytes && batch->capacity - batch->end >= mark.size;
     if (joined)
         buffer_append(batch, mark);
-    struct bytes first = bytes_of(buffer_bytes(batch).data, joined ? ready + mark.size : ready);
+    struct bytes first = bytes_of(buffer_bytes(batch).data, joined ? ready + mark.size : own);
     int error = storage_write_all(s, s->current.file, s->current.bytes, first);
     buffer_truncate(batch, records_bytes);
     if (error != 0 || joined)
         return error;
-    return storage_write_all(s, s->current.file, s->current.bytes + ready, mark);
+    error = write_loan(s, s->current.bytes + own);
+    return error != 0 ? error
+                      : storage_write_all(s, s->current.file, s->current.bytes + ready, mark);
 }
 
 static int try_batch(struct storage *s, struct moment now)
@@ -289,7 +311,7 @@ static int try_batch(struct storage *s, struct moment now)
     if (error == 0) {
         s->current.bytes += ready + mark.size;
         note_mark(s, mark);
-        buffer_consume(&s->outbox->batch, ready);
+        buffer_consume(&s->outbox->batch, ready - s->outbox->loan.bytes);
         batch_written(s, &c, now);
     } else { /* if this fails, the next try overwrites the old part */
         (void)s->disk->truncate(s->disk, s->current.file, s->current.bytes);
@@ -443,6 +465,14 @@ int storage_write(struct storage *s, struct moment now)
     if (due && storage_may_try(s, now))
         storage_note_outcome(s, write_batch(s, now), now);
     return s->write_error;
+}
+
+/* The next storage_write() meets an error again, and reports it. The time only paces the marks without records. */
+bool storage_write_loan(void *storage)
+{
+    struct storage *s = storage;
+    return !s->fatal && s->current.file != NULL && !has_ended_run(s) && !s->replica->loading &&
+           try_batch(s, (struct moment){.mono_ms = s->mark_mono_ms}) == 0;
 }
 
 /* --- what is due --------------------------------------------------------------------------- */

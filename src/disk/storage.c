@@ -30,6 +30,8 @@ struct storage *storage_new(struct replica *r, struct disk *d, const struct stor
     storage_snapshot_init(s);
     storage_recover_init(s);
     r->outbox.open = true;
+    r->outbox.write = storage_write_loan;
+    r->outbox.owner = s;
     r->waits_for_sync = r->always_syncs = config->sync == STORAGE_SYNC_ALWAYS;
     r->loading = r->joining = true;
     return s;
@@ -51,6 +53,7 @@ void storage_free(struct storage *s)
     vector_close(&s->marked_dropped);
     vector_close(&s->syncing);
     s->replica->outbox.open = s->replica->waits_for_sync = s->replica->always_syncs = false;
+    s->replica->outbox.write = NULL;
     s->replica->bypass_keeper.keep = NULL;
     allocator_free(s->allocator, s);
 }

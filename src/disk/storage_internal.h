@@ -50,6 +50,8 @@ int storage_rotate(struct storage *s);
 bool storage_current_has_flush(const struct storage *s);
 /* Ends the current segment before it is full. Call it in each tick until the next one has begun. */
 void storage_end_early(struct storage *s);
+/* For outbox.write. */
+bool storage_write_loan(void *storage);
 /* Starts syncing the journal, unless a sync is running or not needed, or there is no memory. */
 void storage_begin_sync(struct storage *s, struct moment now);
 void storage_sync_done(struct storage *s, int status, struct moment now);

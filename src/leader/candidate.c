@@ -213,7 +213,7 @@ static int adopt_entries(struct link *l, struct moment now)
     if (!oplog_is_before(l->replica->log.now.end, end))
         return 0;
     for (rest = all; error == 0 && oplog_read(rest, &e); rest = bytes_after(rest, e.whole.size))
-        error = replica_accept(l->replica, &e);
+        error = replica_accept(l->replica, &e, NULL);
     return error;
 }
 

@@ -124,13 +124,14 @@ static int take_entries(struct link *l, struct moment now)
     struct buffer *in = &l->entries.in;
     struct oplog_entry e;
     while (entries_read(l, now, buffer_bytes(in), &e)) {
-        int error = c->has_gap ? -ENOENT : replica_accept(l->replica, &e);
-        if (error == -ENOENT)
+        int error = c->has_gap ? -ENOENT : replica_accept(l->replica, &e, in);
+        if (error == -ENOENT) {
             error = merge_after_gap(l, now, &e);
+            buffer_consume(in, error == 0 ? e.whole.size : 0);
+        }
         if (error != 0)
             return error == -EAGAIN ? 0 : error;
         c->matched = e.at;
-        buffer_consume(in, e.whole.size);
     }
     if (buffer_size(in) == 0 && in->capacity > INPUT_KEPT_BYTES)
         buffer_close(in);

@@ -220,3 +220,31 @@ FIXTURE_TEST(buffer_keep_rest_does_not_forget_a_failure)
     buffer_keep_rest(&f->b, joined, 2);
     assert_true(buffer_failed(&f->b));
 }
+
+FIXTURE_TEST(buffer_transfer_moves_the_front_whichever_allocation_fails)
+{
+    struct fixture *f = *state;
+    struct buffer from;
+    char large[254] = "+";
+    memset(large + 1, 'x', sizeof large - 2);
+    for (uint64_t n = 0; n < 3; n++) {
+        buffer_init(&from, &f->allocator.allocator);
+        buffer_append_text(&from, large);
+        buffer_append_text(&from, "ab");
+        buffer_consume(&from, 1);
+        buffer_append_text(&f->b, "-kept");
+        buffer_consume(&f->b, 1);
+        assert_non_null(buffer_reserve(&f->b, sizeof large));
+        const uint8_t *reserved = f->b.data;
+        failing_allocator_arm(&f->allocator, n);
+        buffer_transfer(&f->b, &from, strlen(large + 1));
+        assert_int_equal(failing_allocator_disarm(&f->allocator), n != 0);
+        assert_int_equal(f->b.data == reserved, n != 0);
+        assert_memory_equal(buffer_bytes(&f->b).data, "kept", 4);
+        assert_bytes_equal(bytes_after(buffer_bytes(&f->b), 4), bytes_text(large + 1));
+        assert_bytes_equal(buffer_bytes(&from), bytes_text("ab"));
+        assert_false(buffer_failed(&from) || buffer_failed(&f->b));
+        buffer_close(&from);
+        buffer_close(&f->b);
+    }
+}

@@ -1,7 +1,9 @@
 /* A large request of the leader port is merged once, and is not copied needlessly. Yet no work in the background starves. */
+#include "stored.h"
 #include "unit.h"
 #include "visitor.h"
 
+#include "kv/data/replica_log.h"
 #include "kv/data/score.h"
 
 #define LARGE_RECORDS 100U
@@ -117,4 +119,78 @@ TEST(large_request_needs_no_undo_log_for_a_new_collection)
     assert_int_equal(store_part_count(s), 5000);
     store_free(s);
     assert_int_equal(allocator.live, 0);
+}
+
+/* --- the entry on a follower ------------------------------------------------------------------- */
+
+#define TERM        (OPLOG_TERM_MARK + 1)
+#define VALUE_BYTES (2U << 20)
+
+/* Returns the first entry of a log, with one large value. */
+static struct buffer large_entry(struct stored *t)
+{
+    struct oplog log;
+    uint8_t *value = test_calloc(1, VALUE_BYTES);
+    struct record rec = {.key = bytes_text("large"),
+                         .value = bytes_of(value, VALUE_BYTES),
+                         .stamp = 1,
+                         .origin = TERM};
+    oplog_init(&log, &t->allocator.allocator);
+    log.term = TERM;
+    log.last = rec.stamp;
+    record_encode(&rec, oplog_reserve(&log, record_bytes(&rec)));
+    buffer_added(&log.entries, record_bytes(&rec));
+    oplog_seal(&log);
+    test_free(value);
+    return log.entries;
+}
+
+static void accept_large_entry(struct stored *t)
+{
+    struct oplog_entry e;
+    struct replica *r = &t->node->replica;
+    struct buffer in = large_entry(t);
+    const uint8_t *memory = in.data;
+    assert_true(oplog_read(buffer_bytes(&in), &e));
+    assert_int_equal(replica_promise(r, TERM), 0);
+    assert_int_equal(replica_accept(r, &e, &in), 0);
+    assert_ptr_equal(r->log.entries.data, memory);
+    assert_int_equal(buffer_size(&in), 0);
+    buffer_close(&in);
+}
+
+static void assert_start_finds_entry(struct stored *t)
+{
+    struct oplog_entry e;
+    stored_crash(t, MEMORY_KILL);
+    assert_int_equal(stored_start(t), 0);
+    assert_true(oplog_first(&t->node->replica.log, &e));
+    assert_true(e.records.size > VALUE_BYTES && record_all_intact(e.records));
+    stored_close(t);
+}
+
+TEST(large_entry_reaches_the_log_and_the_journal_without_a_copy)
+{
+    struct stored t;
+    stored_open(&t, STORAGE_SYNC_EVERYSEC);
+    assert_int_equal(stored_start(&t), 0);
+    accept_large_entry(&t);
+    assert_int_equal(buffer_size(&t.node->replica.outbox.batch), 0);
+    assert_start_finds_entry(&t);
+}
+
+TEST(large_entry_waits_in_the_outbox_if_the_disk_is_full)
+{
+    struct stored t;
+    stored_open(&t, STORAGE_SYNC_EVERYSEC);
+    assert_int_equal(stored_start(&t), 0);
+    uint64_t capacity = t.disk.dials.capacity_bytes;
+    t.disk.dials.capacity_bytes = memory_disk_used(&t.disk) + VALUE_BYTES / 4;
+    accept_large_entry(&t);
+    assert_true(buffer_size(&t.node->replica.outbox.batch) > VALUE_BYTES);
+    stored_turn(&t);
+    assert_true(t.node->replica.outbox.blocked);
+    t.disk.dials.capacity_bytes = capacity;
+    stored_pass(&t, UINT64_C(2) * STORAGE_RETRY_MS);
+    assert_start_finds_entry(&t);
 }

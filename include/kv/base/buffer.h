@@ -81,4 +81,8 @@ void buffer_keep_rest(struct buffer *pending, struct bytes joined, size_t parsed
 /* Replaces the contents of `into` by those of `from`, which is then empty. */
 void buffer_move(struct buffer *into, struct buffer *from);
 
+/* Moves the first `size` bytes of `from` to the end of `into`, which must have reserved them. If they are most of what both have,
+ * `into` takes the memory of `from`, so that they are never there twice. Both must have the same allocator. */
+void buffer_transfer(struct buffer *into, struct buffer *from, size_t size);
+
 #endif

@@ -23,4 +23,7 @@ static inline uint64_t hash_mix(uint64_t a, uint64_t b)
 /* Detects damage to a record or a frame, but not tampering. */
 uint32_t hash_checksum(struct bytes bytes);
 
+/* Returns the checksum that the two would have if they were joined. */
+uint32_t hash_checksum_joined(struct bytes first, struct bytes second);
+
 #endif

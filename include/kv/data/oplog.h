@@ -209,8 +209,8 @@ struct bytes oplog_add_voters(struct oplog *log, struct bytes roster);
 bool oplog_learn_voters(struct oplog *log, struct oplog_position at, struct bytes roster);
 
 /* Adds a copy of an entry that the tail lacks. Removes the entries of the tail that do not lead to it. Returns 0, or
- * -ENOMEM with the log unchanged. */
-int oplog_append(struct oplog *log, const struct oplog_entry *e);
+ * -ENOMEM with the log unchanged. from: NULL, or a buffer that begins with the entry, which then moves to the log. */
+int oplog_append(struct oplog *log, const struct oplog_entry *e, struct buffer *from);
 
 /* Notes that the store has all committed entries up to a position. The tail loses its entries up to there. */
 void oplog_pass(struct oplog *log, struct oplog_position merged);

@@ -13,6 +13,16 @@
 /* From this size on, commands wait until the records are in the journal. */
 #define OUTBOX_TURN_BYTES (4u << 20)
 
+/* A value that is larger than this takes several records. */
+#define OUTBOX_PIECE_BYTES (64u << 20)
+
+/* Records that follow the batch, but are not copied into it. Only during outbox_write_through(). */
+struct outbox_loan {
+    struct record first; /* without its value */
+    struct bytes values; /* borrowed */
+    size_t bytes; /* of the encoded records */
+};
+
 struct outbox {
     bool open; /* the node has a disk */
     bool blocked; /* the disk accepts no writes */
@@ -23,6 +33,9 @@ struct outbox {
     uint64_t withheld_records, withheld_bytes; /* at the end of the batch: not to be written yet */
     struct vector appended; /* per origin, the greatest stamp ever appended */
     uint64_t unlisted_stamp; /* greatest stamp on the disk that `appended` does not list */
+    struct outbox_loan loan;
+    bool (*write)(void *owner); /* writes the batch and the loan to the journal, if it can */
+    void *owner;
 };
 
 void outbox_init(struct outbox *o, struct allocator *allocator);
@@ -37,6 +50,21 @@ int outbox_hold(struct outbox *o, size_t bytes);
 
 /* Appends a copy of a record. Returns the encoded bytes, borrowed until the outbox changes. */
 struct bytes outbox_append(struct outbox *o, const struct record *rec);
+
+/* Gives the record the next piece of a value, and removes this from *rest. Returns false if nothing is left. */
+static inline bool outbox_next_piece(struct record *rec, struct bytes *rest)
+{
+    size_t size = rest->size < OUTBOX_PIECE_BYTES ? rest->size : OUTBOX_PIECE_BYTES;
+    if (size == 0)
+        return false;
+    rec->value = bytes_of(rest->data, size);
+    *rest = bytes_after(*rest, size);
+    return true;
+}
+
+/* Writes the batch to the journal now, and then the pieces of a large value, which so needs no copy. Call it only between requests.
+ * rec: of a key, without a value. If this returns false, nothing has changed, and the caller must append the pieces. */
+bool outbox_write_through(struct outbox *o, const struct record *rec, struct bytes value);
 
 /* Removes the record that outbox_append() has just returned. */
 void outbox_take_back(struct outbox *o, struct bytes last);

@@ -225,6 +225,9 @@ static inline size_t record_bytes(const struct record *rec)
 /* Writes record_bytes(rec) bytes to `at`. The sizes of key and value must be in range. */
 void record_encode(const struct record *rec, uint8_t *at);
 
+/* The same without the value, which must follow these bytes. Returns their number. */
+size_t record_encode_head(const struct record *rec, uint8_t *at);
+
 /* Decodes the record at the front of `from`. rec->key and rec->value point into `from`. Returns its
  * size in bytes, 0 if `from` does not contain all of it yet, or -EBADMSG if it is damaged. */
 int64_t record_decode(struct record *rec, struct bytes from);

@@ -83,8 +83,9 @@ static inline uint64_t replica_resume_ms(const struct replica *r)
     return 3 * r->config.leader_timeout_ms;
 }
 
-/* Adds a valid entry to the tail, unless the log has it. Also returns -ENOENT if the node lacks what comes before it. */
-int replica_accept(struct replica *r, const struct oplog_entry *e);
+/* Adds a valid entry to the tail, unless the log has it. Also returns -ENOENT if the node lacks what comes before it.
+ * from: NULL, or a buffer that begins with the entry. If this returns 0, the buffer has lost the entry, and its bytes are not valid. */
+int replica_accept(struct replica *r, const struct oplog_entry *e, struct buffer *from);
 
 /* True if a running delta covers the entry. The store then refuses those of its records whose delete is gone, but a start
  * would merge them all. So the records that win must go to the journal, like those of the delta. */

@@ -105,7 +105,9 @@ static bool take_part(struct record *rec)
     return rec->tombstone ? rec->value.size == 0 : !share || rec->value.size == sizeof(uint64_t);
 }
 
-void record_encode(const struct record *rec, uint8_t *at)
+/* Writes all but the checksum and the value. Returns where the value begins. */
+__attribute__((always_inline)) static inline uint8_t *put_head(const struct record *rec,
+                                                               uint8_t *at)
 {
     CHECK(rec->key.size <= RECORD_KEY_BYTES_MAX);
     CHECK(rec->tombstone || !(rec->flush || rec->drop));
@@ -117,7 +119,6 @@ void record_encode(const struct record *rec, uint8_t *at)
     CHECK(rec->kind == RECORD_KEY || rec->share == 0 || rec->tombstone ||
           rec->value.size == sizeof(uint64_t));
     CHECK(rec->expires_ms <= RECORD_EXPIRES_MAX && rec->since <= rec->stamp);
-    size_t size = record_bytes(rec);
     put_u32(at + AT_VALUE_BYTES, (uint32_t)(record_part_bytes(rec) + rec->value.size));
     put_u16(at + AT_KEY_BYTES, (uint16_t)rec->key.size);
     at[AT_FLAGS] =
@@ -143,11 +144,24 @@ void record_encode(const struct record *rec, uint8_t *at)
     if (rec->key.size > 0)
         memcpy(body, rec->key.data, rec->key.size);
     body += rec->key.size;
-    if (rec->kind != RECORD_KEY)
-        body = put_part(rec, body);
+    return rec->kind != RECORD_KEY ? put_part(rec, body) : body;
+}
+
+void record_encode(const struct record *rec, uint8_t *at)
+{
+    uint8_t *value = put_head(rec, at);
+    size_t size = (size_t)(value - at) + rec->value.size;
     if (rec->value.size > 0)
-        memcpy(body, rec->value.data, rec->value.size);
+        memcpy(value, rec->value.data, rec->value.size);
     put_u32(at, hash_checksum(bytes_of(at + AT_VALUE_BYTES, size - AT_VALUE_BYTES)));
+}
+
+size_t record_encode_head(const struct record *rec, uint8_t *at)
+{
+    size_t size = (size_t)(put_head(rec, at) - at);
+    struct bytes head = bytes_of(at + AT_VALUE_BYTES, size - AT_VALUE_BYTES);
+    put_u32(at, hash_checksum_joined(head, rec->value));
+    return size;
 }
 
 /* Returns the offset of the key. */

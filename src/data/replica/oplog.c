@@ -309,7 +309,7 @@ static void cut(struct oplog *log, size_t at)
     revert_voters(log);
 }
 
-int oplog_append(struct oplog *log, const struct oplog_entry *e)
+int oplog_append(struct oplog *log, const struct oplog_entry *e, struct buffer *from)
 {
     CHECK(log->term == 0 && log->sealed_bytes == buffer_size(&log->entries));
     if (reserve_in_log(log, e->whole.size) == NULL)
@@ -319,11 +319,14 @@ int oplog_append(struct oplog *log, const struct oplog_entry *e)
         size_t at = find_after(log, log->tail_at, e->after, &last);
         cut(log, oplog_is_same(last, e->after) ? at : 0);
     }
-    buffer_append(&log->entries, e->whole);
-    log->sealed_bytes += e->whole.size;
     log->now.end = e->at;
     if (take_voters(log, &log->voters, e))
         log->now.voters = e->at;
+    if (from != NULL)
+        buffer_transfer(&log->entries, from, e->whole.size);
+    else
+        buffer_append(&log->entries, e->whole);
+    log->sealed_bytes += e->whole.size;
     return 0;
 }
 

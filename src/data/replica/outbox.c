@@ -56,6 +56,20 @@ struct bytes outbox_append(struct outbox *o, const struct record *rec)
     return bytes_of(at, size);
 }
 
+bool outbox_write_through(struct outbox *o, const struct record *rec, struct bytes value)
+{
+    size_t pieces = (value.size + OUTBOX_PIECE_BYTES - 1) / OUTBOX_PIECE_BYTES;
+    CHECK(o->withheld_records == 0);
+    if (o->write == NULL || o->blocked)
+        return false;
+    o->loan = (struct outbox_loan){*rec, value, pieces * record_bytes(rec) + value.size};
+    o->records += pieces;
+    bool is_written = o->write(o->owner);
+    o->records -= is_written ? 0 : pieces;
+    o->loan = (struct outbox_loan){.bytes = 0};
+    return is_written;
+}
+
 void outbox_take_back(struct outbox *o, struct bytes last)
 {
     buffer_truncate(&o->batch, buffer_size(&o->batch) - last.size);

@@ -22,15 +22,15 @@ enum state_flag { STATE_INTACT = 1, STATE_LEGACY = 2, STATE_SYNCS_ALL = 4 };
 #define STATE_BYTES         35u /* without the identity and the roster */
 #define POSITION_NOTE_BYTES 16u
 
-/* Maximum bytes of an entry in one note. */
-#define PIECE_BYTES_MAX (64u << 20)
+/* An entry is large from so many bytes for each record of a large request: by default, from 1 MiB. */
+#define LARGE_BYTES_PER_RECORD 256u
 
 /* --- writing notes ------------------------------------------------------------------------- */
 
 /* Makes room for the notes of a value. */
 static int reserve(struct replica *r, size_t value_bytes)
 {
-    size_t heads = (value_bytes / PIECE_BYTES_MAX + 1) * (RECORD_HEADER_BYTES + 1);
+    size_t heads = (value_bytes / OUTBOX_PIECE_BYTES + 1) * (RECORD_HEADER_BYTES + 1);
     CHECK(!r->request.paused); /* the note would stand among the records that are withheld */
     return r->outbox.open ? outbox_reserve(&r->outbox, heads + value_bytes) : 0;
 }
@@ -39,11 +39,11 @@ static void note(struct replica *r, enum note kind, struct bytes value)
 {
     uint8_t letter = (uint8_t)kind;
     struct record rec = {.key = bytes_of(&letter, 1), .stamp = 1, .origin = REPLICA_NOTE_ORIGIN};
-    for (; r->outbox.open && value.size > 0; value = bytes_after(value, rec.value.size)) {
-        rec.value =
-            bytes_of(value.data, value.size < PIECE_BYTES_MAX ? value.size : PIECE_BYTES_MAX);
+    bool is_large = value.size / LARGE_BYTES_PER_RECORD >= r->config.large_request_records;
+    if (!r->outbox.open || (is_large && outbox_write_through(&r->outbox, &rec, value)))
+        return;
+    while (outbox_next_piece(&rec, &value))
         outbox_append(&r->outbox, &rec);
-    }
 }
 
 /* Memos are for a next leader that has kept running, so the journal gets the entry without them. After a start, the entry is not
@@ -245,17 +245,20 @@ static bool is_known(const struct oplog *log, struct oplog_position at)
     return !oplog_is_before(log->merged, at) || oplog_has(log, at);
 }
 
-int replica_accept(struct replica *r, const struct oplog_entry *e)
+int replica_accept(struct replica *r, const struct oplog_entry *e, struct buffer *from)
 {
     struct oplog *log = &r->log;
-    if (is_known(log, e->at))
+    if (is_known(log, e->at)) {
+        if (from != NULL)
+            buffer_consume(from, e->whole.size);
         return 0;
+    }
     bool follows = oplog_has_tail(log) && oplog_is_same(e->after, log->now.end);
     if (!follows && !oplog_has(log, e->after) && !oplog_is_covered(&r->vector, e->after))
         return -ENOENT;
     int error = reserve(r, e->whole.size);
     if (error == 0)
-        error = oplog_append(log, e);
+        error = oplog_append(log, e, from);
     if (error == 0)
         note_entry(r, log->sealed_bytes - e->whole.size);
     return error;
@@ -381,7 +384,7 @@ static int restore_entries(struct oplog *log, struct buffer *pending, struct byt
     int error = 0;
     for (; error == 0 && oplog_read(bytes_after(joined, parsed), &e); parsed += e.whole.size) {
         if (oplog_is_valid(&e) && !is_known(log, e.at))
-            error = oplog_append(log, &e);
+            error = oplog_append(log, &e, NULL);
     }
     buffer_keep_rest(pending, joined, parsed);
     return buffer_failed(pending) ? -ENOMEM : error;
