@@ -10,6 +10,7 @@
 #include "visits.h"
 
 #include "kv/base/check.h"
+#include "kv/data/piece.h"
 
 #include <stdlib.h>
 
@@ -130,6 +131,15 @@ static bool deletes(const struct sim *s, const struct sim_node *n, const char *k
            store_get(n->node->replica.store, bytes_text(key), sim_now(s, n).wall_ms, &rec);
 }
 
+/* PERSIST or a long renewal would give a long string an expiry part. The checker of these keys knows only their own
+ * records: lives.c and visits.c check such strings. */
+static bool is_long(const struct sim *s, const struct sim_node *n, const char *key)
+{
+    struct record rec;
+    return store_get(n->node->replica.store, bytes_text(key), sim_now(s, n).wall_ms, &rec) &&
+           rec.value.size > PIECE_SHORT_STRING_BYTES;
+}
+
 static size_t put_write(struct sim *s, struct sim_node *n, struct sim_client *c, const char *key,
                         char *line)
 {
@@ -147,7 +157,7 @@ static size_t put_write(struct sim *s, struct sim_node *n, struct sim_client *c,
     } else if (kind < 56 && expiry) {
         size = (size_t)sprintf(line, "EXPIRE %s %u", key, (unsigned)random_below(&s->work, 20));
     } else if (kind < 60 && expiry) {
-        size = (size_t)sprintf(line, "PERSIST %s", key);
+        size = (size_t)sprintf(line, is_long(s, n, key) ? "EXPIRE %s 50" : "PERSIST %s", key);
     } else {
         bool scripted = kind < 65;
         begun = (size_t)sprintf(line, scripted ? SCRIPTED_SET : "SET %s ", key);
@@ -187,11 +197,13 @@ uint64_t workload_order(struct sim *s, struct sim_node *n, uint32_t key, int kin
     if (n->node == NULL || n->paused_until_ms > s->now_ms)
         return 0;
     workload_key(key, name);
+    bool is_brief = kind == WRITE_EXPIRY && is_long(s, n, name);
+    const char *command = is_brief ? "EXPIRE %s 50" : commands[kind];
     for (uint32_t i = 0; i < s->plan.clients; i++) {
         struct sim_client *c = &n->clients[i];
         if (!c->open || c->waiting)
             continue;
-        size_t begun = (size_t)sprintf(line, commands[kind], name), size = begun;
+        size_t begun = (size_t)sprintf(line, command, name), size = begun;
         if (kind == WRITE_VALUE)
             size += (size_t)sprintf(line + size, "%u.", s->events);
         c->key = key;
