@@ -12,12 +12,14 @@ GROUPS: list[tuple[str, str, int, list[int], dict[str, str]]] = [
     ("CPU time, leader of three, beside a Redis that does not wait for its replicas", "three", 1, [3],
      {"`SET`, P=1": "SET", "`SET`, P=16": "SET, pipelined", "a job of BullMQ": "a job of BullMQ",
       "a job of a steady queue": "a job of a steady queue"}),
+    ("", "worst", 1, [2], {"`ZUNIONSTORE` of two": "a large ZUNIONSTORE", "`COPY` of a list": "COPY of a long list"}),
     ("One node with 500,000 keys", "large", 1, [2, 3],
      {"latency of `SET`, 99.9th percentile": "latency, 99.9th percentile",
       "the same, during a snapshot": "the same, during a snapshot", "`BGSAVE`, CPU time": "CPU time of BGSAVE",
       "a start": "time of a start", "a new node or replica joins": "time of a join"}),
     ("Memory, in a cluster", "memory", 2, [3, 4],
-     {title: title for title in ("string of 16 bytes", "hash of 10 fields", "sorted set of 10", "set of 20 integers")}),
+     {title: title for title in ("string of 16 bytes", "hash of 10 fields", "counter of a rate limiter",
+                                 "set of 200 integers", "HyperLogLog of 100")}),
 ]
 WIDTH, LEFT, PIXELS_OF_OTHER, LINE = 640, 190, 220, 22
 LONGEST = 1.85  # a longer bar is cut off

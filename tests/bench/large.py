@@ -1,4 +1,4 @@
-"""What takes long with much data: a snapshot, BGSAVE, a start, a join, and one HEXPIRE of many fields."""
+"""What takes long with much data: a snapshot, BGSAVE, a start and a join."""
 
 from __future__ import annotations
 
@@ -13,12 +13,12 @@ from concurrent.futures import ThreadPoolExecutor
 import redis
 
 import latency
-from batches import connected, encode
+from batches import connected
 from cpu import finish_work
 from rounds import Plan, Series
 from store import DEADLINE_S, Failed, Store, until
 
-KEYS, FIELDS = 500_000, 200_000
+KEYS = 500_000
 AT_ONCE = 1_000  # keys in a batch
 STEADY_S = 0.5
 LEAD_IN_S = 0.01  # the client already sends when a snapshot begins
@@ -140,17 +140,3 @@ def many_keys(stores: list[Store], plan: Plan) -> Iterator[Series]:
         compact(store)
     yield Series("a start", plan.each(stores, lambda store: start_ms(store, keys)), "ms")
     yield Series("a new node or replica joins", plan.each(stores, lambda store: join_ms(store, keys)), "ms")
-
-
-def many_fields(stores: list[Store], plan: Plan) -> Iterator[Series]:
-    names = [f"field:{number:010}" for number in range(FIELDS // plan.scale)]
-    writes = [encode([["HSET", "hash", *(word for name in names[first:first + AT_ONCE] for word in (name, "v" * 16))]])
-              for first in range(0, len(names), AT_ONCE)]
-    expire = encode([["HEXPIRE", "hash", 86400, "FIELDS", len(names), *names]])
-    with connected(stores, 1) as clients:
-        def expire_ms(store: Store) -> float:
-            clients[store].send([encode([["DEL", "hash"]]), *writes])
-            store.await_end_of_tombstones()
-            return cpu_ms(store, lambda store: clients[store].send([expire]))
-
-        yield Series(f"one `HEXPIRE` of {FIELDS:,} fields, CPU time", plan.each(stores, expire_ms), "ms")

@@ -42,6 +42,10 @@ class Load:
     on_three_nodes: bool = True
 
 
+def noise(size: int) -> str:
+    return DRAW.randbytes(size).hex()[:size]
+
+
 def fields(number: int) -> list[str]:
     """10 fields with a name of 8 bytes and a value of 16."""
     return [word for field in range(10) for word in (f"field_{field:02}", f"{number:016}")]

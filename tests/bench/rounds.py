@@ -103,6 +103,14 @@ def digits(value: float) -> str:
     return f"{value:.{0 if value >= 99.95 else 1 if value >= 9.995 else 2}f}"
 
 
+def quotient(ours: float, theirs: float) -> str:
+    """Two significant digits, without an exponent."""
+    if theirs <= 0:
+        return "–"
+    value = float(f"{ours / theirs:.2g}")
+    return f"{value:,.{0 if value >= 10 else 1 if value >= 1 else 2}f}"
+
+
 def cells(series: Series) -> list[str]:
     """The row of a table: its title, the mean of the first server, the ratios of the others, and the rounds."""
     texts = [series.title, f"{digits(statistics.fmean(column(series.rounds, 0)))} {series.unit}"]

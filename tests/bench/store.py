@@ -205,9 +205,9 @@ class Store:
 
         until(lambda: self.quick or is_idle(), f"{self.setup.title} is idle", 0)
 
-    def await_end_of_tombstones(self) -> None:
+    def await_end_of_tombstones(self, but: int = 0) -> None:
         """Asks rarely, because INFO takes CPU time, too."""
-        until(lambda: self.quick or not self.client.info().get("tombstones"), "the tombstones are dropped", 0.2)
+        until(lambda: self.quick or self.client.info().get("tombstones", 0) <= but, "the tombstones are dropped", 0.2)
 
 
 def measure_idle_parts(stores: list[Store]) -> None:

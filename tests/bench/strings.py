@@ -14,7 +14,7 @@ from rounds import Figures, Plan, Series
 from store import Failed, Store, find, until
 
 # In a round, at each P: about 0.1 s of load. In a shorter one, the 50 new connections would weigh too much.
-REQUESTS = {1: 6_400, 16: 80_000, 64: 192_000}
+REQUESTS = {1: 6_400, 16: 80_000}
 TLS_REQUESTS = {1: 16_000, 16: 160_000}  # a new connection costs far more
 MANY_KEYS, FEW_KEYS = 1_000_000, 100_000
 LARGE_BYTES, LARGE_KEYS, LARGE_REQUESTS = 65536, 2_000, 3_200

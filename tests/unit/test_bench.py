@@ -80,6 +80,11 @@ def test_the_chart_shows_the_interval_of_a_row():
     assert chart.share(cells, 1, [2]) == [1 / 2.10, 1 / 2.01, 1 / 2.20]
 
 
+def test_a_quotient_has_two_digits():
+    assert [rounds.quotient(ours, 2) for ours in (1.87, 3.49, 19.95, 3456)] == ["0.94", "1.7", "10", "1,700"]
+    assert rounds.quotient(1, 0) == "–"
+
+
 def test_the_chart_matches_the_tables():
     pages = (ROOT / "docs/guide/performance.md").read_text() + (ROOT / "tests/bench/README.md").read_text()
     assert chart.draw(pages) == (ROOT / "docs/performance.svg").read_text()
