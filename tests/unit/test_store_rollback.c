@@ -480,6 +480,32 @@ FIXTURE_TEST(store_rollback_keeps_a_deleted_tree)
     store_free(s);
 }
 
+FIXTURE_TEST(store_rollback_needs_no_copy_of_the_parts_that_a_trim_ends)
+{
+    struct fixture *f = *state;
+    struct store *s = store_new(&f->allocator.allocator, 1);
+    struct record part = {.key = bytes_text("set"), .origin = 1, .kind = RECORD_MEMBER};
+    struct record end = {
+        .key = part.key, .stamp = 60000, .since = 49999, .origin = 1, .tombstone = true};
+    struct parts parts = {.store = s, .kind = RECORD_MEMBER};
+    for (uint64_t i = 1; i <= 50000; i++) {
+        part.part = bytes_of(&i, sizeof i);
+        part.stamp = i;
+        store_merge(s, &part, false);
+    }
+    uint64_t digest = store_digest(s);
+    uint64_t steps = store_steps(s);
+    uint64_t bytes = f->allocator.live_bytes;
+    store_open(s);
+    assert_int_equal(store_merge(s, &end, false), STORE_MERGED);
+    assert_true(parts_use(&parts, 0, part.key, 0));
+    assert_int_equal(parts_count(&parts), 2);
+    assert_true(store_steps(s) - steps < 500 && f->allocator.live_bytes - bytes < 32768);
+    assert_int_equal(store_rollback(s), 0);
+    assert_true(store_digest(s) == digest && store_part_count(s) == 50000);
+    store_free(s);
+}
+
 FIXTURE_TEST(store_rollback_leaves_pinned_values_readable)
 {
     static uint8_t values[2][STORE_PIN_BYTES_MIN] = {{1}, {2}};
