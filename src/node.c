@@ -21,6 +21,7 @@
 #include "kv/peer/catch_up.h"
 #include "kv/peer/clocks.h"
 #include "kv/peer/expiry.h"
+#include "kv/peer/horizon.h"
 #include "kv/peer/join.h"
 #include "kv/peer/link.h"
 #include "kv/peer/restored.h"
@@ -182,6 +183,7 @@ static void send_heartbeats(struct node *n, struct moment now)
     n->heartbeat_mono_ms = now.mono_ms;
     n->heartbeat_crowding = n->mesh.crowding;
     n->heartbeat_tombstones = tombstone_gc_made(&n->mesh);
+    n->heartbeat_parts = store_parts_added(r->store);
     if (!replica_is_paused(r))
         CHECK(vector_advance(&r->vector, r->origin, clock_stamp(&r->clock, now)) == 0);
     list_for_each (item, &n->mesh.links) {
@@ -361,7 +363,8 @@ static void tick(struct node *n, struct moment now)
     idle_tick(&n->clients, now, n->tick_mono_ms);
     n->tick_mono_ms = now.mono_ms;
     blocking_tick(&n->clients, now);
-    if (now.mono_ms - n->heartbeat_mono_ms >= LINK_HEARTBEAT_MS)
+    if (now.mono_ms - n->heartbeat_mono_ms >= LINK_HEARTBEAT_MS ||
+        store_parts_added(n->replica.store) - n->heartbeat_parts >= HORIZON_NEWS_PARTS)
         send_heartbeats(n, now);
     list_for_each (item, &n->mesh.links) {
         link_tick(container_of(item, struct link, all), now);

@@ -25,6 +25,7 @@ struct node {
     uint64_t tick_mono_ms; /* time of the last tick */
     uint64_t heartbeat_mono_ms;
     uint64_t heartbeat_tombstones; /* tombstone_gc_made() at that time */
+    uint64_t heartbeat_parts; /* store_parts_added() at that time */
     unsigned heartbeat_crowding; /* mesh.crowding at that time */
     uint64_t sweep_mono_ms; /* when to continue a sweep; 0 = at the next tick */
     uint64_t sweep_refused_mono_ms; /* for replica_borrow_store() */

@@ -126,8 +126,7 @@ struct db_range db_elements_between(struct db_elements *e, int64_t first, int64_
     return (struct db_range){(uint64_t)first, (uint64_t)last + 1};
 }
 
-/* Returns the parts in the order of their ranks. */
-static struct parts ranked(struct db_elements *e)
+struct parts elements_ranked(struct db_elements *e)
 {
     struct parts *parts = elements_counted(e);
     return e->type == DB_ZSET ? parts_by_score(parts) : *parts;
@@ -135,13 +134,13 @@ static struct parts ranked(struct db_elements *e)
 
 uint64_t db_zset_before(struct db_elements *e, double score, struct bytes name)
 {
-    struct parts members = ranked(e);
+    struct parts members = elements_ranked(e);
     return parts_before_score(&members, score_order(score), name);
 }
 
 uint64_t db_zset_up_to(struct db_elements *e, double score)
 {
-    struct parts members = ranked(e);
+    struct parts members = elements_ranked(e);
     return parts_before_score(&members, score_order(score) + 1, bytes_of(NULL, 0));
 }
 
@@ -154,7 +153,7 @@ struct db_walk elements_walk(struct parts *parts, struct db_range range, bool ba
 
 struct db_walk db_elements_walk(struct db_elements *e, struct db_range range, enum db_order order)
 {
-    struct parts parts = order == DB_ANY_ORDER ? *elements_counted(e) : ranked(e);
+    struct parts parts = order == DB_ANY_ORDER ? *elements_counted(e) : elements_ranked(e);
     range.end = range.end < e->inside.parts.count ? range.end : e->inside.parts.count;
     range.first = range.first < range.end ? range.first : range.end;
     return elements_walk(&parts, range, order == DB_BACKWARD);

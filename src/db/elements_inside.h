@@ -19,6 +19,9 @@ static inline struct parts *elements_parts(struct db_elements *e)
 /* The same, counted and ready for ranks and walks. */
 struct parts *elements_counted(struct db_elements *e);
 
+/* Returns the parts in the order of their ranks. */
+struct parts elements_ranked(struct db_elements *e);
+
 /* Walks over any parts. range: within their count. */
 struct db_walk elements_walk(struct parts *parts, struct db_range range, bool back);
 
@@ -38,7 +41,16 @@ bool elements_write(struct db_elements *e, enum record_kind kind, struct bytes n
 bool elements_write_record(struct db_elements *e, struct record *rec);
 bool elements_erase(struct db_elements *e, enum record_kind kind, struct bytes name);
 
-/* The same for the names that db_copies_add() has copied. copies: taken. */
+/* Deletes the parts that began before `since`; 0 = all. Or replies with an error. */
+bool elements_delete(struct db_elements *e, uint64_t since);
+
+/* Returns true if a write has returned no error. Otherwise replaces the reply by one. */
+bool elements_written(struct db_elements *e, int error);
+
+/* Takes the next copy of db_copies_add(), with its text as the name. False at the end. */
+bool elements_next_copy(struct bytes *rest, struct db_element *copy);
+
+/* Like elements_erase() for the names that db_copies_add() has copied. copies: taken. */
 bool elements_erase_copies(struct db_elements *e, enum record_kind kind, struct buffer *copies);
 
 #endif

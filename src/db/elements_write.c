@@ -13,9 +13,6 @@
 /* A copy begins with its size and its score. */
 #define COPY_HEAD_BYTES (sizeof(uint32_t) + sizeof(double))
 
-/* How many names the removal of a range copies at a time. */
-#define STEP_ELEMENTS 1000u
-
 _Static_assert((int)DB_RIGHT == POSITION_RIGHT && (int)DB_LEFT == POSITION_LEFT, "see push()");
 
 /* --- limits ------------------------------------------------------------------------------------ */
@@ -76,6 +73,11 @@ static bool written(struct db_elements *e, int error)
     return error == 0;
 }
 
+bool elements_written(struct db_elements *e, int error)
+{
+    return written(e, error);
+}
+
 static int write_part(struct db_elements *e, struct record *rec)
 {
     return e->inside.failed ? -ENOMEM : replica_write_part(e->call->replica, e->call->now, rec);
@@ -113,17 +115,29 @@ static int forget_key(struct db_elements *e, enum db_type other)
     return replica_clear_expiry(e->call->replica, e->call->now, &key);
 }
 
-bool elements_erase(struct db_elements *e, enum record_kind kind, struct bytes name)
+/* error: of the write of a tombstone. A stream keeps a part for its state. */
+static inline bool finish_removal(struct db_elements *e, int error)
 {
     struct db_key found;
-    struct record rec = record_of(e, kind, name);
-    rec.tombstone = true;
-    int error = write_part(e, &rec);
-    /* A stream keeps a part for its state. */
     if (error == 0 && e->type != DB_STREAM &&
         (!db_find(e->call, e->key, DB_PEEK, &found) || found.type != e->type))
         error = forget_key(e, found.type);
     return written(e, error);
+}
+
+bool elements_erase(struct db_elements *e, enum record_kind kind, struct bytes name)
+{
+    struct record rec = record_of(e, kind, name);
+    rec.tombstone = true;
+    return finish_removal(e, write_part(e, &rec));
+}
+
+bool elements_delete(struct db_elements *e, uint64_t since)
+{
+    struct record rec = record_of(e, RECORD_KEY, NOTHING);
+    rec.tombstone = true;
+    rec.since = since;
+    return finish_removal(e, replica_write(e->call->replica, e->call->now, &rec));
 }
 
 /* A copy of an element that may be in the store. Most need no allocation. */
@@ -409,26 +423,6 @@ bool db_list_take(struct db_elements *e, const struct db_element *item)
     return db_elements_remove(e, item);
 }
 
-bool db_elements_remove_range(struct db_elements *e, struct db_range range, enum db_order order)
-{
-    struct db_element element;
-    struct buffer copies;
-    /* A delete needs only one record, but would also end what other nodes have pushed meanwhile. */
-    if (e->type == DB_LIST && !e->call->replica->has_peers && range.end > 0 &&
-        range.end - range.first == db_elements_count(e))
-        return written(e, delete_collection(e));
-    for (uint64_t step; range.first < range.end; range.end -= step) {
-        struct db_walk w = db_elements_walk(e, range, order);
-        step = range.end - range.first < STEP_ELEMENTS ? range.end - range.first : STEP_ELEMENTS;
-        buffer_init(&copies, e->call->replica->allocator);
-        for (uint64_t i = 0; i < step && db_elements_next(&w, &element); i++)
-            db_copies_add(&copies, element.name, 0);
-        if (!db_elements_remove_copies(e, &copies))
-            return false;
-    }
-    return true;
-}
-
 /* The new element comes first. So a list that stays the same one never gets empty, and keeps its expiry. The set that a
  * member leaves gives back as much memory as the other one needs. */
 bool db_elements_move(struct db_elements *from, const struct db_element *element,
@@ -461,8 +455,7 @@ void db_copies_add(struct buffer *copies, struct bytes text, double score)
     buffer_added(copies, COPY_HEAD_BYTES + text.size);
 }
 
-/* Takes the next copy, with its text as the name. False at the end. */
-static bool next_copy(struct bytes *rest, struct db_element *copy)
+bool elements_next_copy(struct bytes *rest, struct db_element *copy)
 {
     if (rest->size == 0)
         return false;
@@ -476,7 +469,7 @@ bool elements_erase_copies(struct db_elements *e, enum record_kind kind, struct 
 {
     struct db_element copy;
     bool done = elements_have_memory(e, !buffer_failed(copies));
-    for (struct bytes rest = buffer_bytes(copies); done && next_copy(&rest, &copy);)
+    for (struct bytes rest = buffer_bytes(copies); done && elements_next_copy(&rest, &copy);)
         done = elements_erase(e, kind, copy.name);
     buffer_close(copies);
     return done;
@@ -496,7 +489,7 @@ static int64_t admit_copies(struct db_elements *e, struct bytes rest)
     uint64_t bytes = 0, more = e->type == DB_LIST   ? POSITION_BYTES
                                : e->type == DB_ZSET ? SCORE_BYTES
                                                     : 0;
-    for (; next_copy(&rest, &copy); count++) {
+    for (; elements_next_copy(&rest, &copy); count++) {
         if (e->type == DB_LIST && !elements_admit_size(e->call, bytes_of(NULL, more), copy.name))
             return -1;
         bytes += PARTS_HEAD_BYTES + sizeof(uint32_t) + copy.name.size + more;
@@ -514,7 +507,7 @@ static int64_t store_copies(struct db_elements *e, struct bytes rest)
         return db_delete(e->call, e->key) < 0 ? -1 : 0;
     int64_t count = admit_copies(e, rest);
     bool done = count > 0 && written(e, delete_collection(e)); /* the elements begin a new life */
-    while (done && next_copy(&rest, &copy))
+    while (done && elements_next_copy(&rest, &copy))
         done = e->type == DB_LIST
                    ? push(e, DB_RIGHT, copy.name)
                    : elements_write(e, (enum record_kind)e->type, copy.name,

@@ -184,6 +184,9 @@ bool db_list_take(struct db_elements *e, const struct db_element *item);
 /* Removes the elements of a range, in this order. range: within the count. */
 bool db_elements_remove_range(struct db_elements *e, struct db_range range, enum db_order order);
 
+/* Removes the items of a list that are outside of the range. kept: within the count. */
+bool db_list_keep(struct db_elements *e, struct db_range kept);
+
 /* Moves an item that was just read to an end of a list, which may be the same one. Or moves a member to another plain
  * set, even if the memory is full. */
 bool db_elements_move(struct db_elements *from, const struct db_element *element,

@@ -20,9 +20,7 @@ static void cmd_ltrim(struct command_call *call)
         !open_list(call, &list))
         return;
     uint64_t count = db_elements_count(&list);
-    struct db_range kept = db_elements_between(&list, first, last);
-    if (!db_elements_remove_range(&list, (struct db_range){kept.end, count}, DB_FORWARD) ||
-        !db_elements_remove_range(&list, (struct db_range){0, kept.first}, DB_FORWARD))
+    if (!db_list_keep(&list, db_elements_between(&list, first, last)))
         return;
     if (count > 0)
         command_notify_removal(call, EVENT_LIST, "ltrim", list.key);

@@ -1,0 +1,23 @@
+/* The horizon: a stamp up to which this node has every write of every node, and no further one can come.
+ *
+ * A delete whose `since` is not above the horizon removes only parts that this node has. So a trim can use one tombstone of the
+ * key for many elements: see "Trims" in docs/internals/replication.md. */
+#ifndef KV_PEER_HORIZON_H
+#define KV_PEER_HORIZON_H
+
+#include "kv/base/moment.h"
+
+#include <stdint.h>
+
+/* After so many new parts, a node sends its heartbeats at the next tick. So its peers can soon trim these parts. */
+#define HORIZON_NEWS_PARTS 256U
+
+struct mesh;
+struct record;
+
+/* Returns an even stamp. Every part of the key that has not arrived yet has a greater `since`, and so has every tombstone of
+ * a part. Returns 0 if there is no such stamp, or if it is older than LINK_SILENCE_MS.
+ * key: only its key and database are used. The result is valid for the request that runs. */
+uint64_t horizon_of_key(struct mesh *mesh, struct moment now, const struct record *key);
+
+#endif
