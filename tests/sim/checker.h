@@ -48,6 +48,7 @@
  *  45 freeing a due field changes nothing that clients see
  *  46 a node runs the newest version of a library that it has had; in the end, all nodes run the same functions
  *  47 each node has the stored users of a committed change, and never goes back to earlier ones: users.c
+ *  55 a trim removes its range, and loses, doubles or brings back nothing that other nodes have written: trims.h
  *
  * With a history (keeping.h):
  *  48 a rewind gives a state that the node had, with whole requests, also from files with gaps; before a flush, one without it

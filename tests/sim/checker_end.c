@@ -4,6 +4,7 @@
 #include "libraries.h"
 #include "lives.h"
 #include "parts.h"
+#include "trims.h"
 #include "visits.h"
 
 #include "kv/base/hash.h"
@@ -210,6 +211,7 @@ void checker_quiescent(struct sim *s)
     parts_check(s);
     visits_check(s);
     lives_check(s);
+    trims_check(s);
     fields_check(s);
     libraries_check(s);
     check_laws(s, (uint32_t)random_below(&s->faults, s->plan.keys));

@@ -5,6 +5,7 @@
 #include "leader.h"
 #include "parts.h"
 #include "stories.h"
+#include "trims.h"
 
 #include "kv/base/hash.h"
 
@@ -138,6 +139,7 @@ void faults_begin(struct sim *s)
     for (uint32_t i = 0; i < s->size; i++)
         set_up_node(s, &s->nodes[i]);
     leader_set_up(s);
+    trims_set_up(s);
     for (uint32_t i = 0; i < SIM_NODES_MAX && has(s, FAULT_DELAY); i++) {
         for (uint32_t k = 0; k < SIM_NODES_MAX; k++)
             s->delay_ms[i][k] = pick(s, 300);

@@ -27,7 +27,7 @@ import sys
 import threading
 import time
 
-INVARIANTS = range(1, 55)
+INVARIANTS = range(1, 56)
 LIMIT_S = 300  # for one search
 FAILED = re.compile(r"seed (\d+) FAILED, invariant (\d+): (.*)")
 SHRUNK = re.compile(r"shrunk: invariant (\d+): (.*)")

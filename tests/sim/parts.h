@@ -20,6 +20,7 @@ enum parts_kinds {
     PARTS_LIVES, /* lives.h, instead of all other requests; only with --mode */
     PARTS_FIELDS, /* fields.h and libraries.h, instead of all other requests; only with --mode */
     PARTS_WINDOWS, /* PARTS_LIVES with keys whose writers all set an expiry; only with --mode */
+    PARTS_TRIMS, /* trims.h, instead of all other requests; only with --mode */
     PARTS_KINDS
 };
 

@@ -309,6 +309,8 @@ struct sim {
     struct part_writes *parts; /* owned; what was written to keys with parts */
     struct leader_run *leader; /* owned; NULL = no node has a leader port */
     struct buffer visits; /* that clients have noted: visits.c */
+    struct buffer trims; /* trims.c */
+    uint32_t trimmed_numbers; /* the last number that an element has got there */
     struct buffer lives; /* lives.c */
     struct buffer hashes; /* fields.c */
     struct buffer libraries; /* libraries.c */

@@ -7,6 +7,7 @@
 #include "lives.h"
 #include "parts.h"
 #include "stories.h"
+#include "trims.h"
 #include "visits.h"
 
 #include "kv/base/check.h"
@@ -245,6 +246,7 @@ void workload_step(struct sim *s, struct sim_node *n, struct sim_client *c)
         (s->plan.parts == PARTS_BANK     ? bank_step
          : parts_have_lives(&s->plan)    ? lives_step
          : s->plan.parts == PARTS_FIELDS ? fields_step
+         : s->plan.parts == PARTS_TRIMS  ? trims_step
                                          : visits_step)(s, n);
         messages_publish(s, n);
         c->next_ms = s->now_ms + 1 + random_below(&s->work, THINK_MS);

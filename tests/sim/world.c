@@ -411,6 +411,7 @@ void sim_open(struct sim *s, const struct sim_plan *plan, FILE *story)
     random_init(&s->disks, hash_mix(plan->seed, 5));
     buffer_init(&s->scratch, &s->plain);
     buffer_init(&s->visits, &s->plain);
+    buffer_init(&s->trims, &s->plain);
     buffer_init(&s->lives, &s->plain);
     buffer_init(&s->hashes, &s->plain);
     buffer_init(&s->libraries, &s->plain);
@@ -435,6 +436,7 @@ void sim_close(struct sim *s)
                  (unsigned long long)s->allocator.live);
     buffer_close(&s->scratch);
     buffer_close(&s->visits);
+    buffer_close(&s->trims);
     buffer_close(&s->lives);
     buffer_close(&s->hashes);
     buffer_close(&s->libraries);

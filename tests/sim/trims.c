@@ -1,0 +1,312 @@
+/* Each element has a number of its own. The checker knows only what clients have added, changed and seen go, and no records. */
+#include "trims.h"
+
+#include "leader_internal.h"
+#include "parts.h"
+
+#include "kv/base/check.h"
+#include "kv/client/route.h"
+
+#include <stdlib.h>
+
+#define INVARIANT 55
+
+/* The even keys are lists, and the odd ones sorted sets. Those from EXPIRING on get an expiry that never passes. */
+#define KEYS     4U
+#define EXPIRING 2U
+
+#define BATCH       150U /* more than a cut needs */
+#define LENGTH_MAX  700U /* then clients add no more batches */
+#define READ_MAX    8192U
+#define STEP_ONE_IN 3U
+
+/* A change adds this to the score of a member, or to the value of an item. The rest is the element's number. */
+#define CHANGE 1000000U
+
+enum deed_kind { DEED_ADD, DEED_CHANGE, DEED_REMOVE, DEED_KINDS };
+
+/* What a request has done to one element. */
+struct deed {
+    enum deed_kind kind;
+    uint32_t number;
+    uint64_t origin, stamp;
+};
+
+/* The values of a list, or the scores of a sorted set, in their order. */
+struct content {
+    uint32_t count;
+    uint32_t values[READ_MAX];
+};
+
+struct client {
+    struct sim *sim;
+    struct sim_node *node;
+    uint32_t key;
+    bool of_leader;
+    uint64_t origin, stamp; /* of its last write; stamp 0 = its last request has written nothing */
+};
+
+static uint32_t draw(struct sim *s, uint32_t bound)
+{
+    return (uint32_t)random_below(&s->work, bound);
+}
+
+static bool is_list(uint32_t key)
+{
+    return key % 2 == 0;
+}
+
+void trims_set_up(struct sim *s)
+{
+    if (s->plan.parts != PARTS_TRIMS || s->plan.seed % 2 == 0)
+        return;
+    for (uint32_t i = 0; i < s->size; i++) {
+        s->nodes[i].config.leader_port = SIM_LEADER_PORT;
+        s->nodes[i].config.leader_timeout_ms = 1000;
+        s->nodes[i].config.bootstrap_expect = (uint16_t)s->size;
+    }
+}
+
+/* --- requests ---------------------------------------------------------------------------------- */
+
+/* Runs a command, and leaves its reply in s->scratch. Returns false if it has none at once, or an error. The client does not wait
+ * for a commit: in the end, the vectors say which writes count. */
+static bool run(struct client *c, const char *command)
+{
+    struct sim *s = c->sim;
+    const struct replica *r = &c->node->node->replica;
+    uint64_t changed = r->changed_records;
+    struct session session;
+    session_init(&session, &c->node->node->clients);
+    if (!c->of_leader || route_begin(&session))
+        local_send(s, c->node, &session, command);
+    struct bytes reply = buffer_bytes(&session.out);
+    buffer_truncate(&s->scratch, 0);
+    bool answered =
+        !session.failed && requests_parse_reply(reply, &s->scratch) > 0 && reply.data[0] != '-';
+    session_close(&session);
+    c->origin = replica_origin_of(r, c->of_leader);
+    c->stamp = r->changed_records == changed ? 0 : c->of_leader ? r->log.last : r->last_write;
+    return answered;
+}
+
+static bool read_content(struct client *c, struct content *content)
+{
+    char command[48];
+    snprintf(command, sizeof command,
+             is_list(c->key) ? "LRANGE t%u 0 -1" : "ZRANGE t%u 0 -1 WITHSCORES", c->key);
+    uint64_t fail_one_in = c->sim->allocator.fail_one_in;
+    c->sim->allocator.fail_one_in = 0;
+    bool answered = run(c, command);
+    c->sim->allocator.fail_one_in = fail_one_in;
+    if (!answered)
+        return false;
+    char *at = (char *)buffer_bytes(&c->sim->scratch).data;
+    for (content->count = 0; *at != 0; at++) {
+        uint32_t first = (uint32_t)strtoul(at, &at, 10);
+        CHECK(content->count < READ_MAX);
+        content->values[content->count++] =
+            is_list(c->key) ? first : (uint32_t)strtoul(at, &at, 10) / CHANGE * CHANGE + first;
+    }
+    return true;
+}
+
+static void note(const struct client *c, enum deed_kind kind, uint32_t value)
+{
+    struct deed deed = {kind, value % CHANGE, c->origin, c->stamp};
+    if (c->stamp != 0)
+        buffer_append(&c->sim->trims, bytes_of(&deed, sizeof deed));
+}
+
+static bool contains(const struct content *content, uint32_t value)
+{
+    for (uint32_t i = 0; i < content->count; i++) {
+        if (content->values[i] == value)
+            return true;
+    }
+    return false;
+}
+
+/* Runs a command, and notes what it has done. Returns false if it has failed. */
+static bool change(struct client *c, const char *command, const struct content *before,
+                   struct content *after)
+{
+    struct client reader = *c;
+    sim_tell(c->sim, "%s: %s port: %.60s", c->node->name, c->of_leader ? "leader" : "local",
+             command);
+    bool answered = run(c, command);
+    if (c->stamp == 0)
+        return false;
+    CHECK(read_content(&reader, after));
+    for (uint32_t i = 0; i < after->count; i++) {
+        if (!contains(before, after->values[i]))
+            note(c, after->values[i] < CHANGE ? DEED_ADD : DEED_CHANGE, after->values[i]);
+    }
+    for (uint32_t i = 0; i < before->count; i++) {
+        if (!contains(after, before->values[i]) && !contains(after, before->values[i] + CHANGE))
+            note(c, DEED_REMOVE, before->values[i]);
+    }
+    return answered;
+}
+
+/* Scores rise with the time, fall, or are mixed. */
+static void put_add(struct client *c, uint32_t count, struct buffer *command)
+{
+    struct sim *s = c->sim;
+    uint32_t way = draw(s, 8) == 0 ? draw(s, 3) : (uint32_t)(s->plan.seed / 2 % 3);
+    buffer_printf(command, "%s t%u",
+                  !is_list(c->key) ? "ZADD"
+                  : way == 0       ? "LPUSH"
+                                   : "RPUSH",
+                  c->key);
+    for (uint32_t i = 0; i < count; i++) {
+        uint32_t number = ++s->trimmed_numbers;
+        CHECK(number < CHANGE);
+        if (!is_list(c->key))
+            buffer_printf(command, " %u",
+                          way == 0   ? CHANGE - number
+                          : way == 1 ? number
+                                     : draw(s, CHANGE));
+        buffer_printf(command, " %u", number);
+    }
+}
+
+/* Most trims keep an end, so that is where pops and changes meet them. */
+static void put_small(struct client *c, const struct content *content, struct buffer *command)
+{
+    struct sim *s = c->sim;
+    bool is_left = draw(s, 2) == 0;
+    uint32_t depth = draw(s, content->count < 3 ? content->count : 3);
+    uint32_t rank = is_left ? depth : content->count - 1 - depth;
+    uint32_t value = content->values[rank];
+    if (draw(s, 2) == 0 || (is_list(c->key) && value >= CHANGE))
+        buffer_printf(command, "%s t%u",
+                      is_list(c->key) ? (is_left ? "LPOP" : "RPOP")
+                                      : (is_left ? "ZPOPMIN" : "ZPOPMAX"),
+                      c->key);
+    else if (is_list(c->key))
+        buffer_printf(command, "LSET t%u %u %u", c->key, rank, value + CHANGE);
+    else
+        buffer_printf(command, "ZINCRBY t%u %u %u", c->key, CHANGE, value % CHANGE);
+}
+
+/* Even a trim that fails must keep what is outside of its range. */
+static void trim(struct client *c, const struct content *before)
+{
+    char command[64];
+    struct content after;
+    struct sim *s = c->sim;
+    uint32_t kept = draw(s, draw(s, 3) == 0 ? before->count : 6);
+    uint32_t left = draw(s, 4) == 0 ? draw(s, kept + 1) : draw(s, 2) * kept;
+    uint32_t removed = before->count - kept;
+    if (is_list(c->key)) {
+        left = left == 0 ? 0 : left == kept ? removed : draw(s, removed);
+        snprintf(command, sizeof command, "LTRIM t%u %u %d", c->key, kept == 0 ? 1 : left,
+                 kept == 0 ? 0 : (int)(left + kept - 1));
+    } else {
+        snprintf(command, sizeof command, "ZREMRANGEBYRANK t%u %u %u", c->key, left,
+                 left + removed - 1);
+    }
+    uint64_t records = c->node->node->replica.changed_records;
+    bool answered = change(c, command, before, &after);
+    sim_tell(s, "  %llu records for %u elements on the %s port",
+             (unsigned long long)(c->node->node->replica.changed_records - records), removed,
+             c->of_leader ? "leader" : "local");
+    bool is_right = !answered || after.count == kept;
+    for (uint32_t i = 0; i < kept && c->stamp != 0; i++) {
+        uint32_t value = before->values[is_list(c->key) ? left + i : i < left ? i : removed + i];
+        is_right = is_right && (answered ? after.values[i] == value : contains(&after, value));
+    }
+    if (!is_right)
+        sim_fail(s, INVARIANT, "%s on %s has left the wrong elements", command, c->node->name);
+}
+
+void trims_step(struct sim *s, struct sim_node *n)
+{
+    struct content before;
+    struct content after;
+    struct buffer command;
+    struct client c = {.sim = s, .node = n, .key = draw(s, KEYS)};
+    c.of_leader = n->node->replica.log.term != 0 && draw(s, 8) != 0;
+    if ((!c.of_leader && draw(s, STEP_ONE_IN) != 0) || !read_content(&c, &before))
+        return;
+    uint32_t way = draw(s, 16);
+    if (way < 3 && before.count >= BATCH) {
+        trim(&c, &before);
+        return;
+    }
+    buffer_init(&command, &s->plain);
+    if (way < 5 && before.count < LENGTH_MAX)
+        put_add(&c, BATCH, &command);
+    else if (way < 9 || before.count == 0)
+        put_add(&c, 1, &command);
+    else if (way == 9 && c.key >= EXPIRING)
+        buffer_printf(&command, draw(s, 4) == 0 ? "PERSIST t%u" : "EXPIRE t%u 100000", c.key);
+    else
+        put_small(&c, &before, &command);
+    buffer_append(&command, bytes_of("", 1));
+    change(&c, (const char *)buffer_bytes(&command).data, &before, &after);
+    buffer_close(&command);
+}
+
+/* --- checks ------------------------------------------------------------------------------------ */
+
+/* What has become of an element. A crash can take a write that no peer has yet, and then no vector covers it. */
+struct fate {
+    uint32_t done[DEED_KINDS], covered[DEED_KINDS];
+    uint32_t found, changes;
+};
+
+static void find_elements(struct sim *s, struct sim_node *n, struct fate *fates)
+{
+    struct content content;
+    while (node_free_some(n->node)) {
+    }
+    for (struct client c = {.sim = s, .node = n}; c.key < KEYS; c.key++) {
+        CHECK(read_content(&c, &content));
+        for (uint32_t i = 0; i < content.count; i++) {
+            fates[content.values[i] % CHANGE].found++;
+            fates[content.values[i] % CHANGE].changes = content.values[i] / CHANGE;
+        }
+    }
+}
+
+/* A change can outlive a removal that it has not seen. Returns NULL if all is right. */
+static const char *wrong_with(const struct fate *f)
+{
+    bool must_stay = f->covered[DEED_ADD] > 0 && f->done[DEED_REMOVE] == 0;
+    if (f->found > 1)
+        return "twice";
+    if (must_stay && f->found == 0)
+        return "lost";
+    if (must_stay && f->covered[DEED_CHANGE] > 0 && f->changes == 0)
+        return "without its change";
+    if (f->changes > f->done[DEED_CHANGE])
+        return "with a change too many";
+    return f->covered[DEED_REMOVE] > 0 && f->found > 0 && f->changes == 0 ? "back" : NULL;
+}
+
+static void check_node(struct sim *s, struct sim_node *n)
+{
+    struct fate *fates = calloc(s->trimmed_numbers + 1, sizeof *fates);
+    struct bytes all = buffer_bytes(&s->trims);
+    CHECK(fates != NULL);
+    for (struct deed d; all.size > 0; all = bytes_after(all, sizeof d)) {
+        memcpy(&d, all.data, sizeof d);
+        fates[d.number].done[d.kind]++;
+        fates[d.number].covered[d.kind] +=
+            vector_covers(&n->node->replica.vector, d.origin, d.stamp);
+    }
+    find_elements(s, n, fates);
+    for (uint32_t i = 1; i <= s->trimmed_numbers && s->failed_invariant == 0; i++) {
+        if (wrong_with(&fates[i]) != NULL)
+            sim_fail(s, INVARIANT, "%s has the element %u %s", n->name, i, wrong_with(&fates[i]));
+    }
+    free(fates);
+}
+
+void trims_check(struct sim *s)
+{
+    for (uint32_t i = 0; s->plan.parts == PARTS_TRIMS && i < s->size; i++)
+        check_node(s, &s->nodes[i]);
+}
