@@ -184,13 +184,15 @@ static bool report(struct link *l)
            entries_send(l, c->promise, l->mesh->election.number, c->request.merged);
 }
 
-/* Only a candidate that might stand in gets this flag. Beside a leader, it would change with every write. */
+/* Only a candidate that might stand in gets this flag. Beside a leader, it would change with every write. It must
+ * not come and go with the bid CANDIDATE_READS, which depends on it: the two nodes would answer each other without end. */
 static bool is_not_ahead_of(const struct link *l)
 {
     const struct election *e = &l->mesh->election;
     const struct vote_request *q = &l->candidacy.request;
-    bool matters =
-        (q->flags & CANDIDATE_READS) != 0 || (e->leader == NULL && bid_of(q->flags) == BID_UNABLE);
+    bool reads = (q->flags & CANDIDATE_READS) != 0;
+    bool matters = e->leader == NULL ? reads || bid_of(q->flags) == BID_UNABLE
+                                     : reads && e->leader == l->member;
     return matters && e->quorum.rules == QUORUM_ROSTER &&
            (e->own.answer.flags & VOTE_COUNTS) != 0 && stand_in_is_not_ahead(l->replica, q->merged);
 }

@@ -2,6 +2,8 @@
 #include "unit.h"
 #include "visitor.h"
 
+#include "kv/leader/voting.h"
+
 /* The request reaches the leader, and then the leader hears nothing more from any node. */
 static const char *ask_once(struct visitor *v, const char *line)
 {
@@ -111,6 +113,21 @@ PAIR_TEST(3, round_trips_of_an_idle_cluster_are_few)
     pair_run(p, 10000);
     assert_in_range(leader->round - of_leader, 19, 21);
     assert_int_equal(follower->round, of_follower);
+}
+
+/* A candidate bids as a stand-in because of the answers. If these followed its bid, each change would cause the next one. */
+PAIR_TEST(3, round_trips_end_because_a_follower_answers_each_bid_of_another_node_alike)
+{
+    struct pair *p = *state;
+    pair_start_with_leader(p);
+    struct link *l = pair_link(p, 1, 2, LINK_RECEIVER);
+    l->candidacy.request.merged = l->replica->log.merged;
+    l->candidacy.request.flags = 0;
+    voter_answer(l);
+    unsigned without_bid = l->candidacy.told.flags;
+    l->candidacy.request.flags = CANDIDATE_READS;
+    voter_answer(l);
+    assert_int_equal(l->candidacy.told.flags, without_bid);
 }
 
 PAIR_TEST(3, round_trips_come_often_enough_for_the_shortest_timeout)
