@@ -26,7 +26,8 @@ static inline uint8_t *copying_put(uint8_t *at, struct bytes bytes)
 /* Appends a record to `copy`, to be written later. Its bytes may belong to the store. */
 static inline void copying_add(struct buffer *copy, const struct record *rec)
 {
-    struct bytes part = bytes_of(rec->part.data, rec->kind == RECORD_ITEM ? 0 : rec->part.size);
+    bool has_name = rec->kind != RECORD_KEY && rec->kind != RECORD_ITEM;
+    struct bytes part = has_name ? rec->part : bytes_of(NULL, 0);
     struct copied head = {.expires_ms = rec->expires_ms,
                           .key_bytes = (uint32_t)rec->key.size,
                           .part_bytes = (uint32_t)part.size,
