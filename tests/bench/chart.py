@@ -21,7 +21,7 @@ GROUPS: list[tuple[str, str, int, list[int], dict[str, str]]] = [
      {title: title for title in ("string of 16 bytes", "hash of 10 fields", "counter of a rate limiter",
                                  "set of 200 integers", "HyperLogLog of 100")}),
 ]
-WIDTH, LEFT, PIXELS_OF_OTHER, LINE = 640, 190, 220, 22
+WIDTH, LEFT, PIXELS_OF_OTHER, LINE = 660, 190, 220, 22
 LONGEST = 1.85  # a longer bar is cut off
 
 

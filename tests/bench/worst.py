@@ -16,6 +16,7 @@ from store import Row, Store, until
 ELEMENTS, AT_ONCE = 100_000, 500
 SESSIONS, SESSION_BYTES = 1_000, 3_000
 EARLY_RENEWALS = 3  # a node writes the value again until all nodes have synced the first renewal
+AGE_S = 2.5
 FEW_TOMBSTONES = 100  # to wait for these would cost more than to drop them
 
 Fill = Callable[[str, range], Commands]  # writes the elements with these numbers into a key
@@ -54,15 +55,17 @@ class Bulk:
     command: str  # on the key `a`, and perhaps `b`, which has half of the same elements
     calls: int = 1
     shows_bytes: bool = False
+    needs_age: bool = False  # it is cheaper once all nodes have confirmed the elements
 
 
 BULKS = [
-    Bulk("`LTRIM` to 10 items", items, "LTRIM a 0 9"),
+    Bulk("`LTRIM` to the last 10 items", items, "LTRIM a -10 -1", needs_age=True),
     Bulk("`COPY` of a list", items, "COPY a new"),
     Bulk("`RENAME` of a list", items, "RENAME a new"),
     Bulk("`RENAME` of a sorted set", members, "RENAME a new", shows_bytes=True),
-    Bulk("`ZREMRANGEBYSCORE` of all members", members, "ZREMRANGEBYSCORE a -inf +inf"),
-    Bulk("`ZREMRANGEBYSCORE` of half", members, "ZREMRANGEBYSCORE a -inf {half}"),
+    Bulk("`ZREMRANGEBYSCORE` of all members", members, "ZREMRANGEBYSCORE a -inf +inf", needs_age=True),
+    Bulk("the same, of the older half", members, "ZREMRANGEBYSCORE a -inf {half}", needs_age=True),
+    Bulk("the same, of the newer half", members, "ZREMRANGEBYSCORE a {half} +inf"),
     Bulk("`ZUNIONSTORE` of two", members, "ZUNIONSTORE new 2 a b"),
     Bulk("`HEXPIRE` of all fields", fields, "HEXPIRE a 86400 FIELDS {count} {all}"),
     Bulk("`BITCOUNT` of 1 MB", bits, "BITCOUNT a", calls=200),
@@ -92,11 +95,9 @@ def finish(store: Store) -> None:
     store.await_end_of_tombstones(but=FEW_TOMBSTONES)
 
 
-def measure_calls(clients: Clients, fills: list[bytes], calls: bytes) -> tuple[float, int]:
+def measure_calls(clients: Clients, calls: bytes) -> tuple[float, int]:
     """Returns the CPU time in ms, and the bytes written."""
     store = clients.store
-    clients.send([encode([["DEL", "a", "b", "new"]]), *fills])
-    until(store.is_copied, "the peers have all data")
     finish(store)
     before = written_bytes(store)
     begin_ns, before_ns = time.monotonic_ns(), thread_ns(store)
@@ -113,7 +114,11 @@ def measure_bulk(bulk: Bulk, clients: dict[Store, Clients], scale: int) -> Itera
         fills = fills + encoded(bulk.fill, "b", count // 2, count)
     known = {"count": count, "half": count // 2, "all": " ".join(map(element, range(count)))}
     commands = encode(bulk.command.format(call=call, **known).split() for call in range(calls))
-    times_ms, written = zip(*(measure_calls(its, fills, commands) for its in clients.values()))
+    for store, its in clients.items():
+        its.send([encode([["DEL", "a", "b", "new"]]), *fills])
+        until(store.is_copied, "the peers have all data")
+    time.sleep(AGE_S / scale if bulk.needs_age else 0)
+    times_ms, written = zip(*(measure_calls(its, commands) for its in clients.values()))
     factor, unit = (1, "ms") if bulk.calls == 1 else (1000, "µs")
     yield Row(bulk.title, [ms * factor / calls for ms in times_ms], unit)
     if bulk.shows_bytes:
