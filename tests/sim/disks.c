@@ -214,7 +214,10 @@ bool disk_stop_cleanly(struct sim *s, struct sim_node *n)
     if (n->disk.dying || draw(s, 3) != 0)
         return false;
     storage_stop(storage, now);
-    for (uint32_t i = 0; i < STOP_STEPS_MAX && !storage_is_stopped(storage); i++) {
+    /* The last snapshot writes one record in a step, and may follow one that is running. */
+    const struct store *store = n->node->replica.store;
+    uint64_t steps = STOP_STEPS_MAX + 4 * (store_part_count(store) + store_tombstone_count(store));
+    for (uint64_t i = 0; i < steps && !storage_is_stopped(storage); i++) {
         storage_tick(storage, now);
         storage_step(storage, now);
         finish_request(s, n);
