@@ -221,6 +221,24 @@ static void trim(struct client *c, const struct content *before)
         sim_fail(s, INVARIANT, "%s on %s has left the wrong elements", command, c->node->name);
 }
 
+/* Chance would seldom let a pop or change be in flight just when the leader trims the key. */
+static void write_beside(const struct client *of_leader)
+{
+    struct sim *s = of_leader->sim;
+    struct content before;
+    struct content after;
+    struct buffer command;
+    struct client c = {.sim = s, .node = &s->nodes[draw(s, s->size)], .key = of_leader->key};
+    if (c.node == of_leader->node || c.node->node == NULL || c.node->paused_until_ms > s->now_ms ||
+        s->allocator.fail_one_in != 0 || !read_content(&c, &before) || before.count == 0)
+        return;
+    buffer_init(&command, &s->plain);
+    put_small(&c, &before, &command);
+    buffer_append(&command, bytes_of("", 1));
+    change(&c, (const char *)buffer_bytes(&command).data, &before, &after);
+    buffer_close(&command);
+}
+
 void trims_step(struct sim *s, struct sim_node *n)
 {
     struct content before;
@@ -232,6 +250,8 @@ void trims_step(struct sim *s, struct sim_node *n)
         return;
     uint32_t way = draw(s, 16);
     if (way < 3 && before.count >= BATCH) {
+        for (uint32_t i = 0; c.of_leader && i < 3; i++)
+            write_beside(&c);
         trim(&c, &before);
         return;
     }
