@@ -363,8 +363,9 @@ static void tick(struct node *n, struct moment now)
     idle_tick(&n->clients, now, n->tick_mono_ms);
     n->tick_mono_ms = now.mono_ms;
     blocking_tick(&n->clients, now);
-    if (now.mono_ms - n->heartbeat_mono_ms >= LINK_HEARTBEAT_MS ||
-        store_parts_added(n->replica.store) - n->heartbeat_parts >= HORIZON_NEWS_PARTS)
+    bool has_news = replica_has_log(&n->replica) &&
+                    store_parts_added(n->replica.store) - n->heartbeat_parts >= HORIZON_NEWS_PARTS;
+    if (now.mono_ms - n->heartbeat_mono_ms >= LINK_HEARTBEAT_MS || has_news)
         send_heartbeats(n, now);
     list_for_each (item, &n->mesh.links) {
         link_tick(container_of(item, struct link, all), now);

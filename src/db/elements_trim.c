@@ -127,12 +127,6 @@ static uint64_t cut_floor(const struct db_elements *e)
                          store_flushed(store, e->call->database));
 }
 
-/* A peer that catches up can get the cut without the rewritten elements. Only the log makes sure that they follow. */
-static bool may_rewrite(const struct replica *r)
-{
-    return r->request.logged || !r->has_peers;
-}
-
 /* Returns the cut, or 0 if none is worth it. The ends of the range stand for the age of its elements.
  * kept: gets the elements that must be written again. */
 static uint64_t choose_cut(struct db_elements *e, struct db_range removed, struct buffer *kept)
@@ -144,8 +138,7 @@ static uint64_t choose_cut(struct db_elements *e, struct db_range removed, struc
     uint64_t horizon = horizon_of_key(e->call->clients->mesh, e->call->now, &key);
     uint64_t cut = cut_below_kept(e, removed, horizon, useless);
     bool is_enough = cut > useless && cut > stamp_greater(first, last);
-    if (!is_enough && horizon > useless && may_rewrite(e->call->replica) &&
-        copy_kept(e, removed, horizon, kept))
+    if (!is_enough && horizon > useless && copy_kept(e, removed, horizon, kept))
         return horizon;
     buffer_truncate(kept, 0);
     return cut > useless ? cut : 0;

@@ -58,7 +58,7 @@ static bool is_list(uint32_t key)
 
 void trims_set_up(struct sim *s)
 {
-    if (s->plan.parts != PARTS_TRIMS || s->plan.seed % 2 == 0)
+    if (s->plan.parts != PARTS_TRIMS)
         return;
     for (uint32_t i = 0; i < s->size; i++) {
         s->nodes[i].config.leader_port = SIM_LEADER_PORT;

@@ -84,7 +84,7 @@ static void stall(struct pair *p, bool on)
 
 PAIR_TEST(3, trim_of_the_oldest_elements_is_one_record)
 {
-    struct pair *p = start(state, false);
+    struct pair *p = start(state, true);
     assert_int_equal(trim(p, "LTRIM l 1000 -1"), 1);
     assert_int_equal(trim(p, "LTRIM l -2 -1"), 1);
     assert_int_equal(trim(p, "ZREMRANGEBYSCORE z -inf 999"), 1);
@@ -123,10 +123,11 @@ PAIR_TEST(1, trim_on_a_lone_node_writes_the_few_elements_that_stay)
     check_few_stay(start(state, false));
 }
 
-PAIR_TEST(3, trim_on_a_local_port_writes_no_element_again)
+/* A node that the others have forgotten may have added to the key. */
+PAIR_TEST(3, trim_on_a_local_port_makes_no_cut)
 {
     struct pair *p = start(state, false);
-    assert_int_equal(trim(p, "LTRIM l 0 0"), COUNT - 1);
+    assert_int_equal(trim(p, "LTRIM l 1000 -1"), 1000);
 }
 
 PAIR_TEST(3, trim_on_a_local_port_makes_no_cut_beside_a_leader)
@@ -139,7 +140,7 @@ PAIR_TEST(3, trim_on_a_local_port_makes_no_cut_beside_a_leader)
 
 PAIR_TEST(3, trim_removes_young_elements_one_by_one)
 {
-    struct pair *p = start(state, false);
+    struct pair *p = start(state, true);
     trim(p, "RPUSH l a b c");
     assert_int_equal(trim(p, "LTRIM l -1 -1"), 1 + 2);
     assert_everywhere(p, "LRANGE l 0 -1", "1 c");
@@ -155,11 +156,6 @@ static void check_adds_stay(struct pair *p)
     stall(p, false);
     assert_everywhere(p, "LRANGE l 0 -1", "1 other");
     assert_everywhere(p, "ZRANGE z 0 -1", "1 other");
-}
-
-PAIR_TEST(3, trim_on_a_local_port_keeps_what_another_node_has_added)
-{
-    check_adds_stay(start(state, false));
 }
 
 PAIR_TEST(3, trim_on_the_leader_keeps_what_a_local_port_has_added)
@@ -238,7 +234,7 @@ PAIR_TEST(1, trim_keeps_the_rest_whichever_allocation_fails)
 
 PAIR_TEST(3, trim_aborts_a_transaction_that_watches_the_key_on_another_node)
 {
-    struct pair *p = start(state, false);
+    struct pair *p = start(state, true);
     pair_command(p, 1, "WATCH l");
     assert_int_equal(trim(p, "LTRIM l 200 -1"), 1);
     pair_run(p, PAIR_STEP_MS);

@@ -9,7 +9,7 @@
 
 #include <stdint.h>
 
-/* After so many new parts, a node sends its heartbeats at the next tick. So its peers can soon trim these parts. */
+/* After so many new parts, a node sends its heartbeats at the next tick. So the leader can soon trim these parts. */
 #define HORIZON_NEWS_PARTS 256U
 
 struct mesh;

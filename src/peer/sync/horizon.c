@@ -15,21 +15,22 @@ static uint64_t earlier(uint64_t a, uint64_t b)
  * its stamps in a crash. A member that lacks a dropped tombstone may still write under a deleted expiry. */
 static uint64_t horizon_of_member(const struct replica *r, const struct member *m)
 {
-    bool knows_log = !r->request.logged || vector_get(&m->agreed, r->log.term) != 0;
+    bool knows_log = vector_get(&m->agreed, r->log.term) != 0;
     if (!mesh_is_linked(m) || !knows_log || !vector_covers_vector(&m->agreed, &r->dropped))
         return 0;
     return earlier(vector_get(&m->agreed, m->origin), stamp_of_wall(m->clock_ms));
 }
 
-/* The leader may write a kept element again, which would undo such a delete of a local port. A node that evicts gives its
- * tombstones and new parts an older `since`. */
+/* A local port has no horizon: a node that the cluster has forgotten can return with old writes to its keys. A node that evicts
+ * gives its tombstones and new parts an older `since`. */
 static uint64_t horizon_of_cluster(struct mesh *mesh, struct moment now)
 {
     const struct replica *r = mesh->replica;
+    if (!r->request.logged || mesh->members.count == 0 || eviction_is_on(&r->config))
+        return 0;
     struct collection c = verdict_plan(mesh, now);
     uint64_t horizon = earlier(r->clock.stamps.last, stamp_of_wall(now.wall_ms));
-    if (mesh->members.count == 0 || c.confirmed == 0 || !c.runs_are_known ||
-        (replica_has_log(r) && !r->request.logged) || eviction_is_on(&r->config))
+    if (c.confirmed == 0 || !c.runs_are_known)
         return 0;
     for (uint32_t i = 0; i < mesh->members.count; i++)
         horizon = earlier(horizon, horizon_of_member(r, mesh->members.list[i]));
