@@ -202,7 +202,7 @@ static bool note_writes(struct sim *s, struct sim_node *n, const struct order *o
         if (o->lines[0] == 0 && w->kind == RECORD_KEY)
             part_writes_check_own(s, n, w);
         else if (!excused(s, CHECK_WRITE, parts_excuses(s, w->key)))
-            part_writes_check_new(s, n, w);
+            part_writes_check_new(s, n, w, o->lines[0] != 0);
         if (w->key == KEY_QUEUE)
             parts_check_popped(s, n, w, reply);
         part_writes_add(s->parts, w);

@@ -107,7 +107,8 @@ struct shown part_writes_shown(const struct sim *s, const struct sim_node *n, ui
                                uint64_t part);
 
 /* Fails if the node should not have written this. */
-void part_writes_check_new(struct sim *s, const struct sim_node *n, const struct part_write *w);
+void part_writes_check_new(struct sim *s, const struct sim_node *n, const struct part_write *w,
+                           bool of_client);
 
 /* The same for the tombstone of a key that the node has written without a command. */
 void part_writes_check_own(struct sim *s, const struct sim_node *n, const struct part_write *w);

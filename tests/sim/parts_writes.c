@@ -332,8 +332,10 @@ struct shown part_writes_shown(const struct sim *s, const struct sim_node *n, ui
 
 /* --- what a node writes -------------------------------------------------------------------- */
 
-/* A write wins against all that its node has, and ends with the key if that will expire. */
-void part_writes_check_new(struct sim *s, const struct sim_node *n, const struct part_write *w)
+/* A write wins against all that its node has, and ends with the key if that will expire. But the tombstone of an
+ * orphan deletes only that life of the part. A later life can follow in the frame that has made it an orphan. */
+void part_writes_check_new(struct sim *s, const struct sim_node *n, const struct part_write *w,
+                           bool of_client)
 {
     bool sure = true, goes_on = false;
     const struct part_write *expiry =
@@ -347,7 +349,8 @@ void part_writes_check_new(struct sim *s, const struct sim_node *n, const struct
         if (x->share && x->of == w->identity && x->since >= w->since)
             sim_fail(s, 23, "%s has replaced a part of %s, and its increments stay", n->name,
                      parts_name(w->key));
-        if (!ends && x->identity != w->identity)
+        bool is_later_life = !of_client && w->tombstone && w->since % 2 != 0 && x->since > w->since;
+        if (!ends && (x->identity != w->identity || is_later_life))
             continue;
         if (w->kind == RECORD_KEY || !ends ? part_writes_compare(w, x) <= 0 : w->since < x->since)
             sim_fail(s, 22, "%s wrote to %s what loses against an older write that it had", n->name,
