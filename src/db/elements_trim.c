@@ -144,13 +144,20 @@ static uint64_t choose_cut(struct db_elements *e, struct db_range removed, struc
     return cut > useless ? cut : 0;
 }
 
+/* A member that keeps only its young increments gets another score, and so can leave the range. */
+static bool cut_splits_member(struct db_elements *e, uint64_t cut)
+{
+    return e->type == DB_ZSET && parts_delete_splits(elements_counted(e), cut);
+}
+
 /* The kept elements come first, so that a lack of memory cannot lose them. */
 static bool write_cut(struct db_elements *e, struct db_range removed)
 {
     struct buffer kept;
     buffer_init(&kept, e->call->replica->allocator);
     uint64_t cut = choose_cut(e, removed, &kept);
-    bool done = cut == 0 || (rewrite_kept(e, buffer_bytes(&kept), cut) && elements_delete(e, cut));
+    bool done = cut == 0 || cut_splits_member(e, cut) ||
+                (rewrite_kept(e, buffer_bytes(&kept), cut) && elements_delete(e, cut));
     buffer_close(&kept);
     return done;
 }

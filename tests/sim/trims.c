@@ -193,7 +193,7 @@ static void put_small(struct client *c, const struct content *content, struct bu
 /* Even a trim that fails must keep what is outside of its range. */
 static void trim(struct client *c, const struct content *before)
 {
-    char command[64];
+    char command[160];
     struct content after;
     struct sim *s = c->sim;
     uint32_t kept = draw(s, draw(s, 3) == 0 ? before->count : 6);
@@ -203,6 +203,12 @@ static void trim(struct client *c, const struct content *before)
         left = left == 0 ? 0 : left == kept ? removed : draw(s, removed);
         snprintf(command, sizeof command, "LTRIM t%u %u %d", c->key, kept == 0 ? 1 : left,
                  kept == 0 ? 0 : (int)(left + kept - 1));
+    } else if (c->of_leader && s->allocator.fail_one_in == 0 && draw(s, 4) == 0) {
+        /* If only the increment stayed, the member would leave the range. */
+        snprintf(command, sizeof command,
+                 "EVAL redis.call('ZINCRBY','t%u',0,%u)"
+                 "return(redis.call('ZREMRANGEBYRANK','t%u',%u,%u)) 0",
+                 c->key, before->values[left] % CHANGE, c->key, left, left + removed - 1);
     } else {
         snprintf(command, sizeof command, "ZREMRANGEBYRANK t%u %u %u", c->key, left,
                  left + removed - 1);

@@ -209,6 +209,19 @@ PAIR_TEST(3, trim_loses_no_increment_of_a_member_that_stays)
     assert_everywhere(p, "ZRANGE z 0 -1 WITHSCORES", "2 0 -2");
 }
 
+/* A cut would leave the increment alone, as a score below the range. */
+PAIR_TEST(3, trim_removes_an_old_member_with_a_young_increment)
+{
+    struct pair *p = start(state, true);
+    trim(p, "ZINCRBY z 1 1500");
+    trim(p, "ZREMRANGEBYSCORE z 3 +inf");
+    assert_everywhere(p, "ZRANGE z 0 -1 WITHSCORES", "6 0 0 1 1 2 2");
+    add(p, COUNT);
+    trim(p, "ZINCRBY z 1 2500");
+    pair_run(p, CONFIRM_MS);
+    assert_int_equal(trim(p, "ZREMRANGEBYSCORE z 3 +inf"), 3 + 1);
+}
+
 PAIR_TEST(3, trim_makes_no_cut_while_a_node_is_away)
 {
     struct pair *p = start(state, true);

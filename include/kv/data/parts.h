@@ -111,6 +111,9 @@ static inline struct parts parts_beside(const struct parts *parts, enum record_k
  * buffer_failed(string) is true. string: empty. */
 void parts_whole_string(struct store *s, const struct record *key, struct buffer *string);
 
+/* Returns true if a delete with this `since` would leave a part only its younger increments. parts: counted, and not empty. */
+bool parts_delete_splits(const struct parts *parts, uint64_t since);
+
 /* A walk over the parts from a rank on: those with so many before them. To visit one part anywhere takes
  * O(log n), and each further one O(1). If fields are hidden, the walk must pass all parts before the rank. */
 struct parts_walk {

@@ -500,6 +500,11 @@ uint64_t parts_before_score(struct parts *ranked, uint64_t score, struct bytes n
     return ranked->root == NULL ? 0 : rank_cut_before(&t, &target) - ranked->first;
 }
 
+bool parts_delete_splits(const struct parts *parts, uint64_t since)
+{
+    return tree_trim_splits(&parts->store->forest, parts->root, since);
+}
+
 struct xid parts_xid_at(struct parts *entries, uint64_t rank)
 {
     struct part entry;
