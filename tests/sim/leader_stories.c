@@ -236,10 +236,28 @@ static void tell_minority(struct sim *s, struct sim_node *leader)
     await_successor(s, 300);
 }
 
+/* Rule 5: a rollback shows the sweep an expired lock that the tail has replaced, and that a client watches. */
+static void expire_under_tail(struct sim *s, struct sim_node *leader)
+{
+    leader_ask(s, leader, "DEL lock");
+    leader_ask(s, leader, "SET lock # NX PX 10");
+    callers_pass(s, 20);
+    leader_cut_off(s, leader, NULL);
+    leader_ask(s, leader, "SET lock # NX PX 3000");
+    leader_ask(s, leader, "WATCH lock");
+    callers_pass(s, 300);
+    for (uint32_t i = 0; i < s->size; i++)
+        leader_block(s, leader, &s->nodes[i], false);
+    callers_pass(s, 500);
+    leader_ask(s, leader, "MULTI;SET value #;EXEC");
+}
+
 /* Rule 5: the local port rolls back a write that a WATCH has seen. The commit then merges it again. */
 static void tell_watch(struct sim *s, struct sim_node *leader)
 {
     leader_hush(s);
+    if (leader_story_of(&s->plan) != NULL && s->plan.seed % 64 >= 32) /* every other such seed */
+        expire_under_tail(s, leader);
     leader_ask(s, leader, "SET value #");
     leader_ask(s, leader, "WATCH value");
     if (leader_is_awake(s, leader))

@@ -1021,6 +1021,62 @@ static bool types_read(struct sim *s, struct story *t)
     return wait_until_due(s, t) && types_ask(s, 0, "ZREM", "m");
 }
 
+/* --- a hash is deleted while the walk of a snapshot is among its fields --------------------- */
+
+/* This story is never drawn: some of its seeds meet the limit of rule 3 in docs/internals/rewind.md, where no earlier base serves. */
+
+#define HOLLOW_FIELDS  100u
+#define HOLLOW_WAIT_MS 50u /* so that a rewind can name a time before the delete */
+
+/* Returns its partition. That is one of the last, so that the walk meets no later write after it. */
+static uint32_t hollow_key(char key[24])
+{
+    uint32_t partition = 0;
+    for (unsigned i = 0; partition < STORE_PARTITIONS - 8; i++) {
+        snprintf(key, 24, "hollow%u", i);
+        partition = store_partition_in(VISITS_DATABASE, bytes_text(key));
+    }
+    return partition;
+}
+
+static bool hollow_write(struct sim *s, struct story *t)
+{
+    char key[24];
+    (void)t;
+    if (!is_calm(s))
+        return false;
+    hollow_key(key);
+    for (unsigned i = 0; i < HOLLOW_FIELDS; i++)
+        visits_ask(s, role(s, 0), "HSET %s f%u v\n", key, i);
+    return true;
+}
+
+static bool hollow_snapshot(struct sim *s, struct story *t)
+{
+    struct storage *storage = role(s, 0)->disk.storage;
+    (void)t;
+    return storage != NULL && storage_snapshot(storage) == 0;
+}
+
+static bool hollow_await_walk(struct sim *s, struct story *t)
+{
+    char key[24];
+    const struct storage *storage = role(s, 0)->disk.storage;
+    if (storage == NULL || storage->snapshot.dump.stage != DUMP_FILE_WRITING)
+        return false;
+    const struct store_cursor *cursor = &storage->snapshot.dump.dump.cursor;
+    t->due_ms = s->now_ms + HOLLOW_WAIT_MS;
+    return cursor->in_parts && cursor->partition == hollow_key(key);
+}
+
+static bool hollow_delete(struct sim *s, struct story *t)
+{
+    char key[24];
+    hollow_key(key);
+    return wait_until_due(s, t) && role(s, 0)->node != NULL &&
+           visits_ask(s, role(s, 0), "DEL %s\n", key) != 0;
+}
+
 /* --- telling them -------------------------------------------------------------------------- */
 
 #define STEPS_MAX 7u
@@ -1052,6 +1108,7 @@ static step *const stories[STORY_COUNT][STEPS_MAX] = {
     [STORY_TYPES] = {types_begin, types_delete, types_count, types_arrive, types_read},
     [STORY_WITNESS] = {part_write, witness_restart, witness_interrupt, witness_write,
                        witness_damage, witness_end},
+    [STORY_HOLLOW] = {hollow_write, hollow_snapshot, hollow_await_walk, hollow_delete},
 };
 
 enum story_kind story_drawn(const struct sim_plan *plan)

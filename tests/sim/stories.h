@@ -26,6 +26,7 @@ enum story_kind {
     STORY_FIRST, /* a delta brings the new life of a key to a node that still has the expired one */
     STORY_TYPES, /* a late delete changes a score in a key that is also a stream */
     STORY_WITNESS, /* a damaged node meets only a peer that had just begun to fetch its data */
+    STORY_HOLLOW, /* a hash is deleted while the walk of a snapshot is among its fields */
     STORY_COUNT
 };
 
