@@ -244,6 +244,14 @@ static int await_repair(struct storage *s)
     return error == 0 ? 0 : recovery_out_of_memory(s);
 }
 
+/* The tail of the log counts, although it is not merged: the next term must begin after it. */
+static uint64_t greatest_restored_stamp(const struct storage *s)
+{
+    const struct oplog *log = &s->replica->log;
+    uint64_t merged = stamp_greater(s->recovery.stamp_max, s->outbox->unlisted_stamp);
+    return oplog_has_tail(log) ? stamp_greater(merged, log->now.end.stamp) : merged;
+}
+
 static int restore_node(struct storage *s)
 {
     struct recovery *r = &s->recovery;
@@ -252,10 +260,7 @@ static int restore_node(struct storage *s)
     struct vector none;
     vector_init(&none, s->allocator);
     stamp_observe(&replica->clock.stamps, r->stamp_max);
-    clock_restored(&replica->clock,
-                   s->outbox->unlisted_stamp > r->stamp_max ? s->outbox->unlisted_stamp
-                                                            : r->stamp_max,
-                   &r->due);
+    clock_restored(&replica->clock, greatest_restored_stamp(s), &r->due);
     replica->unconfirmed_stamp = r->unconfirmed_stamp;
     bool healed = format3_heal_dropped(s);
     if (trusted && r->share_run != 0)

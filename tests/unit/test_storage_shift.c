@@ -3,9 +3,11 @@
 #include "stored.h"
 #include "unit.h"
 
+#include "kv/data/replica_log.h"
 #include "kv/data/shift.h"
 
 #define AHEAD_MS UINT64_C(3600000)
+#define TERM     (OPLOG_TERM_MARK + 1)
 
 struct fixture {
     struct stored t;
@@ -179,4 +181,45 @@ TEST(storage_remembers_that_the_corrected_clock_has_made_an_expiry)
         stored_crash(&f.t, MEMORY_KILL);
         stored_close(&f.t);
     }
+}
+
+static void accept_entry(struct stored *t, uint64_t stamp)
+{
+    struct oplog log;
+    struct oplog_entry e;
+    struct record rec = {.key = bytes_text("uncommitted"), .stamp = stamp, .origin = TERM};
+    oplog_init(&log, &t->allocator.allocator);
+    log.term = TERM;
+    log.last = stamp;
+    record_encode(&rec, oplog_reserve(&log, record_bytes(&rec)));
+    buffer_added(&log.entries, record_bytes(&rec));
+    assert_true(oplog_read(oplog_seal(&log), &e));
+    assert_int_equal(replica_promise(&t->node->replica, TERM), 0);
+    assert_int_equal(replica_accept(&t->node->replica, &e, NULL), 0);
+    oplog_close(&log);
+}
+
+/* Without a lead, the node would never move its stamps, and its peers would refuse it for an hour once it leads. */
+TEST(storage_finds_a_lead_that_only_the_tail_of_the_log_has)
+{
+    struct stored t;
+    stored_open(&t, STORAGE_SYNC_ALWAYS);
+    assert_int_equal(stored_start(&t), 0);
+    accept_entry(&t, stamp_of_wall(t.now.wall_ms + AHEAD_MS));
+    assert_int_equal(storage_write(t.storage, t.now), 0);
+    stored_crash(&t, MEMORY_KILL);
+    assert_int_equal(stored_start(&t), 0);
+    struct replica *r = &t.node->replica;
+    assert_true(oplog_has_tail(&r->log));
+    assert_in_range(r->clock.lead_ms, AHEAD_MS - 1000, AHEAD_MS);
+
+    struct stamp_shift shift = shift_plan(r, t.now);
+    assert_int_equal(replica_shift_log(r, &shift), 0);
+    assert_int_equal(storage_shift(t.storage, t.now, &shift), 0);
+    stored_crash(&t, MEMORY_KILL);
+    assert_int_equal(stored_start(&t), 0);
+    assert_false(oplog_has_tail(&t.node->replica.log));
+    assert_int_equal(t.node->replica.clock.lead_ms, 0);
+    stored_crash(&t, MEMORY_KILL);
+    stored_close(&t);
 }
