@@ -74,8 +74,7 @@ struct life {
     unsigned excuses; /* bits of enum excuse */
     uint32_t
         seen_early; /* bits: the nodes whose wrong clocks have been past an expiry of the key */
-    uint64_t
-        ended_ms[SIM_NODES_MAX]; /* the value with this expiry has ended before the node had it */
+    uint64_t ended_ms[SIM_NODES_MAX]; /* a wrong clock has ended this expiry for good on the node */
     uint64_t next_ms;
     unsigned count;
     struct life_write writes[WRITES_MAX]; /* the first one creates the key */
@@ -347,7 +346,7 @@ static void check_cart(struct sim *s, struct sim_node *n, const struct life *l)
             return;
     }
     bool is_early = excuses_clock_is_wrong(s, n) || (!s->settled && l->seen_early != 0);
-    if (!has_expiry(l) ||
+    if (!has_expiry(l) || l->ended_ms[n->index] != 0 ||
         excused(s, CHECK_EXPIRES, l->excuses | (is_early ? EXCUSE_BIT(WRONG_CLOCK) : 0)))
         return;
     int64_t count = count_of(s, n, l);
@@ -495,6 +494,18 @@ static bool is_swept_by_most_clocks(const struct sim *s, const struct sim_node *
            rec.tombstone && rec.expires_ms > SIM_START_WALL_MS + s->now_ms;
 }
 
+/* Fields and collections go only after each member has confirmed their expiry by its own clock. If all clocks have passed
+ * it, the key has ended, whatever the right time is. */
+static void note_end_by_all_clocks(const struct sim *s, const struct sim_node *n, struct life *l)
+{
+    if ((uint32_t)__builtin_popcount(l->seen_early) < s->size || !has_dropped(n, l))
+        return;
+    for (const struct life_write *w = l->writes; w < l->writes + l->count; w++) {
+        for (uint32_t i = 0; i < s->size && w->expires_ms <= sim_now(s, n).wall_ms; i++)
+            l->ended_ms[i] = stamp_greater(l->ended_ms[i], w->expires_ms);
+    }
+}
+
 static bool knows_clock(const struct sim *s, const struct sim_node *n, const struct sim_node *of)
 {
     const struct member *m = members_find(&n->node->mesh.members, bytes_text(of->name));
@@ -562,6 +573,8 @@ void lives_turn(struct sim *s, struct sim_node *n)
             l->seen_early |= 1u << n->index;
         if (is_ahead && is_swept_by_most_clocks(s, n, l))
             l->excuses |= EXCUSE_BIT(WRONG_CLOCK);
+        if (is_ahead)
+            note_end_by_all_clocks(s, n, l);
         if (excuses != 0 && expires_within(l, 0, own_ms) && has_dropped(n, l))
             l->excuses |= excuses;
     }
