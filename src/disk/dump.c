@@ -53,6 +53,7 @@ static void put_end(struct dump *d, uint64_t position, struct buffer *out)
     struct vector none;
     struct mark mark = {.type = MARK_END,
                         .position = position,
+                        .synced = d->journal_needed,
                         .unconfirmed_stamp = replica->unconfirmed_stamp,
                         .records = d->records};
     vector_init(&none, replica->allocator);

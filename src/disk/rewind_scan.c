@@ -72,6 +72,7 @@ struct scan {
     struct vector pending, first_pending; /* records of the journal and of the first base */
     struct vector base_records, base_vector, base_dropped; /* of the waiting base */
     uint64_t base_ms; /* can be later than the first entries of its segment */
+    uint64_t base_needed; /* the position in its end mark */
     uint64_t base_stamp, base_flushed[STORE_DATABASES];
     struct vector mark_vector, mark_dropped;
     struct replica *follower; /* only its log is used */
@@ -151,11 +152,14 @@ static bool scan_knows_end_of_walk(const struct rewind_file *base)
     return !base->is_snapshot || base->header.kind == SEGMENT_BACKUP;
 }
 
-/* The walk of a snapshot has ended, as far as its content shows, once the journal has all that the walk has met. */
+/* The walk of a snapshot has ended once the journal has all that the walk has met. Only the content shows this for a snapshot
+ * of 0.5.0, whose end mark names no position. */
 static bool scan_walk_has_ended(struct scan *c, const struct rewind_file *base)
 {
     if (scan_knows_end_of_walk(base))
         return c->s.position >= base->needed;
+    if (c->s.position < c->base_needed)
+        return false;
     return c->s.stamp >= c->base_stamp && vector_covers_vector(&c->dropped, &c->base_dropped) &&
            scan_has_flushes_of_base(c) && (scan_covers(c, &c->base_records) || c->r->inexact);
 }
@@ -183,7 +187,7 @@ static void scan_offer_cut(struct scan *c, uint32_t index)
 {
     struct stretch *s = &c->s;
     if (s->waiting != NO_FILE && scan_walk_has_ended(c, &c->files[s->waiting])) {
-        /* A delete can remove the parts of a key while the walk is among them, and leave no trace in the snapshot. */
+        /* A delete can remove the parts of a key while the walk is among them, and leave no trace in a snapshot of 0.5.0. */
         if (s->base == NO_FILE || scan_knows_end_of_walk(&c->files[s->waiting]))
             s->base = s->waiting;
         s->waiting = NO_FILE;
@@ -554,6 +558,7 @@ static int scan_read_base(struct scan *c, uint64_t *in_database, struct vector *
             outcome = mark_vectors(&e.mark, &c->base_vector, first_dropped);
             is_first = false;
         } else {
+            c->base_needed = e.mark.synced;
             outcome = mark_vectors(&e.mark, &c->mark_vector, &c->base_dropped);
         }
         if (outcome != 0 || (e.kind == ENTRY_MARK && mark_ends(e.mark.type)))

@@ -174,6 +174,16 @@ static uint64_t step_bytes(struct storage *s, struct moment now)
     return wanted < STORAGE_SNAPSHOT_STEP_BYTES_MAX ? wanted : STORAGE_SNAPSHOT_STEP_BYTES_MAX;
 }
 
+/* Any slice can be the last. Its end mark tells a rewind from which position the journal has all that the walk has met.
+ * await_journal() writes the waiting records next, unless a full segment puts its end before them. */
+static int note_journal_needed(struct storage *s, struct moment now)
+{
+    bool may_rotate = s->outbox->records > 0 && s->current.bytes >= s->current.limit;
+    int error = may_rotate ? storage_write(s, now) : 0;
+    s->snapshot.dump.dump.journal_needed = storage_end_of(&s->current) + (s->outbox->records > 0);
+    return error;
+}
+
 static void write_slice(struct storage *s, struct moment now)
 {
     struct dump_file *dump = &s->snapshot.dump;
@@ -182,6 +192,8 @@ static void write_slice(struct storage *s, struct moment now)
         return;
     /* The first mark tells whether a shift is due. If the journal disagreed, no later mark might correct either. */
     int error = dump->dump.begun ? 0 : storage_mark_due_shift(s, now);
+    if (error == 0)
+        error = note_journal_needed(s, now);
     if (error == 0)
         error = dump_file_write(dump, step_bytes(s, now));
     s->bytes_written += dump->bytes - before;

@@ -2,6 +2,7 @@
 #include "stored.h"
 #include "unit.h"
 
+#include "kv/base/hash.h"
 #include "kv/disk/rewind.h"
 
 #include <errno.h>
@@ -155,15 +156,14 @@ FIXTURE_TEST(rewind_uses_no_base_for_a_time_during_its_walk)
     memory_disk_close(&history);
 }
 
-/* The walk passes the key, and then misses the fields. So the snapshot has no trace of the delete. */
-FIXTURE_TEST(rewind_finds_the_fields_that_a_delete_has_hidden_from_a_snapshot)
+/* The walk passes the key, and then misses the fields. So its records have no trace of the delete.
+ * history: gets the segment before the snapshot. Returns the time before the delete. */
+static uint64_t delete_hash_during_walk(struct past *p, struct memory_disk *history)
 {
-    struct past *p = *state;
-    struct replica *r = &p->t.node->replica, loaded = {0};
-    struct record field = {.key = bytes_text("hash"), .kind = RECORD_FIELD}, found;
+    struct replica *r = &p->t.node->replica;
+    struct record field = {.key = bytes_text("hash"), .kind = RECORD_FIELD};
     struct record delete = {.key = field.key, .tombstone = true};
     static const char *const names[] = {"a", "b", "c"};
-    struct memory_disk history;
     for (size_t i = 0; i < 3; i++) {
         struct record rec = field;
         rec.part = rec.value = bytes_text(names[i]);
@@ -172,8 +172,8 @@ FIXTURE_TEST(rewind_finds_the_fields_that_a_delete_has_hidden_from_a_snapshot)
     end_batch(p);
     p->t.storage->config.snapshot_step_bytes = 1;
     begin_snapshot(p);
-    memory_disk_init(&history, 1);
-    memory_disk_add(&history, "journal-0000000000000001",
+    memory_disk_init(history, 1);
+    memory_disk_add(history, "journal-0000000000000001",
                     memory_file_bytes(stored_file(&p->t, "journal", 1)));
     while (!p->t.storage->snapshot.dump.dump.cursor.in_parts) {
         stored_finish(&p->t);
@@ -184,6 +184,45 @@ FIXTURE_TEST(rewind_finds_the_fields_that_a_delete_has_hidden_from_a_snapshot)
     p->t.now.mono_ms += 10;
     assert_int_equal(replica_write(r, p->t.now, &delete), 0);
     end_batch(p);
+    return before;
+}
+
+FIXTURE_TEST(rewind_refuses_a_time_whose_fields_a_delete_has_hidden_from_the_only_snapshot)
+{
+    struct past *p = *state;
+    struct memory_disk history;
+    uint64_t before = delete_hash_during_walk(p, &history);
+    memory_disk_close(&history);
+    assert_int_equal(keys_at(p, before), -1);
+    assert_int_equal(keys_at(p, REWIND_LATEST), 0);
+}
+
+/* Takes the position out of the end mark, as if 0.5.0 had written the snapshot. */
+static void make_snapshot_old(struct past *p)
+{
+    struct memory_file *f = stored_file(&p->t, "snapshot", (unsigned)p->t.storage->snapshot.number);
+    struct segment_entry e;
+    uint8_t *at = f->now.at + SEGMENT_HEADER_BYTES;
+    struct bytes rest = bytes_after(memory_file_bytes(f), SEGMENT_HEADER_BYTES);
+    int64_t size;
+    while ((size = segment_entry_decode(&e, rest)) > 0 &&
+           (e.kind != ENTRY_MARK || !mark_ends(e.mark.type))) {
+        at += size;
+        rest = bytes_after(rest, (size_t)size);
+    }
+    assert_true(size > 0 && get_u64(at + 20) == e.mark.synced);
+    put_u64(at + 20, 0);
+    put_u32(at, hash_checksum(bytes_of(at + 4, (size_t)size - 4)));
+}
+
+FIXTURE_TEST(rewind_finds_the_fields_that_a_delete_has_hidden_from_an_old_snapshot)
+{
+    struct past *p = *state;
+    struct replica *r = &p->t.node->replica, loaded = {0};
+    struct record found;
+    struct memory_disk history;
+    uint64_t before = delete_hash_during_walk(p, &history);
+    make_snapshot_old(p);
     p->rewind.history = &history.disk;
     assert_int_equal(rewind_scan(&p->rewind, before), 0);
     assert_int_equal(replica_init(&loaded, &r->config, &p->t.allocator.allocator, p->t.now), 0);
@@ -238,7 +277,7 @@ FIXTURE_TEST(rewind_offers_no_state_before_a_flush_that_its_only_base_has)
     assert_int_equal(replica_write(&p->t.node->replica, p->t.now, &rec), 0);
     set(p, 1);
     assert_int_equal(keys_at(p, REWIND_LATEST), 1);
-    assert_null(rewind_meant_flush(&p->rewind));
+    assert_false(rewind_meant_flush(&p->rewind)->before.found);
 }
 
 FIXTURE_TEST(rewind_goes_before_the_first_copy_of_a_repeated_flush)

@@ -40,6 +40,7 @@ struct dump {
     struct store_cursor cursor;
     uint64_t bytes; /* produced so far */
     uint64_t records;
+    uint64_t journal_needed; /* the caller sets it, for the last mark of a snapshot */
     struct dump_view view;
     struct walk walk; /* in the replica's `walks` from the first dump_read() to the last */
 };
