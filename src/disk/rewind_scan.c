@@ -39,6 +39,7 @@ struct stretch {
     uint64_t position; /* after the last mark or header */
     uint64_t next; /* where the next file must begin */
     uint32_t first, base, waiting; /* its first base, the newest usable one, and the next one */
+    uint64_t walked; /* the position in the end mark of `base`; 0 in a snapshot of 0.5.0 */
     uint64_t stamp, written; /* as in a cut */
     uint64_t origin; /* of the run that has written the last segment */
     bool was_down; /* at the target */
@@ -152,14 +153,11 @@ static bool scan_knows_end_of_walk(const struct rewind_file *base)
     return !base->is_snapshot || base->header.kind == SEGMENT_BACKUP;
 }
 
-/* The walk of a snapshot has ended once the journal has all that the walk has met. Only the content shows this for a snapshot
- * of 0.5.0, whose end mark names no position. */
+/* The walk of a snapshot has ended, as far as its content shows, once the journal has all that the walk has met. */
 static bool scan_walk_has_ended(struct scan *c, const struct rewind_file *base)
 {
     if (scan_knows_end_of_walk(base))
         return c->s.position >= base->needed;
-    if (c->s.position < c->base_needed)
-        return false;
     return c->s.stamp >= c->base_stamp && vector_covers_vector(&c->dropped, &c->base_dropped) &&
            scan_has_flushes_of_base(c) && (scan_covers(c, &c->base_records) || c->r->inexact);
 }
@@ -187,9 +185,11 @@ static void scan_offer_cut(struct scan *c, uint32_t index)
 {
     struct stretch *s = &c->s;
     if (s->waiting != NO_FILE && scan_walk_has_ended(c, &c->files[s->waiting])) {
-        /* A delete can remove the parts of a key while the walk is among them, and leave no trace in a snapshot of 0.5.0. */
-        if (s->base == NO_FILE || scan_knows_end_of_walk(&c->files[s->waiting]))
+        /* A delete can remove the parts of a key while the walk is among them, and leave no trace in the records. */
+        if (s->base == NO_FILE || scan_knows_end_of_walk(&c->files[s->waiting])) {
             s->base = s->waiting;
+            s->walked = c->base_needed;
+        }
         s->waiting = NO_FILE;
         s->newest_ms = stamp_greater(s->newest_ms, c->base_ms);
     }
@@ -197,12 +197,15 @@ static void scan_offer_cut(struct scan *c, uint32_t index)
     if (s->base == NO_FILE)
         return;
     exact = scan_covers(c, &c->first_pending) && exact;
+    bool in_walk = s->position < s->walked;
+    exact = exact && !in_walk;
     c->r->has_inexact |= !exact;
     /* Before its first record, a node may be one that has not fetched the cluster's data yet. */
     if (s->written == 0 || (!exact && !c->r->inexact))
         return;
     s->newest = (struct rewind_cut){.found = true,
                                     .exact = exact,
+                                    .in_walk = in_walk,
                                     .is_of_shard = s->is_of_shard,
                                     .base = s->base,
                                     .last = index,

@@ -1023,7 +1023,7 @@ static bool types_read(struct sim *s, struct story *t)
 
 /* --- a hash is deleted while the walk of a snapshot is among its fields --------------------- */
 
-/* This story is never drawn: some of its seeds meet the limit of rule 3 in docs/internals/rewind.md, where no earlier base serves. */
+/* This story is never drawn, so that the seeds keep their stories. */
 
 #define HOLLOW_FIELDS  100u
 #define HOLLOW_WAIT_MS 50u /* so that a rewind can name a time before the delete */

@@ -197,6 +197,19 @@ FIXTURE_TEST(rewind_refuses_a_time_whose_fields_a_delete_has_hidden_from_the_onl
     assert_int_equal(keys_at(p, REWIND_LATEST), 0);
 }
 
+FIXTURE_TEST(rewind_calls_a_time_in_the_walk_of_the_only_snapshot_inexact)
+{
+    struct past *p = *state;
+    struct memory_disk history;
+    uint64_t before = delete_hash_during_walk(p, &history);
+    memory_disk_close(&history);
+    p->rewind.inexact = true;
+    assert_true(keys_at(p, before) >= 0);
+    assert_true(p->rewind.at.in_walk && !p->rewind.at.exact && p->rewind.has_inexact);
+    assert_int_equal(keys_at(p, REWIND_LATEST), 0);
+    assert_true(!p->rewind.at.in_walk && p->rewind.at.exact);
+}
+
 /* Takes the position out of the end mark, as if 0.5.0 had written the snapshot. */
 static void make_snapshot_old(struct past *p)
 {
@@ -277,7 +290,7 @@ FIXTURE_TEST(rewind_offers_no_state_before_a_flush_that_its_only_base_has)
     assert_int_equal(replica_write(&p->t.node->replica, p->t.now, &rec), 0);
     set(p, 1);
     assert_int_equal(keys_at(p, REWIND_LATEST), 1);
-    assert_false(rewind_meant_flush(&p->rewind)->before.found);
+    assert_null(rewind_meant_flush(&p->rewind));
 }
 
 FIXTURE_TEST(rewind_goes_before_the_first_copy_of_a_repeated_flush)

@@ -20,7 +20,8 @@ struct replica;
 /* A place in the journal up to which the files can be replayed. Its stamps are corrected by all later shifts. */
 struct rewind_cut {
     bool found;
-    bool exact; /* the vector covers all earlier records */
+    bool exact; /* the vector covers all earlier records, and it is not `in_walk` */
+    bool in_walk; /* of its base, which can lack what was deleted before the walk had ended */
     bool was_away; /* the node was down at the target, or has got the flush late */
     bool
         was_apart; /* a later catch-up shows that it may have lacked seconds of its peers' writes */

@@ -228,6 +228,10 @@ int rewound_write(struct chain *c, const struct rewind_cut *cut, struct moment n
     }
     if (error == 0 && !cut->exact)
         rewound_print_inexact(&r);
+    if (error == 0 && cut->in_walk)
+        fputs("warning    inexact: the node was writing its oldest snapshot then, so any key that "
+              "was changed soon after may be incomplete\n",
+              stderr);
     replica_close(&r);
     return error;
 }
