@@ -167,7 +167,8 @@ static bool cut_range(struct db_elements *e, struct db_range *range)
 {
     uint64_t count = db_elements_count(e);
     uint64_t removed = range->end - range->first;
-    if (count - removed > CUT_KEPT_MAX * removed)
+    /* Even a lone node may have forgotten peers, which can return with old writes to the keys of the local port. */
+    if (!e->call->session->of_leader_port || count - removed > CUT_KEPT_MAX * removed)
         return true;
     if (!write_cut(e, *range))
         return false;

@@ -120,7 +120,7 @@ PAIR_TEST(3, trim_on_the_leader_writes_the_few_elements_that_stay)
 
 PAIR_TEST(1, trim_on_a_lone_node_writes_the_few_elements_that_stay)
 {
-    check_few_stay(start(state, false));
+    check_few_stay(start(state, true));
 }
 
 /* A node that the others have forgotten may have added to the key. */
@@ -128,6 +128,11 @@ PAIR_TEST(3, trim_on_a_local_port_makes_no_cut)
 {
     struct pair *p = start(state, false);
     assert_int_equal(trim(p, "LTRIM l 1000 -1"), 1000);
+}
+
+PAIR_TEST(1, trim_on_the_local_port_of_a_lone_node_makes_no_cut)
+{
+    assert_int_equal(trim(start(state, false), "ZREMRANGEBYRANK z 0 999"), 1000);
 }
 
 PAIR_TEST(3, trim_on_a_local_port_makes_no_cut_beside_a_leader)
@@ -175,7 +180,7 @@ PAIR_TEST(3, trim_keeps_the_expiry_and_what_was_added_under_it)
 
 PAIR_TEST(1, trim_of_all_ends_the_expiry)
 {
-    struct pair *p = start(state, false);
+    struct pair *p = start(state, true);
     trim(p, "EXPIRE z 1000");
     assert_in_range(trim(p, "ZREMRANGEBYRANK z 0 -1"), 1, 2);
     trim(p, "ZADD z 1 new");
@@ -232,15 +237,16 @@ PAIR_TEST(3, trim_makes_no_cut_while_a_node_is_away)
 
 PAIR_TEST(1, trim_keeps_the_rest_whichever_allocation_fails)
 {
-    struct pair *p = start(state, false);
+    struct pair *p = start(state, true);
     for (uint64_t call = 1; call < 30; call++) {
         trim(p, "DEL l z");
         add(p, 0);
+        struct visitor v;
+        assert_true(visitor_open(&v, p, 0));
         failing_allocator_arm(&p->allocator, call);
-        pair_command(p, 0, "ZREMRANGEBYRANK z 2 -1");
+        session_read(&v.session, pair_now(p, 0), bytes_text("ZREMRANGEBYRANK z 2 -1\n"));
         failing_allocator_disarm(&p->allocator);
-        session_close(&p->nodes[0].session); /* its reply may have failed */
-        session_init(&p->nodes[0].session, &p->nodes[0].node->clients);
+        session_close(&v.session);
         assert_string_equal(pair_command(p, 0, "ZRANGE z 0 1"), "2\n0\n1");
     }
 }

@@ -162,8 +162,7 @@ static int64_t count_in_string(struct db_string *s, const struct range *r)
     struct db_string_walk w;
     struct db_span span;
     int64_t count = 0;
-    uint8_t outside[2] = {
-        0}; /* the bits of the first and the last byte that are not in the range */
+    uint8_t outside[2] = {0}; /* the bits of the first and last byte outside the range */
     for (walk_range(s, r, &w); db_string_next(&w, &span);) {
         if (span.bytes.data == NULL)
             continue;

@@ -21,8 +21,8 @@ static uint64_t horizon_of_member(const struct replica *r, const struct member *
     return earlier(vector_get(&m->agreed, m->origin), stamp_of_wall(m->clock_ms));
 }
 
-/* A local port has no horizon: a node that the cluster has forgotten can return with old writes to its keys. A node that evicts
- * gives its tombstones and new parts an older `since`. */
+/* Only the log makes sure that a cut and the rewritten elements arrive together. A node that evicts gives its tombstones and
+ * new parts an older `since`. */
 static uint64_t horizon_of_cluster(struct mesh *mesh, struct moment now)
 {
     const struct replica *r = mesh->replica;
