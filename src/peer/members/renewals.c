@@ -91,13 +91,13 @@ enum renewal renewals_unheard(const struct mesh *mesh, struct moment now,
         heard += has_told_all;
         unheard += !has_told_all;
         uint64_t contact = last_contact(r, now, m->contact_mono_ms);
-        /* The member can have passed the key on to an absent one, and not have reported this contact. Its earlier
-         * runs never will. */
+        /* The member can have passed the key on to an absent one, and not have reported this contact, also if its own
+         * link has ended since. Its earlier runs never will. */
         last_start = stamp_greater(last_start, m->run_stamp);
-        if (m->receiver != NULL && !has_told_all) {
+        if (!has_told_all)
             last_relay = stamp_greater(last_relay, contact);
+        if (m->receiver != NULL && !has_told_all)
             awaits_third = true;
-        }
         /* A renewal of the run before a restart can have reached the member long after the expiry. */
         if (has_told_all && m->forgotten_ms == 0 && restarted != 0 &&
             vector_get(&m->agreed, restarted) == 0)
