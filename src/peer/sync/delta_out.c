@@ -236,6 +236,18 @@ static bool ends_parts(const struct record *rec)
     return rec->tombstone && rec->kind == RECORD_KEY && (rec->holds != 0 || rec->expires_ms != 0);
 }
 
+/* Returns true if the part shows that an expired life of its key is over (rule 6). If a node has deleted the expiry
+ * instead (rule 5), the new life can have begun before the time of expiry, and that delete must do the work. */
+static bool begins_life(struct link *l, const struct record *rec)
+{
+    if (rec->kind == RECORD_KEY || rec->tombstone ||
+        !store_cursor_is_first(&l->delta_out.cursor, rec))
+        return false;
+    struct record cleared,
+        expiry = {.key = rec->key, .database = rec->database, .kind = RECORD_EXPIRY};
+    return !store_find_removed(l->replica->store, &expiry, &cleared);
+}
+
 /* Adds records that the receiver lacks to the begun frame. Returns true if there are more. *last: the one that it
  * has visited last. */
 static bool scan_entries(struct link *l, size_t begun, uint32_t *entries, struct record *last)
@@ -257,9 +269,7 @@ static bool scan_entries(struct link *l, size_t begun, uint32_t *entries, struct
             continue;
         }
         silent = false;
-        rec.first = rec.kind != RECORD_KEY && !rec.tombstone &&
-
-                    store_cursor_is_first(&scan->cursor, &rec);
+        rec.first = begins_life(l, &rec);
         uint8_t *at = buffer_reserve(&l->out, record_bytes(&rec));
         if (at == NULL)
             return true; /* link_output ends the link */
