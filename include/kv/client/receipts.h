@@ -65,8 +65,9 @@ bool receipts_may_search(const struct clients *clients);
 enum obstacle receipts_find(struct session *s, const struct ticket *ticket,
                             struct receipts_found *found);
 
-/* For a ticket without unanswered input: true if the log shows that CLIENT KILL has closed its connection. */
-bool receipts_show_kill(struct clients *clients, const struct ticket *ticket);
+/* For a ticket without unanswered input: returns an obstacle if CLIENT KILL has closed its connection, or if the log
+ * cannot show whom a later kill has closed. */
+enum obstacle receipts_find_kill(struct clients *clients, const struct ticket *ticket);
 
 /* Call it once the session has its state again. Sends it the messages that it has missed. */
 enum obstacle receipts_resume(struct session *s, struct moment now,

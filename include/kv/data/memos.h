@@ -47,12 +47,6 @@ struct buffer *memos_begin(struct oplog *log, enum memo_kind kind, size_t body_b
 /* Notes whose records follow in the entry that is being written. author: 0 = no guest's. */
 void memos_name_author(struct oplog *log, uint64_t author);
 
-/* Names a guest that CLIENT KILL has closed. It counts as an author, and gets no receipt. */
-void memos_name_killed(struct oplog *log, uint64_t guest);
-
-/* True if memos_name_killed() has written one of these memos. */
-bool memos_have_kill(struct bytes memos);
-
 static inline bool memos_have_room(const struct oplog *log, size_t bytes)
 {
     return buffer_size(&log->memos) + bytes <= MEMOS_AMPLE_BYTES;

@@ -4,10 +4,16 @@
 
 #include "kv/base/check.h"
 #include "kv/client/logged_messages.h"
+#include "kv/data/cluster_records.h"
 #include "kv/data/replica_log.h"
+#include "kv/peer/versions.h"
 
 /* The id, the checkpoint, and the size of the news of the state. */
 #define RECEIPT_HEAD_BYTES (8 + CHECKPOINT_BYTES + 4)
+
+/* The cluster record with the position of the last kill: its term and its stamp. */
+#define KILL_RECORD       "last-kill"
+#define KILL_RECORD_BYTES 16u
 
 void receipts_init(struct receipts *receipts, struct allocator *allocator)
 {
@@ -169,19 +175,35 @@ static void write_receipts(struct clients *clients, struct moment now)
     }
 }
 
-/* The guest becomes an author without a receipt. The reply to CLIENT KILL waits for the commit of that entry. */
+/* Unlike a memo, a record outlives restarts, snapshots and deltas. Without memory for it, only the memo tells of the kill. */
+static void record_kill(struct clients *clients, struct moment now)
+{
+    const struct oplog *log = &clients->replica->log;
+    char reason[NODE_REASON_BYTES];
+    uint8_t position[KILL_RECORD_BYTES];
+    put_u64(position, log->term);
+    put_u64(position + 8, log->last);
+    if (versions_allow(clients->mesh, CLUSTER_RECORDS_FORMAT, reason, sizeof reason))
+        (void)cluster_records_write(clients->replica, now, KILL_RECORD,
+                                    bytes_of(position, sizeof position));
+}
+
+/* The guest becomes an author without a receipt. The reply to CLIENT KILL waits for the commit of that entry, which does
+ * not count as a write of the killer. */
 void receipts_note_kill(struct session *s, struct moment now)
 {
     struct replica *replica = s->clients->replica;
     const struct election *e = &s->clients->mesh->election;
-    uint64_t killer = replica->request.author;
+    struct replica_request of_killer = replica->request;
     if (!replica->request.logged || replica->request.paused || e->is_stalled || e->hides_tail ||
         replica->outbox.blocked)
         return;
     replica->request.author = 0;
-    if (replica_extend_entry(replica, now) == 0)
-        memos_name_killed(&replica->log, s->route->id);
-    replica->request.author = killer;
+    if (replica_extend_entry(replica, now) == 0) {
+        record_kill(s->clients, now);
+        memos_name_author(&replica->log, s->route->id);
+    }
+    replica->request = of_killer;
 }
 
 static void tick_book(struct clients *clients, struct moment now)
@@ -268,17 +290,32 @@ static void apply_receipts(struct session *s, uint64_t output, struct bytes all,
     }
 }
 
-/* The entry of a kill counts even if the log lacks the memos of other entries, as it does after a start. */
-bool receipts_show_kill(struct clients *clients, const struct ticket *ticket)
+static bool has_kill_after(const struct store *store, struct oplog_position position)
 {
-    if (ticket->id == 0 || clients->replica->log.term == 0 || !memo_index_update(clients))
-        return false;
+    struct bytes last = cluster_records_get(store, KILL_RECORD);
+    return last.size == KILL_RECORD_BYTES &&
+           oplog_is_before(position,
+                           (struct oplog_position){get_u64(last.data), get_u64(last.data + 8)});
+}
+
+enum obstacle receipts_find_kill(struct clients *clients, const struct ticket *ticket)
+{
+    if (ticket->id == 0 || clients->replica->log.term == 0)
+        return OBSTACLE_NONE;
+    if (has_kill_after(clients->replica->store, ticket->point.position)) {
+        enum obstacle obstacle = memo_index_cover(clients, ticket->point.position);
+        if (obstacle != OBSTACLE_NONE && obstacle != OBSTACLE_MESSAGE)
+            return obstacle;
+    }
+    /* A leader of 0.5.0 writes only the memo. */
+    if (!memo_index_update(clients))
+        return OBSTACLE_NONE;
     struct memo_search search = memo_index_search(clients, ticket->id, ticket->point.position);
     for (struct memo_match m; memo_index_next(&search, &m);) {
         if (m.memo.kind != MEMO_MESSAGE && get_u64(m.memo.body.data) == ticket->id)
-            return m.memo.kind == MEMO_AUTHOR;
+            return m.memo.kind == MEMO_AUTHOR ? OBSTACLE_ENDED : OBSTACLE_NONE;
     }
-    return false;
+    return OBSTACLE_NONE;
 }
 
 /* A term that this log does not know may have committed writes in a fork of it. */

@@ -75,9 +75,7 @@ static enum obstacle catch_up_with_log(struct route *r, const struct ticket *tic
 {
     struct session *s = r->session;
     size_t before = buffer_size(&s->out);
-    if (ticket->doubt_term == 0 && receipts_show_kill(s->clients, ticket))
-        return OBSTACLE_ENDED;
-    enum obstacle obstacle = ticket->doubt_term == 0 ? OBSTACLE_NONE
+    enum obstacle obstacle = ticket->doubt_term == 0 ? receipts_find_kill(s->clients, ticket)
                              : is_fenced(r, ticket)  ? receipts_find(s, ticket, found)
                                                      : OBSTACLE_DOUBT;
     if (obstacle == OBSTACLE_NONE)

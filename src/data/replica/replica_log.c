@@ -47,7 +47,7 @@ static void note(struct replica *r, enum note kind, struct bytes value)
 }
 
 /* Memos are for a next leader that has kept running, so the journal gets the entry without them. After a start, the entry is not
- * complete, and leaves its guests in doubt. A killed guest may have nothing to be in doubt about, so such an entry stays whole.
+ * complete, and leaves its guests in doubt.
  * at: where the entry begins in the log. Its head changes for a moment, which saves a copy of its records. */
 static void note_entry(struct replica *r, size_t at)
 {
@@ -55,7 +55,7 @@ static void note_entry(struct replica *r, size_t at)
     struct oplog_entry e;
     uint8_t own_head[OPLOG_HEAD_BYTES], plain_head[OPLOG_HEAD_BYTES];
     CHECK(at < r->log.sealed_bytes && oplog_read(bytes_after(buffer_bytes(entries), at), &e));
-    if (!r->outbox.open || e.memos.size == 0 || memos_have_kill(e.memos)) {
+    if (!r->outbox.open || e.memos.size == 0) {
         note(r, NOTE_ENTRY, e.whole);
         return;
     }
