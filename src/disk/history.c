@@ -316,7 +316,8 @@ void storage_history_resume(struct storage *s, struct moment now)
     history_note_snapshot(s, s->current.start, now);
     if (s->config.history_ms == 0)
         return;
-    history_continue_chain(s, now);
+    if (!storage_lacks_walked(s))
+        history_continue_chain(s, now);
     if (history_last_file(h) != NULL && !history_is_continued(s, history_last_file(h)) &&
         history_has_data(s))
         notice_add(&s->replica->notices, NOTICE_INFO,

@@ -326,6 +326,7 @@ static int go_on_writing(struct storage *s)
     s->snapshot.number = trusted && newest != NULL ? newest->number : 0;
     s->current = (struct storage_segment){.number = number, .start = position};
     s->synced = position;
+    s->snapshot.wanted |= storage_lacks_walked(s);
     s->flushes = store_deleting_flushes(s->replica->store);
     r->stage = RECOVERY_SEGMENT;
     storage_history_open(s);
@@ -337,7 +338,7 @@ static int recovery_judge(struct storage *s)
     struct recovery *r = &s->recovery;
     CHECK(r->damaged == (r->pass != RECOVERY_LOAD)); /* damage ends the first pass */
     if (r->damaged && r->pass == RECOVERY_SURVEY) {
-        r->torn = r->damaged_position >= r->synced;
+        r->torn = r->damaged_position - r->damaged_batch_bytes >= r->synced;
         if (!r->torn)
             return distrust(s);
         r->damaged_offset -= r->damaged_batch_bytes;

@@ -288,10 +288,10 @@ static int recovery_read_take_shift(struct storage *s, const struct mark *m)
 static int recovery_read_take_mark(struct storage *s, const struct mark *m, size_t size)
 {
     struct recovery *r = &s->recovery;
-    bool journal = r->header.kind == SEGMENT_JOURNAL;
     bool fits = m->position == position_at(r, r->offset);
     r->may_be_in_note = r->may_be_in_note && !fits;
-    if (journal && fits && r->synced < m->synced)
+    /* A snapshot gets its name only when the journal is synced up to the position in its end mark. */
+    if (r->header.kind != SEGMENT_BACKUP && fits && r->synced < m->synced)
         r->synced = m->synced;
     if (r->pass == RECOVERY_LOAD && !fits) {
         search_on(s, "a mark of another place");

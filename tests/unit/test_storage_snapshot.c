@@ -370,6 +370,43 @@ TEST(storage_snapshot_is_given_up_if_the_journal_takes_no_writes_at_its_end)
     stored_close(&t);
 }
 
+/* The last write came during the walk, and the node has died before a later mark could say that it was synced. */
+static void crash_after_a_walk_with_a_write(struct stored *t)
+{
+    start(t);
+    write_some(t, 3);
+    assert_int_equal(storage_snapshot(t->storage), 0);
+    turns_until(t, DUMP_FILE_WRITING);
+    stored_write(t, 0);
+    stored_settle(t);
+    assert_int_equal(t->storage->snapshots, 1);
+    stored_crash(t, MEMORY_KILL);
+    t->runs++;
+}
+
+TEST(storage_snapshot_shows_that_damage_during_its_walk_is_no_torn_tail)
+{
+    struct stored t;
+    crash_after_a_walk_with_a_write(&t);
+    struct memory_file *journal = stored_file(&t, "journal", 2);
+    memory_file_flip(journal, 8 * (memory_file_used(journal) - 1));
+    t.config.expects_peers = true;
+    assert_int_equal(stored_start(&t), 0);
+    assert_true(t.node->replica.refilling);
+    stored_close(&t);
+}
+
+TEST(storage_snapshot_is_written_again_if_the_journal_of_its_walk_is_lost)
+{
+    struct stored t;
+    crash_after_a_walk_with_a_write(&t);
+    memory_file_cut(stored_file(&t, "journal", 2), SEGMENT_HEADER_BYTES);
+    assert_int_equal(stored_start(&t), 0);
+    stored_settle(&t);
+    assert_int_equal(t.storage->snapshots, 1);
+    stored_close(&t);
+}
+
 TEST(storage_snapshot_bears_every_failing_allocation)
 {
     bool failed = true;
