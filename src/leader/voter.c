@@ -180,7 +180,9 @@ static bool report(struct link *l)
     if (((c->told.flags & VOTE_REPORTS) != 0 && c->told.promised == c->promise) ||
         (c->request.flags & CANDIDATE_READS) != 0)
         return true;
-    return replica_log_kept(l->replica).promised == c->promise &&
+    /* The candidate ignores the entries of a vote that it does not know yet. */
+    return c->told.number == l->mesh->election.number &&
+           replica_log_kept(l->replica).promised == c->promise &&
            entries_send(l, c->promise, l->mesh->election.number, c->request.merged);
 }
 
@@ -231,7 +233,7 @@ static bool has_merged_users(const struct link *l)
     return oplog_is_before(told, written) && !oplog_is_before(merged, written);
 }
 
-void voter_answer(struct link *l)
+static void tell_answer(struct link *l)
 {
     const struct election *e = &l->mesh->election;
     struct candidacy *c = &l->candidacy;
@@ -256,4 +258,13 @@ void voter_answer(struct link *l)
     }
     frame_end(&l->out, begun, FRAME_VOTE);
     c->told = a;
+}
+
+/* Without a disk, a promise is kept at once. Then the report follows the new vote without a pause. */
+void voter_answer(struct link *l)
+{
+    uint64_t number = l->candidacy.told.number;
+    tell_answer(l);
+    if (l->candidacy.told.number != number)
+        tell_answer(l);
 }
