@@ -357,7 +357,7 @@ void part_writes_check_new(struct sim *s, const struct sim_node *n, const struct
                      parts_name(w->key));
     }
     if (w->kind != RECORD_KEY && w->kind != RECORD_EXPIRY && w->tombstone && sure) {
-        struct shown had = part_writes_shown(s, n, w->key, w->identity);
+        struct shown had = part_writes_shown(s, n, w->key, w->of);
         if (had.sure && !had.may_exist)
             sim_fail(s, 23, "%s has removed from %s what was not there", n->name,
                      parts_name(w->key));
