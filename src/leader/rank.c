@@ -98,6 +98,9 @@ void rank_update(struct mesh *mesh, struct moment now)
     uint32_t was = e->rank;
     /* A founder can hear of its seat before it hears that the candidate leads, and must not outrank it then. */
     bool is_seated = e->own.seats[ROSTER_NEW].is_taken || e->quorum.rules == QUORUM_FOUNDING;
+    /* With a term, a candidate counts by a peer's voters only once that peer votes. If its rank fell meanwhile, it would lose
+     * the votes and the term, and get both again, without end. */
+    is_seated = is_seated || (e->term != 0 && e->began == 0 && (was & RANK_SEATED) != 0);
     note_failed_election(mesh, now);
     note_reach(mesh, now);
     if (e->began != 0 || now.mono_ms - e->appointed_mono_ms >= config->leader_timeout_ms)
