@@ -296,6 +296,15 @@ static int restore_node(struct storage *s)
     return replica->refilling ? await_repair(s) : 0;
 }
 
+/* A new snapshot replaces this one, whose end would let a later torn tail look like damage. */
+static void tell_lost_walk(struct storage *s)
+{
+    s->snapshot.wanted = true;
+    notice_add(&s->replica->notices, NOTICE_WARN,
+               "disk: the journal ends too early for the snapshot, so files are missing; the last "
+               "writes are lost unless a peer has them, and a transaction can be incomplete");
+}
+
 /* The journal and its marks continue from what was restored, all of which counts as synced. */
 static int go_on_writing(struct storage *s)
 {
@@ -326,7 +335,8 @@ static int go_on_writing(struct storage *s)
     s->snapshot.number = trusted && newest != NULL ? newest->number : 0;
     s->current = (struct storage_segment){.number = number, .start = position};
     s->synced = position;
-    s->snapshot.wanted |= storage_lacks_walked(s);
+    if (trusted && storage_lacks_walked(s))
+        tell_lost_walk(s);
     s->flushes = store_deleting_flushes(s->replica->store);
     r->stage = RECOVERY_SEGMENT;
     storage_history_open(s);

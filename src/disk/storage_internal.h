@@ -36,10 +36,10 @@ bool recovery_is_unfinished(const char *name);
 int recovery_note_witness(struct recovery *r, uint64_t origin);
 
 /* During a start: true if the journal ends before the snapshot's walk did, as after a loss of files. The snapshot then has
- * writes that no segment has. */
+ * writes that no segment has. A segment with only its header may be missing. */
 static inline bool storage_lacks_walked(const struct storage *s)
 {
-    return s->current.start < s->recovery.synced;
+    return s->current.start + SEGMENT_HEADER_BYTES < s->recovery.synced;
 }
 
 /* journal.c */

@@ -402,6 +402,7 @@ TEST(storage_snapshot_is_written_again_if_the_journal_of_its_walk_is_lost)
     crash_after_a_walk_with_a_write(&t);
     memory_file_cut(stored_file(&t, "journal", 2), SEGMENT_HEADER_BYTES);
     assert_int_equal(stored_start(&t), 0);
+    assert_int_equal(stored_told(&t, "files are missing"), 1);
     stored_settle(&t);
     assert_int_equal(t.storage->snapshots, 1);
     stored_close(&t);
