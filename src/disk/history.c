@@ -174,7 +174,7 @@ static bool history_has_data(const struct storage *s)
             continue;
         rewind_reader_begin(&reader, &f);
         while (!has_data && rewind_reader_next(&reader, &e) > 0)
-            has_data = e.kind == ENTRY_RECORD && !replica_note_is_empty(&e.record);
+            has_data = e.kind == ENTRY_RECORD && !replica_record_is_blank(&e.record);
         s->disk->close(s->disk, f.open);
     }
     buffer_close(&reader.in);

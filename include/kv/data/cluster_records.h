@@ -24,6 +24,9 @@
 /* The name of this shard in that map, for a node that runs without --shard. 0.4.0 does not write it. */
 #define CLUSTER_RECORD_SHARD "shard"
 
+/* The position of the last CLIENT KILL in the log: its term (8) and its stamp (8). It does not count as data. */
+#define CLUSTER_RECORD_KILL "last-kill"
+
 /* Only in backups, and never in a store: see client/backup_slots.h. */
 #define CLUSTER_RECORD_BACKUP_SLOTS "backup-slots"
 

@@ -11,9 +11,7 @@
 /* The id, the checkpoint, and the size of the news of the state. */
 #define RECEIPT_HEAD_BYTES (8 + CHECKPOINT_BYTES + 4)
 
-/* The cluster record with the position of the last kill: its term and its stamp. */
-#define KILL_RECORD       "last-kill"
-#define KILL_RECORD_BYTES 16u
+#define KILL_BYTES 16u /* of CLUSTER_RECORD_KILL */
 
 void receipts_init(struct receipts *receipts, struct allocator *allocator)
 {
@@ -180,11 +178,11 @@ static void record_kill(struct clients *clients, struct moment now)
 {
     const struct oplog *log = &clients->replica->log;
     char reason[NODE_REASON_BYTES];
-    uint8_t position[KILL_RECORD_BYTES];
+    uint8_t position[KILL_BYTES];
     put_u64(position, log->term);
     put_u64(position + 8, log->last);
     if (versions_allow(clients->mesh, CLUSTER_RECORDS_FORMAT, reason, sizeof reason))
-        (void)cluster_records_write(clients->replica, now, KILL_RECORD,
+        (void)cluster_records_write(clients->replica, now, CLUSTER_RECORD_KILL,
                                     bytes_of(position, sizeof position));
 }
 
@@ -292,8 +290,8 @@ static void apply_receipts(struct session *s, uint64_t output, struct bytes all,
 
 static bool has_kill_after(const struct store *store, struct oplog_position position)
 {
-    struct bytes last = cluster_records_get(store, KILL_RECORD);
-    return last.size == KILL_RECORD_BYTES &&
+    struct bytes last = cluster_records_get(store, CLUSTER_RECORD_KILL);
+    return last.size == KILL_BYTES &&
            oplog_is_before(position,
                            (struct oplog_position){get_u64(last.data), get_u64(last.data + 8)});
 }

@@ -110,7 +110,7 @@ static bool initial_backup_is_blank(const struct file_disk *d, const char *name)
     bool blank = more == 0;
     while (blank && (more = segment_file_next(&f, &e)) > 0)
         blank = e.kind == ENTRY_RECORD
-                    ? replica_note_is_empty(&e.record)
+                    ? replica_record_is_blank(&e.record)
                     : e.kind == ENTRY_ZEROS || !has_dropped(&e.mark, d->allocator);
     segment_file_close(&f);
     fclose(file);

@@ -30,7 +30,7 @@ static void initial_users_take(struct initial_users *u, const struct segment_ent
     if (e->kind != ENTRY_RECORD)
         u->is_in_doubt |= e->kind == ENTRY_MARK && e->mark.shift.origin != 0;
     else if (rec->origin == REPLICA_NOTE_ORIGIN)
-        u->is_in_doubt |= !replica_note_is_empty(rec);
+        u->is_in_doubt |= !replica_record_is_blank(rec);
     else if (record_is_acl(rec) || record_is_acl_page(rec))
         u->is_in_doubt |= store_merge(u->store, rec, false) < 0;
 }

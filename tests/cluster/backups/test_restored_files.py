@@ -8,8 +8,9 @@ from itertools import count
 import pytest
 
 from disktest import Faults, contents
+from gateway import start_gateway
 from kvtest import BINARY, Cluster, eventually
-from leadertest import ask, prepare_nodes, wait_leader
+from leadertest import ask, prepare_nodes, start_cluster, wait_leader
 from likeredis import like_redis
 from olddata import backup_of
 from released import released_program
@@ -124,6 +125,21 @@ def test_the_dump_of_the_first_start_never_undoes_writes(kv):
     assert "move dump.rdb elsewhere. To restore its keys" in refusal(kv, node)
     node.options["appendonly"] = "yes"
     assert order_after_start(node) == "newer"
+
+
+@pytest.mark.parametrize("saves", [False, True])
+def test_a_cluster_that_has_only_killed_a_client_starts_from_a_seed(kv, saves):
+    cluster = start_cluster(kv)
+    with start_gateway(kv, cluster).client() as victim:
+        assert ask(wait_leader(cluster), "CLIENT", "KILL", "ID", victim.value("CLIENT", "ID")) == 1
+    seeded = wait_leader(cluster)
+    assert not saves or seeded.cmd("SAVE") == "OK"
+    for node in cluster:
+        node.stop()
+    (seeded.options["data_dir"] / "dump.rdb").write_bytes(dump_with("seed"))
+    for node in cluster:
+        node.start()
+    assert seeded.wait_ready().cmd("GET", "order") == "seed"
 
 
 @pytest.mark.parametrize("size", [1, 3])
