@@ -7,6 +7,7 @@
 
 #include "kv/client/acl_file.h"
 #include "kv/client/route.h"
+#include "kv/data/acl_record.h"
 
 #define CHANGE_ONE_IN   3u /* steps of the node's other clients */
 #define LOGIN_ONE_IN    4u /* turns of a node */
@@ -269,11 +270,24 @@ void users_step(struct sim *s, struct sim_node *n)
     buffer_close(&text);
 }
 
+/* Memory has run out while the command split a whole table. No root names the pages that it has written. */
+static bool has_written_only_loose_pages(struct sim *s, const struct command_call *call)
+{
+    struct buffer table;
+    if (call->reply->errors == 0)
+        return false;
+    buffer_init(&table, &s->plain);
+    bool is_whole = acl_record_read(call->replica->store, &table) == ACL_WHOLE;
+    buffer_close(&table);
+    return is_whole;
+}
+
 void users_note_change(struct sim *s, const struct command_call *call)
 {
     struct users_run *run = users_of(s);
     const struct replica *r = call->replica;
-    if (r->request.written == 0 || run->count + 1 == USER_CHANGES_MAX)
+    if (r->request.written == 0 || run->count + 1 == USER_CHANGES_MAX ||
+        has_written_only_loose_pages(s, call))
         return;
     struct user_change c = {.origin = replica_writer(r), .stamp = r->request.written};
     uint64_t number = 0;
