@@ -311,13 +311,12 @@ void storage_history_resume(struct storage *s, struct moment now)
     if (s->lost.stage != STORAGE_WHOLE)
         return;
     h->ended_ms = now.wall_ms;
-    if (s->recovery.pass == RECOVERY_SALVAGE)
+    if (s->recovery.pass == RECOVERY_SALVAGE || storage_lacks_walked(s))
         return;
     history_note_snapshot(s, s->current.start, now);
     if (s->config.history_ms == 0)
         return;
-    if (!storage_lacks_walked(s))
-        history_continue_chain(s, now);
+    history_continue_chain(s, now);
     if (history_last_file(h) != NULL && !history_is_continued(s, history_last_file(h)) &&
         history_has_data(s))
         notice_add(&s->replica->notices, NOTICE_INFO,
