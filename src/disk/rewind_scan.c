@@ -198,6 +198,9 @@ static void scan_offer_cut(struct scan *c, uint32_t index)
             s->base = s->waiting;
             s->walked = c->base_needed;
         }
+        /* After a crash, only the snapshot may have had these entries, and marks do not repeat them. Without memory for them,
+         * the cuts stay inexact. */
+        (void)vector_merge(&c->r->vector, &c->base_vector);
         s->waiting = NO_FILE;
         s->newest_ms = stamp_greater(s->newest_ms, c->base_ms);
     }
@@ -452,6 +455,7 @@ static int scan_take_shift(struct scan *c, const struct mark *m)
     scan_shift_pending(c, &c->first_pending, &m->shift);
     shift_vector(&c->r->vector, &m->shift);
     shift_vector(&c->base_records, &m->shift);
+    shift_vector(&c->base_vector, &m->shift);
     for (uint32_t i = 0; i < STORE_DATABASES; i++) {
         c->s.flushed[i] = stamp_shifted(&m->shift, c->s.flushed[i]);
         c->base_flushed[i] = stamp_shifted(&m->shift, c->base_flushed[i]);
