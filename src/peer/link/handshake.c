@@ -418,6 +418,10 @@ void link_on_refused(struct link *l, struct moment now, struct frame_reader *pay
         link_fail(l, "%s", "");
         return;
     }
+    if (code == REFUSED_STRANGER && l->role == LINK_SENDER && strangers_recognize(l, name)) {
+        link_fail(l, "it no longer knows this node");
+        return;
+    }
     l->refusal = code;
     if (code == REFUSED_LOADING) {
         link_fail(l, "it is still reading its data");

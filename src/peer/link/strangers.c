@@ -82,6 +82,14 @@ bool strangers_has_misdialled(const struct mesh *mesh, struct bytes name, struct
     return names.size > 0 && !has_kept_name(&mesh->members, name);
 }
 
+bool strangers_recognize(struct link *l, struct bytes name)
+{
+    char address[ADDRESS_TEXT_BYTES];
+    address_text(l->address->host, l->address->port, address);
+    return has_kept_name(&l->mesh->members, name) &&
+           members_release_address(&l->mesh->members, bytes_text(address));
+}
+
 bool strangers_has_answered(const struct link *l, struct bytes name)
 {
     return dials_familiar_address(l) && members_find(&l->mesh->members, name) == NULL;

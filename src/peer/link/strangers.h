@@ -15,6 +15,10 @@ void strangers_keep_name(struct mesh *mesh, const struct member *m);
 /* True if the HELLO of a node that has dialled lists names, and this node knows none of them. name: of that node. */
 bool strangers_has_misdialled(const struct mesh *mesh, struct bytes name, struct bytes names);
 
+/* For a node that has refused this one as a stranger. If this node has kept its name, returns true, and the next HELLO to this
+ * address lists no names. */
+bool strangers_recognize(struct link *l, struct bytes name);
+
 /* True if this node has dialled a familiar address, and does not know the name that answers. Versions before 0.4.0 do not
  * refuse such a link by themselves. */
 bool strangers_has_answered(const struct link *l, struct bytes name);
