@@ -346,7 +346,9 @@ void part_writes_check_new(struct sim *s, const struct sim_node *n, const struct
         if (!covers(n, x))
             continue;
         goes_on = goes_on || x->identity == w->identity || x->identity == w->of;
-        if (x->share && x->of == w->identity && x->since >= w->since)
+        /* A node deletes orphans record by record, so their shares get tombstones of their own. */
+        if (x->share && x->of == w->identity && x->since >= w->since &&
+            (of_client || !w->tombstone))
             sim_fail(s, 23, "%s has replaced a part of %s, and its increments stay", n->name,
                      parts_name(w->key));
         bool is_later_life = !of_client && w->tombstone && w->since % 2 != 0 && x->since > w->since;
