@@ -37,7 +37,7 @@ static inline bool record_is_acl_page(const struct record *rec)
 enum acl_form {
     ACL_WHOLE,
     ACL_PAGED,
-    ACL_TORN /* the pages do not fit the root: a delta is under way, a write has failed, or a log has forked */
+    ACL_TORN /* the pages do not fit the root: a request is half merged, a write has failed, or a log has forked */
 };
 
 /* Appends the table. The caller checks buffer_failed(). */

@@ -4,6 +4,7 @@
 
 #include "kv/base/check.h"
 #include "kv/base/hash.h"
+#include "kv/data/acl_record.h"
 #include "kv/data/cluster_records.h"
 #include "kv/peer/restored.h"
 
@@ -149,19 +150,55 @@ static void send_mark(struct link *l, uint32_t partitions, bool listed)
     delta_out_end_frame(l, begun, FRAME_DELTA_MARK);
 }
 
+/* Returns false if out of memory. Then link_output ends the link. */
+static bool put_record(struct link *l, const struct record *rec)
+{
+    uint8_t *at = buffer_reserve(&l->out, record_bytes(rec));
+    if (at == NULL)
+        return false;
+    record_encode(rec, at);
+    buffer_added(&l->out, record_bytes(rec));
+    return true;
+}
+
+static void end_records(struct link *l, size_t begun)
+{
+    if (buffer_size(&l->out) - begun > FRAME_HEADER_BYTES)
+        delta_out_end_frame(l, begun, FRAME_DELTA_RECORDS);
+    else
+        frame_cancel(&l->out, begun);
+}
+
+static bool holds_users(const struct record *rec)
+{
+    return record_is_acl_page(rec) || bytes_equal(rec->part, bytes_text(RECORD_ACL_NAME));
+}
+
+/* In one frame: with only some of the pages, the receiver would keep its old users, even if its log then deletes one. */
+static void send_users(struct link *l)
+{
+    struct record rec;
+    size_t begun = frame_begin(&l->out);
+    for (size_t i = 0; cluster_records_at(l->replica->store, i, &rec); i++) {
+        if (holds_users(&rec) && !put_record(l, &rec))
+            return;
+    }
+    end_records(l, begun);
+}
+
 /* They come after all keys, because they can say that the keys are complete. The receiver may have started from a backup,
  * and lack some that its vector covers. */
 static void send_cluster_records(struct link *l)
 {
     struct record rec;
+    send_users(l);
     for (size_t i = 0; cluster_records_at(l->replica->store, i, &rec); i++) {
+        if (holds_users(&rec))
+            continue;
         size_t begun = frame_begin(&l->out);
-        uint8_t *at = buffer_reserve(&l->out, record_bytes(&rec));
-        if (at == NULL)
-            return; /* link_output ends the link */
-        record_encode(&rec, at);
-        buffer_added(&l->out, record_bytes(&rec));
-        delta_out_end_frame(l, begun, FRAME_DELTA_RECORDS);
+        if (!put_record(l, &rec))
+            return;
+        end_records(l, begun);
     }
 }
 
@@ -220,14 +257,6 @@ static void list_record(struct link *l, const struct record *rec)
     buffer_append(&l->delta_out.list, bytes_of((const uint8_t *)&e, sizeof e));
 }
 
-static void end_records(struct link *l, size_t begun)
-{
-    if (buffer_size(&l->out) - begun > FRAME_HEADER_BYTES)
-        delta_out_end_frame(l, begun, FRAME_DELTA_RECORDS);
-    else
-        frame_cancel(&l->out, begun);
-}
-
 /* Returns true if the record says which parts of a key are over. Nodes keep it as long as the key has living parts. A
  * receiver whose vector covers it may still have dropped it, and got an older part since. A tombstone with an expiry
  * shows the receiver that no delete has ended this expiry: see compare.c. */
@@ -270,11 +299,8 @@ static bool scan_entries(struct link *l, size_t begun, uint32_t *entries, struct
         }
         silent = false;
         rec.first = begins_life(l, &rec);
-        uint8_t *at = buffer_reserve(&l->out, record_bytes(&rec));
-        if (at == NULL)
-            return true; /* link_output ends the link */
-        record_encode(&rec, at);
-        buffer_added(&l->out, record_bytes(&rec));
+        if (!put_record(l, &rec))
+            return true;
     }
     return scan->cursor.open;
 }
@@ -326,13 +352,8 @@ static void send_flushes(struct link *l)
     uint32_t database = 0;
     size_t begun = frame_begin(&l->out);
     while (store_next_flush(l->replica->store, &database, &rec)) {
-        if (vector_covers(&scan->wanted, rec.origin, rec.stamp))
-            continue;
-        uint8_t *at = buffer_reserve(&l->out, record_bytes(&rec));
-        if (at == NULL)
-            break; /* link_output ends the link */
-        record_encode(&rec, at);
-        buffer_added(&l->out, record_bytes(&rec));
+        if (!vector_covers(&scan->wanted, rec.origin, rec.stamp) && !put_record(l, &rec))
+            break;
     }
     end_records(l, begun);
     scan->flushes = store_flushes(l->replica->store);
