@@ -421,6 +421,19 @@ static const struct part_write *find_part(const struct part_writes *have, uint64
     return NULL;
 }
 
+/* An expired key keeps its parts for a while, and no client sees them. Its delete may be gone with the rest of the key. */
+static bool has_expired_in(const struct sim *s, const struct part_writes *have,
+                           const struct part_write *part)
+{
+    for (const struct part_write *x = have->list; x < have->list + have->count; x++) {
+        if (x->key == part->key && x->kind == RECORD_EXPIRY && !x->tombstone &&
+            x->expires_ms != 0 && x->expires_ms < sim_now(s, &s->nodes[0]).wall_ms &&
+            part->since < part_writes_end(x))
+            return true;
+    }
+    return false;
+}
+
 /* An unconfirmed drop may let a deleted part back in. */
 static void check_not_back(struct sim *s, const struct part_write *w,
                            const struct part_writes *have)
@@ -428,11 +441,10 @@ static void check_not_back(struct sim *s, const struct part_write *w,
     const struct part_write *found = find_part(have, w->identity);
     for (uint32_t i = 0; i < have->count; i++) {
         const struct part_write *x = &have->list[i];
-        /* (An expired key keeps its parts for a while.) */
         bool ended = w->kind == RECORD_KEY && w->expires_ms == 0 &&
                      (x->key == w->key || w->key == KEY_ALL) && x->kind != RECORD_KEY &&
                      !x->tombstone && x->since < w->since && parts_excuses(s, x->key) == 0;
-        if (ended)
+        if (ended && !has_expired_in(s, have, x))
             sim_fail(s, 23, "%s has a part back that was deleted", parts_name(w->key));
     }
     if (w->kind == RECORD_KEY)

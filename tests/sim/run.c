@@ -97,7 +97,7 @@ static uint64_t uncovered_expiring_parts(struct sim *s)
         while (store_pass_next(&c, &work, UINT32_MAX, &rec)) {
             count += rec.kind != RECORD_KEY && rec.kind != RECORD_EXPIRY && !rec.tombstone &&
                      !vector_covers(&r->vector, rec.origin, rec.stamp) &&
-                     (rec.expires_ms != 0 ||
+                     (rec.expires_ms != 0 || record_is_deadline_share(&rec) ||
                       (store_find_expiry(r->store, &rec, &x) && x.expires_ms != 0));
         }
         store_cursor_close(&c);

@@ -286,6 +286,8 @@ struct fate {
 static void find_elements(struct sim *s, struct sim_node *n, struct fate *fates)
 {
     struct content content;
+    /* A read waits until removed elements are freed, and a leader frees none while it has open requests. */
+    CHECK(replica_take_store(&n->node->replica));
     while (node_free_some(n->node)) {
     }
     for (struct client c = {.sim = s, .node = n}; c.key < KEYS; c.key++) {
