@@ -160,6 +160,8 @@ struct sim_client {
     bool reads; /* that command was a GET */
     int write_kind; /* or another: enum write_kind */
     size_t value_bytes; /* at the end of the line, with WRITE_VALUE */
+    bool runs_late; /* the command has to wait for the store */
+    uint64_t late_value_hash;
     uint32_t acks_wanted; /* of WAIT: UINT32_MAX = the count is the reply */
     uint64_t due_ms; /* when its reply has to be there at the latest */
     uint64_t next_ms;
@@ -409,6 +411,8 @@ void faults_forget(struct sim *s, struct sim_node *n, const struct sim_node *oth
 void workload_open(struct sim *s, struct sim_node *n);
 void workload_close(struct sim_node *n);
 void workload_step(struct sim *s, struct sim_node *n, struct sim_client *c);
+/* Lets a ready session of a local port go on. */
+void workload_serve(struct sim *s, struct sim_node *n, struct session *session, struct moment now);
 void workload_replies(struct sim *s, struct sim_node *n);
 /* A client sends more, and reads its replies only if told so. */
 void workload_lazy(struct sim *s, struct sim_node *n, bool reads);

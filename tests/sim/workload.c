@@ -11,6 +11,7 @@
 #include "visits.h"
 
 #include "kv/base/check.h"
+#include "kv/base/hash.h"
 #include "kv/data/piece.h"
 
 #include <stdlib.h>
@@ -109,6 +110,35 @@ static void send_line(struct sim *s, struct sim_node *n, struct sim_client *c, c
     struct bytes value = bytes_of(line + size - 1 - c->value_bytes, c->value_bytes);
     if (c->wrote)
         checker_issued(s, n, c->key, c->stamp, (enum write_kind)c->write_kind, value);
+    c->runs_late = buffer_size(&c->session.in) > 0;
+    c->late_value_hash = c->runs_late ? hash_key(value) : 0;
+}
+
+static void note_late_write(struct sim *s, struct sim_node *n, struct sim_client *c)
+{
+    char key[16];
+    struct record rec;
+    workload_key(c->key, key);
+    bool has_value = store_find(n->node->replica.store, bytes_text(key), &rec) &&
+                     hash_key(rec.value) == c->late_value_hash;
+    c->runs_late = false;
+    c->wrote = true;
+    c->stamp = c->session.last_write;
+    checker_issued(s, n, c->key, c->stamp, (enum write_kind)c->write_kind,
+                   has_value ? rec.value : bytes_text(""));
+}
+
+void workload_serve(struct sim *s, struct sim_node *n, struct session *session, struct moment now)
+{
+    struct sim_client *late = NULL;
+    uint64_t before = session->last_write;
+    for (struct sim_client *c = n->clients; c < n->clients + SIM_CLIENTS_MAX; c++)
+        late = &c->session == session && c->waiting && c->runs_late ? c : late;
+    if (late != NULL) /* this turn may have changed the key */
+        checker_look_at_keys(s, n);
+    (void)node_reply(n->node, session, now);
+    if (late != NULL && session->last_write != before)
+        note_late_write(s, n, late);
 }
 
 /* A value nobody else writes: its number, and as much padding as is wanted. */
@@ -323,6 +353,9 @@ void workload_replies(struct sim *s, struct sim_node *n)
             c->next_ms = s->now_ms + THINK_MS;
         } else if (c->waiting && !session_is_waiting(&c->session) && !waits_for_store(n, c)) {
             sim_fail(s, 14, "%s owes a client a reply that waits for nothing", n->name);
+        } else if (c->waiting && waits_for_store(n, c)) {
+            /* Its command has not run yet. The commit or the leader's exit ends this wait: leader.md, rule 5. */
+            c->due_ms = s->now_ms + longest_wait_ms(n) + REPLY_SLACK_MS;
         } else if (n->disk.hangs && n->disk.config.sync == STORAGE_SYNC_ALWAYS) {
             c->due_ms = stamp_greater(c->due_ms, n->disk.failing_until_ms + longest_wait_ms(n) +
                                                      REPLY_SLACK_MS);

@@ -182,7 +182,7 @@ static void send_replies(struct sim *s, struct sim_node *n, struct moment now)
         if (session->of_leader_port)
             leader_reply(s, n, session);
         else
-            (void)node_reply(n->node, session, now);
+            workload_serve(s, n, session, now);
     }
 }
 
