@@ -36,6 +36,8 @@ struct clock {
     struct moment started;
     uint64_t suspect_ms; /* this clock has made no wrong stamp before this time; 0 = unknown */
     int64_t offset_ms; /* wall clock minus monotonic clock, when last checked */
+    int64_t
+        agreed_offset_ms; /* the same when a majority last agreed with this clock, or at the start */
     uint64_t steady_mono_ms; /* when the wall clock was last changed, or the node started */
     uint64_t doubt_mono_ms; /* until then, expired records are only hidden */
     uint64_t lead_ms; /* by how much stamps lead the wall clock; 0 = they do not */
@@ -78,5 +80,8 @@ uint64_t clock_stamp(struct clock *c, struct moment now);
 /* Returns the Unix ms up to which expired records turn into tombstones: 0 while peers (has_peers)
  * can still object to the clock, and the peers' time if they do. */
 uint64_t clock_expiry_ms(const struct clock *c, struct moment now, bool has_peers);
+
+/* Returns by how much the clock has jumped ahead since a majority last agreed with it. */
+uint64_t clock_unconfirmed_ms(const struct clock *c, struct moment now);
 
 #endif

@@ -18,7 +18,7 @@ void clock_begin(struct clock *c, struct notices *notices, uint64_t drift_max_ms
     c->drift_max_ms = drift_max_ms;
     c->started = now;
     c->suspect_ms = now.wall_ms;
-    c->offset_ms = offset_of(now);
+    c->offset_ms = c->agreed_offset_ms = offset_of(now);
     c->steady_mono_ms = now.mono_ms;
 }
 
@@ -134,4 +134,10 @@ uint64_t clock_expiry_ms(const struct clock *c, struct moment now, bool has_peer
     if (has_peers && now.mono_ms < c->doubt_mono_ms)
         return 0;
     return now.wall_ms > ahead_ms ? now.wall_ms - ahead_ms : 0;
+}
+
+uint64_t clock_unconfirmed_ms(const struct clock *c, struct moment now)
+{
+    int64_t ahead_ms = offset_of(now) - c->agreed_offset_ms;
+    return ahead_ms > clock_tolerance_ms(c) ? (uint64_t)ahead_ms : 0;
 }

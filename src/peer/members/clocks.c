@@ -165,6 +165,10 @@ uint64_t clocks_expiry_ms(const struct mesh *mesh, struct moment now, bool needs
     uint64_t own_ms = needs_room && is_trusted(mesh, now)
                           ? now.wall_ms
                           : clock_expiry_ms(&r->clock, now, r->has_peers);
+    /* If no peer can object to a jump, no peer may have the values that it would end, either. */
+    uint64_t jumped_ms = r->has_peers && !needs_room ? clock_unconfirmed_ms(&r->clock, now) : 0;
+    if (own_ms + jumped_ms > now.wall_ms)
+        own_ms = now.wall_ms - jumped_ms;
     uint64_t lag_ms = 0;
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct member *m = mesh->members.list[i];
@@ -292,8 +296,10 @@ bool clocks_check(struct mesh *mesh, struct moment now)
     struct opinions o = clocks_ask(mesh, now);
     c->agreed = o.agree > 0;
     c->doubted = o.doubted;
-    if (is_majority(mesh, &o))
+    if (is_majority(mesh, &o)) {
         c->agreed_lead_ms = c->lead_ms;
+        c->agreed_offset_ms = c->offset_ms;
+    }
     bool is_shared = clocks_offers_lead(mesh, now);
     if (c->lead_ms != 0)
         return refused && is_confirmed(mesh, now, &o) && !(is_shared && awaits_holder(mesh, now));
