@@ -60,7 +60,8 @@ static void note_commits(struct sim *s, const struct sim_node *n)
         struct user_change *c = &run->changes[i];
         if (vector_covers(&n->node->replica.vector, c->origin, c->stamp)) {
             c->is_committed = true;
-            un->covered = i;
+            if (!c->lacks_root || n->node->clients.stored.form != ACL_TORN)
+                un->covered = i;
         }
     }
     un->floor = un->covered > un->floor ? un->covered : un->floor;
@@ -81,8 +82,8 @@ static void note_unmerged(struct sim *s, const struct sim_node *n)
         return;
     for (uint32_t i = un->floor + 1; i <= run->count; i++) {
         struct oplog_position at = {run->changes[i].origin, run->changes[i].stamp};
-        if (run->changes[i].is_committed && !oplog_is_before(leader->request.merged, at) &&
-            !oplog_is_before(leader->matched, at))
+        if (run->changes[i].is_committed && !run->changes[i].lacks_root &&
+            !oplog_is_before(leader->request.merged, at) && !oplog_is_before(leader->matched, at))
             un->floor = i;
     }
 }
@@ -270,24 +271,25 @@ void users_step(struct sim *s, struct sim_node *n)
     buffer_close(&text);
 }
 
-/* Memory has run out while the command split a whole table. No root names the pages that it has written. */
-static bool has_written_only_loose_pages(struct sim *s, const struct command_call *call)
+/* True if the command has failed, and has left the table in this form. */
+static bool has_failed_in(struct sim *s, const struct command_call *call, enum acl_form form)
 {
     struct buffer table;
     if (call->reply->errors == 0)
         return false;
     buffer_init(&table, &s->plain);
-    bool is_whole = acl_record_read(call->replica->store, &table) == ACL_WHOLE;
+    bool has_form = acl_record_read(call->replica->store, &table) == form;
     buffer_close(&table);
-    return is_whole;
+    return has_form;
 }
 
 void users_note_change(struct sim *s, const struct command_call *call)
 {
     struct users_run *run = users_of(s);
     const struct replica *r = call->replica;
+    /* If memory runs out while a command splits a whole table, no root names the pages that it has written. */
     if (r->request.written == 0 || run->count + 1 == USER_CHANGES_MAX ||
-        has_written_only_loose_pages(s, call))
+        has_failed_in(s, call, ACL_WHOLE))
         return;
     struct user_change c = {.origin = replica_writer(r), .stamp = r->request.written};
     uint64_t number = 0;
@@ -295,6 +297,7 @@ void users_note_change(struct sim *s, const struct command_call *call)
     c.name = (uint32_t)(call->words[2].data[strlen("user")] - '0');
     c.password = command_word_is(call, 1, "SETUSER") ? (uint32_t)number : 0;
     c.request = (uint32_t)number;
+    c.lacks_root = has_failed_in(s, call, ACL_TORN);
     run->changes[++run->count] = c;
     sim_tell(s, "%s: runs change %u: user%u gets password %u", r->config.name, run->count, c.name,
              c.password);
