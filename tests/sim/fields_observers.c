@@ -61,10 +61,20 @@ static void note_removal(struct sim *s, struct used_hash *h, bool is_forced)
 
 /* --- records --------------------------------------------------------------------------------- */
 
+/* The deadline of a field ends with its key, whether a node has dropped that key yet or not. */
+static struct hash_view shown_after_drop(struct hash_records h, uint64_t now_ms)
+{
+    if (hash_is_due(&h.expiry, now_ms))
+        hash_merge(&h,
+                   (struct hash_record){.since = expiry_end(h.expiry.expires_ms, h.expiry.stamp)});
+    return hash_shown(&h, now_ms);
+}
+
 static void check_freeing(struct sim *s, const struct used_hash *h)
 {
     uint64_t now_ms = SIM_START_WALL_MS + s->now_ms;
-    struct hash_view is = hash_shown(&h->whole, now_ms), was = hash_shown(&h->unfreed, now_ms);
+    struct hash_view is = shown_after_drop(h->whole, now_ms),
+                     was = shown_after_drop(h->unfreed, now_ms);
     if (!excused(s, CHECK_FREEING, h->excuses) && memcmp(&is, &was, sizeof is) != 0)
         sim_fail(s, 45,
                  "freeing has changed %s from %" PRIx64 " %" PRIx64 " to %" PRIx64 " %" PRIx64,
