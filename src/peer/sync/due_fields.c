@@ -20,6 +20,14 @@ static bool is_own_turn(const struct replica *r, const struct record *due, uint6
            due->expires_ms + WRITER_FIRST_MS <= until_ms;
 }
 
+/* Such a field goes with its key. Its own tombstone would also delete increments of the key's next life. */
+static bool has_ended_with_key(struct store *s, const struct record *due)
+{
+    struct expiry x;
+    return store_find_expiry(s, due, &x) && x.expires_ms != 0 && x.expires_ms < due->expires_ms &&
+           record_since(due) < expiry_end(x.expires_ms, x.stamp);
+}
+
 /* Unlike a client's write, this leaves an expired key as it is: a renewal of the key may be on its way. */
 static int write_freeing(struct replica *r, struct moment now, struct record *gone)
 {
@@ -98,7 +106,8 @@ bool expiry_free_fields(struct mesh *mesh, struct moment now)
     buffer_init(&names, r->allocator);
     until_ms = until_ms < mesh->sweep.goal_ms ? until_ms : mesh->sweep.goal_ms;
     while (store_next_due(r->store, until_ms, &budget, &due)) {
-        if (is_own_turn(r, &due, until_ms) && judge_and_free(mesh, &due, &c, &names)) {
+        if (is_own_turn(r, &due, until_ms) && !has_ended_with_key(r->store, &due) &&
+            judge_and_free(mesh, &due, &c, &names)) {
             freed++;
         } else {
             store_spare_due(r->store);
