@@ -20,11 +20,13 @@ static bool is_own_turn(const struct replica *r, const struct record *due, uint6
            due->expires_ms + WRITER_FIRST_MS <= until_ms;
 }
 
-/* Such a field goes with its key. Its own tombstone would also delete increments of the key's next life. */
-static bool has_ended_with_key(struct store *s, const struct record *due)
+/* Such a field goes with its key. Its own tombstone would also delete increments of the key's next life. But a key
+ * whose expiry no vector covers can stay for long. */
+static bool has_ended_with_key(struct replica *r, const struct record *due)
 {
     struct expiry x;
-    return store_find_expiry(s, due, &x) && x.expires_ms != 0 && x.expires_ms < due->expires_ms &&
+    return store_find_expiry(r->store, due, &x) && vector_covers(&r->vector, x.origin, x.stamp) &&
+           x.expires_ms != 0 && x.expires_ms < due->expires_ms &&
            record_since(due) < expiry_end(x.expires_ms, x.stamp);
 }
 
@@ -106,7 +108,7 @@ bool expiry_free_fields(struct mesh *mesh, struct moment now)
     buffer_init(&names, r->allocator);
     until_ms = until_ms < mesh->sweep.goal_ms ? until_ms : mesh->sweep.goal_ms;
     while (store_next_due(r->store, until_ms, &budget, &due)) {
-        if (is_own_turn(r, &due, until_ms) && !has_ended_with_key(r->store, &due) &&
+        if (is_own_turn(r, &due, until_ms) && !has_ended_with_key(r, &due) &&
             judge_and_free(mesh, &due, &c, &names)) {
             freed++;
         } else {
