@@ -42,6 +42,9 @@ static uint64_t life_begun(struct store *s, const struct record *expired)
 static bool may_have_reached(const struct replica *r, const struct record *key, uint64_t last)
 {
     uint64_t begun = life_begun(r->store, key);
+    /* A delta that broke off has brought it. So its writer had a contact that no vector tells of. */
+    if (!vector_covers(&r->vector, key->origin, key->stamp))
+        return true;
     /* Links notice a silence late, and the clocks of the writer and of the member can both be wrong. */
     return begun <= last + stamp_of_wall(LINK_SILENCE_MS + LINK_AHEAD_MS + LINK_HEARTBEAT_MS +
                                          2 * r->config.max_clock_drift_ms);
