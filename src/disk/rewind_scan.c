@@ -132,6 +132,9 @@ static int scan_base(struct scan *c, uint32_t index)
     if (error != 0)
         return error;
     f->bytes = c->reader.offset;
+    /* If a later run has linked the base, its name has only the position of that start. */
+    if (c->base_needed != 0 && c->base_needed < f->needed)
+        f->needed = c->base_needed;
     bool follows = s->begun && s->next == f->header.position;
     if (s->begun && !follows)
         scan_note_fault(c, f, "does not follow the file before it");

@@ -538,6 +538,25 @@ TEST(storage_history_keeps_a_flush_across_restarts)
     }
 }
 
+/* As after a start on a full disk, at which the earlier links have given way. */
+TEST(storage_history_keeps_a_flush_from_before_its_chain_if_the_data_directory_has_it)
+{
+    struct stored t;
+    open_with_history(&t, 0);
+    put_keys(&t, 3);
+    assert_int_equal(storage_snapshot(t.storage), 0);
+    put_keys(&t, 4);
+    flush_database(&t, 0);
+    stored_crash(&t, MEMORY_KILL);
+    t.config.history_ms = PERIOD_MS;
+    assert_int_equal(stored_start(&t), 0);
+    live_for(&t, 2000);
+    assert_int_equal(storage_snapshot(t.storage), 0);
+    live_for(&t, MINUTE_MS);
+    assert_int_equal(keys_before_flush(&t, 0), 4);
+    stored_close(&t);
+}
+
 TEST(storage_history_keeps_a_flush_that_came_during_a_snapshot)
 {
     for (int restarts = 0; restarts <= 2; restarts++) {
