@@ -347,11 +347,27 @@ static void ask_silence(struct sim *s, struct dialogue *d)
         await_ok(s, d);
 }
 
+/* Such a member may be too old for the first stored user. */
+static bool leader_has_unmet_member(const struct sim *s)
+{
+    for (const struct sim_node *n = s->nodes; n < s->nodes + s->size; n++) {
+        if (n->node == NULL || n->node->replica.log.term == 0 ||
+            store_format(n->node->replica.store) >= RECORD_ACL_FORMAT)
+            continue;
+        const struct members *members = &n->node->mesh.members;
+        for (uint32_t i = 0; i < members->count; i++) {
+            if (members->list[i]->forgotten_ms == 0 && members->list[i]->format == 0)
+                return true;
+        }
+    }
+    return false;
+}
+
 static void ask_login(struct sim *s, struct dialogue *d)
 {
     struct dialogues *all = dialogues_of(s);
     if (d->has_user || all->logins == LOGINS_MAX || leader_has_old_node(s) ||
-        (s->leader->upgrades_6 && !all->is_tame)) {
+        leader_has_unmet_member(s) || (s->leader->upgrades_6 && !all->is_tame)) {
         ask_state(s, d);
         return;
     }
