@@ -256,6 +256,17 @@ static void date_ms(const struct leads *l, uint64_t *ms)
         *ms = leads_time_ms(l, stamp_of_wall(*ms));
 }
 
+/* The first stamps of a wrong clock can all have the time at which it jumped. A span that ends before them lacks that time. */
+static void date_span(const struct leads *l, struct rewind_span *span)
+{
+    uint64_t end_ms = span->newest_ms;
+    date_ms(l, &span->oldest_ms);
+    date_ms(l, &span->newest_ms);
+    if (end_ms != REWIND_LATEST && span->newest_ms > span->oldest_ms &&
+        stamp_wall_ms(leads_last_stamp(l, span->newest_ms)) > end_ms)
+        span->newest_ms--;
+}
+
 static void date_cut(const struct leads *l, struct rewind_cut *cut)
 {
     cut->stamp_ms = leads_time_ms(l, cut->stamp);
@@ -275,8 +286,7 @@ static void date_results(const struct leads *l, struct rewind *r)
     struct rewind_span *spans = (void *)r->spans.data;
     struct rewind_flush *flushes = (void *)r->flushes.data;
     for (size_t i = 0; i < buffer_size(&r->spans) / sizeof *spans; i++) {
-        date_ms(l, &spans[i].oldest_ms);
-        date_ms(l, &spans[i].newest_ms);
+        date_span(l, &spans[i]);
     }
     for (size_t i = 0; i < buffer_size(&r->flushes) / sizeof *flushes; i++) {
         flushes[i].ms = leads_time_ms(l, flushes[i].stamp);
