@@ -22,6 +22,20 @@ static void note_flush_before(struct history_file *f, const struct history_file 
             f->ended_ms, header->created_ms < next->ended_ms ? header->created_ms : next->ended_ms);
 }
 
+/* If the link of a segment has failed, the segment begins the next chain, and the one before it ends an earlier chain. */
+static void note_flush_in_earlier_chain(struct storage *s, struct history_file *files,
+                                        const struct history_file *next,
+                                        const struct segment_header *header)
+{
+    struct segment_header earlier;
+    for (struct history_file *f = files; f->name.chain != next->name.chain; f++) {
+        if (!f->name.is_base && f->name.number + 1 == next->name.number &&
+            history_read_header(s->disk, f, &earlier) &&
+            earlier.position + f->bytes == header->position)
+            note_flush_before(f, next, header);
+    }
+}
+
 void history_find_flushes(struct storage *s)
 {
     size_t count;
@@ -48,6 +62,8 @@ void history_find_flushes(struct storage *s)
         if (i > 0 && files[before].name.chain == f->name.chain &&
             files[before].name.number + 1 == f->name.number)
             note_flush_before(&files[before], f, is_read ? &header : NULL);
+        else if (is_read && header.follows_flush)
+            note_flush_in_earlier_chain(s, files, f, &header);
     }
     if (walking != NULL)
         walking->stamp_ms = stamp_greater(walking->stamp_ms, s->recovery.begun.wall_ms);
