@@ -556,7 +556,7 @@ static struct node *make_node(struct server *s, uint16_t port, uint16_t leader_p
         .bootstrap_expect = s->credentials.bootstrap_expect != 0 ? s->credentials.bootstrap_expect
                                                                  : o->bootstrap_expect,
         .login_timeout_ms = o->login_timeout_ms,
-        .origin = random[0] == 0 || oplog_is_term(random[0]) ? random[0] / 2 + 1 : random[0],
+        .origin = oplog_run_origin(random[0]),
         .boot = boot_number(),
         .random_seed = random[1],
         .min_acks = o->min_acks,

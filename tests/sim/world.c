@@ -100,7 +100,7 @@ static void free_node(struct sim_node *n)
 bool sim_start_node(struct sim *s, struct sim_node *n)
 {
     n->runs++;
-    n->config.origin = hash_mix(s->plan.seed, n->index * 1000 + n->runs) | 1;
+    n->config.origin = oplog_run_origin(hash_mix(s->plan.seed, n->index * 1000 + n->runs) | 1);
     n->config.random_seed = hash_mix(n->config.origin, 1);
     n->config.link_compression = network_compression(s, n);
     n->node = node_new(&n->config, &s->allocator.allocator, sim_now(s, n));

@@ -45,6 +45,12 @@ static inline bool oplog_is_term(uint64_t origin)
     return origin >= OPLOG_TERM_MARK;
 }
 
+/* Makes the origin of a run of random bits. It is neither 0 nor a term. */
+static inline uint64_t oplog_run_origin(uint64_t random)
+{
+    return random == 0 || oplog_is_term(random) ? random / 2 + 1 : random;
+}
+
 /* Returns a term after this one, which may be 0. */
 uint64_t oplog_next_term(uint64_t term, uint64_t random);
 
