@@ -313,6 +313,19 @@ TEST(stamps_of_others_do_not_move_though_they_came_after_the_leap)
     pair_close(&p);
 }
 
+/* A run with such an origin would count as a leader, and its vector would discard the tail of the log. */
+TEST(shift_begins_no_run_whose_origin_is_a_term)
+{
+    struct pair p;
+    pair_open(&p, 1);
+    pair_start_all(&p);
+    struct replica *r = &p.nodes[0].node->replica;
+    r->clock.lead_ms = HOUR_MS;
+    for (unsigned i = 0; i < 500000; i++)
+        assert_false(oplog_is_term(shift_plan(r, p.now).origin));
+    pair_close(&p);
+}
+
 TEST(node_that_started_ahead_moves_nothing_from_before_its_start)
 {
     struct pair p;

@@ -35,7 +35,7 @@ struct stamp_shift shift_plan(struct replica *r, struct moment now)
     struct stamp_shift shift = {.after = shift_last_kept(r, now),
                                 .by = stamp_of_wall(c->lead_ms),
                                 .floor = c->due.after,
-                                .origin = random_next(&r->random),
+                                .origin = oplog_run_origin(random_next(&r->random)),
                                 .keeps_expiries = c->due.keeps_expiries};
     /* If it is unknown when the clock went wrong, all stamps in the future move. */
     if (c->due.after > latest)
