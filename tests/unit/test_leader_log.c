@@ -405,6 +405,39 @@ PAIR_TEST(3, log_renews_keys_and_fields_with_the_tail_of_a_leader_that_was_forgo
     session_close(&v.session);
 }
 
+static void set_disks_full(struct pair *p, bool is_full)
+{
+    for (uint32_t i = 0; i < 3; i++)
+        p->nodes[i].node->replica.outbox.blocked = is_full;
+}
+
+/* The stream of the leader goes on meanwhile, so its peers seem to have heard all its writes. */
+PAIR_TEST(3, log_renews_keys_with_a_tail_that_has_waited_for_the_disks)
+{
+    struct visitor v;
+    struct pair *p = *state;
+    for (uint32_t i = 0; i < 3; i++)
+        p->nodes[i].config.tombstone_memory_bytes = 1;
+    begin(state, &v);
+    assert_string_equal(visitor_ask(&v, "HSET session user 1\n"), "1\n");
+    assert_string_equal(visitor_ask(&v, "EXPIRE session 3\n"), "1\n");
+    pair_run(p, 500);
+    cut_off(p, 0);
+    visitor_ask(&v, "MULTI\nPERSIST session\nSET renewed 1\nEXEC\n");
+    set_disks_full(p, true);
+    pair_reset(p, 0, 1);
+    pair_reset(p, 0, 2);
+    pair_run(p, 2000);
+    heal(p, 0);
+    pair_run(p, 40000);
+    set_disks_full(p, false);
+    pair_run(p, 20000);
+    assert_true(pair_is_equal(p));
+    assert_reply(p, 1, "GET renewed\n", "1");
+    assert_reply(p, 1, "HLEN session\n", "1");
+    session_close(&v.session);
+}
+
 PAIR_TEST(3, log_frees_expired_keys_once_a_new_leader_has_replaced_the_forgotten_one)
 {
     struct visitor v;
