@@ -105,6 +105,25 @@ PAIR_TEST(3, expiry_room_a_full_node_ends_no_value_by_a_clock_that_has_jumped)
     assert_int_equal(store_live_count(replica_of(p, C)->store), SESSIONS * 5 / 2);
 }
 
+static void jump_while_cut_off(struct pair *p)
+{
+    start_with_sessions(p, EVICTION_NONE);
+    pair_cut(p, A, B);
+    pair_run(p, 20000);
+    write_keys(p, B, SESSIONS * 3 / 2, HOUR_MS / 3);
+    assert_true(eviction_counted_bytes(replica_of(p, B)) > LIMIT_BYTES / 4 * 3);
+    p->nodes[B].clock_ahead_ms = HOUR_MS;
+    pair_run(p, CLOCK_DOUBT_MS + 2000);
+}
+
+PAIR_TEST(2, expiry_room_a_node_that_is_cut_off_follows_a_jump_only_when_it_is_full)
+{
+    struct pair *p = *state;
+    jump_while_cut_off(p);
+    assert_int_equal(store_live_count(replica_of(p, B)->store), SESSIONS * 5 / 2);
+    assert_short_lives_cost_nothing(p, B);
+}
+
 /* Lasts for longer than the absent node may have the keys. */
 static void assert_absence_costs_nothing(struct pair *p, enum eviction_policy policy)
 {

@@ -42,8 +42,8 @@ void clocks_refused(struct mesh *mesh, const struct member *m);
 
 /* Returns the time up to which the sweep may end values: that of the slowest clock among the nodes that agree. A node that
  * gets a tombstone instead of the value would otherwise see the key expire by another node's clock.
- * A jump ahead counts only once a majority agrees with it.
- * needs_room: any jump counts, and the node does not wait for objections to its clock if it has a reason to trust it. */
+ * A jump ahead counts only once a majority agrees with it, or the memory is nearly full.
+ * needs_room: the node does not wait for objections to its clock if it has a reason to trust it. */
 uint64_t clocks_expiry_ms(const struct mesh *mesh, struct moment now, bool needs_room);
 
 /* Compares the clocks at every tick. Returns true if this node's clock was ahead and is right now:

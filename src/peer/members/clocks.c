@@ -9,6 +9,9 @@
 
 #include <inttypes.h>
 
+/* If less than this part of --max-memory is free, the next writes may not fit. */
+#define NEARLY_FULL_PART 16u
+
 void clocks_told(struct mesh *mesh, struct member *m, struct moment now, uint64_t wall_ms,
                  uint64_t stamp)
 {
@@ -159,6 +162,12 @@ static bool is_trusted(const struct mesh *mesh, struct moment now)
     return is_majority(mesh, &o) || (!r->joining && !o.doubted && r->clock.leaps == 0);
 }
 
+static bool is_nearly_full(const struct replica *r)
+{
+    uint64_t limit = r->config.max_memory_bytes;
+    return limit != 0 && eviction_counted_bytes(r) > limit - limit / NEARLY_FULL_PART;
+}
+
 uint64_t clocks_expiry_ms(const struct mesh *mesh, struct moment now, bool needs_room)
 {
     const struct replica *r = mesh->replica;
@@ -166,7 +175,8 @@ uint64_t clocks_expiry_ms(const struct mesh *mesh, struct moment now, bool needs
                           ? now.wall_ms
                           : clock_expiry_ms(&r->clock, now, r->has_peers);
     /* If no peer can object to a jump, no peer may have the values that it would end, either. */
-    uint64_t jumped_ms = r->has_peers && !needs_room ? clock_unconfirmed_ms(&r->clock, now) : 0;
+    uint64_t jumped_ms =
+        r->has_peers && !is_nearly_full(r) ? clock_unconfirmed_ms(&r->clock, now) : 0;
     if (own_ms + jumped_ms > now.wall_ms)
         own_ms = now.wall_ms - jumped_ms;
     uint64_t lag_ms = 0;
