@@ -36,8 +36,7 @@ struct clock {
     struct moment started;
     uint64_t suspect_ms; /* this clock has made no wrong stamp before this time; 0 = unknown */
     int64_t offset_ms; /* wall clock minus monotonic clock, when last checked */
-    int64_t
-        agreed_offset_ms; /* the same when a majority last agreed with this clock, or at the start */
+    int64_t agreed_offset_ms; /* the same at the start, or when a majority last agreed */
     uint64_t steady_mono_ms; /* when the wall clock was last changed, or the node started */
     uint64_t doubt_mono_ms; /* until then, expired records are only hidden */
     uint64_t lead_ms; /* by how much stamps lead the wall clock; 0 = they do not */
