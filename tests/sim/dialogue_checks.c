@@ -105,7 +105,7 @@ static void hear(struct sim *s, struct dialogue *d, struct bytes text)
     uint64_t read = number_after(text, "");
     uint32_t number = (uint32_t)read;
     if (read >= all->message_count || d->subscribed_beat == 0 ||
-        (all->messages[number].known_beat != 0 &&
+        (all->messages[number].known_beat != 0 && !all->messages[number].reaches_old_node &&
          all->messages[number].known_beat < d->subscribe_beat)) {
         sim_fail(s, 52, "dialogue %u gets message %u, which is not for it", d->number, number);
         return;

@@ -263,8 +263,8 @@ static void ask_publish(struct sim *s, struct dialogue *d)
     }
     say(s, d, "PUBLISH talk %u", all->message_count);
     await(s, d, AWAITS_PUBLISH, all->message_count);
-    all->messages[all->message_count++] =
-        (struct published){.publisher = d->number, .sent_beat = all->beat};
+    all->messages[all->message_count++] = (struct published){
+        .publisher = d->number, .sent_beat = all->beat, .reaches_old_node = leader_has_old_node(s)};
 }
 
 static void ask_subscribe(struct sim *s, struct dialogue *d)

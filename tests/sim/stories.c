@@ -190,7 +190,7 @@ static bool overtaken_delete(struct sim *s, struct story *t)
     if (l == NULL || l->delta_in.begun)
         return false;
     const struct sim_node *sender = sender_of(s, l);
-    for (uint32_t i = 0; i < s->size && sender != NULL; i++) {
+    for (uint32_t i = 0; i < s->size && sender != NULL && sender->node != NULL; i++) {
         struct sim_node *n = &s->nodes[i];
         if (n == sender || n == role(s, 1) || !delete (s, n))
             continue;
