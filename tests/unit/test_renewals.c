@@ -257,7 +257,9 @@ PAIR_TEST(3, renewals_a_clock_that_was_ahead_during_a_cut_ends_nothing)
     each(p, A, "SETEX t%u 1000 v", "OK");
     pair_run(p, 1000);
     cut_off(p, C);
+    pair_run(p, AWAY_MS);
     p->nodes[C].clock_ahead_ms = HOUR_MS;
+    replica_of(p, C)->clock.agreed_offset_ms += HOUR_MS; /* as after a start with this clock */
     pair_run(p, AWAY_MS);
     assert_int_equal(store_live_count(replica_of(p, C)->store), 0);
     p->nodes[C].clock_ahead_ms = 0;
