@@ -163,8 +163,8 @@ struct user_change {
     uint32_t request; /* its number. A deposed leader can run it, too, but never commits it. */
     uint64_t origin, stamp;
     bool is_committed; /* a node's vector has covered it */
-    bool
-        lacks_root; /* its client got an error, and it counts only once a leader has written the table again */
+    /* Its client got an error. It counts only once a leader has written the table again. */
+    bool lacks_root;
 };
 
 struct login {
