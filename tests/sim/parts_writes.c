@@ -332,6 +332,16 @@ struct shown part_writes_shown(const struct sim *s, const struct sim_node *n, ui
 
 /* --- what a node writes -------------------------------------------------------------------- */
 
+/* The writer of a new key repeats another node's delete of the expiry. The key may have been deleted since. */
+static bool repeats_clearing(const struct sim *s, const struct part_write *w)
+{
+    for (const struct part_write *x = s->parts->list; x < s->parts->list + s->parts->count; x++) {
+        if (x->identity == w->identity && x->tombstone && x->since == w->since)
+            return w->kind == RECORD_EXPIRY && w->tombstone;
+    }
+    return false;
+}
+
 /* A write wins against all that its node has, and ends with the key if that will expire. But the tombstone of an
  * orphan deletes only that life of the part. A later life can follow in the frame that has made it an orphan. */
 void part_writes_check_new(struct sim *s, const struct sim_node *n, const struct part_write *w,
@@ -352,7 +362,7 @@ void part_writes_check_new(struct sim *s, const struct sim_node *n, const struct
             sim_fail(s, 23, "%s has replaced a part of %s, and its increments stay", n->name,
                      parts_name(w->key));
         bool is_later_life = !of_client && w->tombstone && w->since % 2 != 0 && x->since > w->since;
-        if (!ends && (x->identity != w->identity || is_later_life))
+        if (ends ? repeats_clearing(s, w) : x->identity != w->identity || is_later_life)
             continue;
         if (w->kind == RECORD_KEY || !ends ? part_writes_compare(w, x) <= 0 : w->since < x->since)
             sim_fail(s, 22, "%s wrote to %s what loses against an older write that it had", n->name,
