@@ -45,6 +45,11 @@ static uint64_t corrected(const struct past *p, uint64_t stamp, uint64_t positio
     return stamp;
 }
 
+static uint64_t corrected_wall_ms(const struct past *p)
+{
+    return stamp_wall_ms(corrected(p, stamp_of_wall(p->wall_ms), UINT64_MAX));
+}
+
 /* seen: of the owed state before it. */
 static void correct(const struct trial *t, struct past *p, uint64_t seen)
 {
@@ -219,7 +224,7 @@ static bool is_in_range(const struct trial *t, uint64_t wanted_ms)
     /* From the reported time up to the wanted one, the node may only have been empty, or catching up. */
     size_t least = least_state(t, wanted_ms, NULL), next = next_state(t, least);
     return least > 0 && t->pasts[least].written != 0 &&
-           (next == t->count || t->pasts[next].wall_ms > t->files->oldest_ms);
+           (next == t->count || corrected_wall_ms(&t->pasts[next]) > t->files->oldest_ms);
 }
 
 /* For --verbose. */
