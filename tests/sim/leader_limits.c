@@ -94,14 +94,44 @@ uint32_t limits_copies(const struct sim *s)
     return copies;
 }
 
+/* A member that is down may have it. Its start asks again. */
+static bool may_have_copy(const struct sim *s, const struct record *rec)
+{
+    for (const struct sim_node *n = s->nodes; n < s->nodes + s->size; n++) {
+        if (leader_is_member(s, n) &&
+            (n->node == NULL || vector_covers(&n->node->replica.vector, rec->origin, rec->stamp)))
+            return true;
+    }
+    return false;
+}
+
+/* True if a catch-up has brought a record of a request that no log has, and the last copy of the request is gone. */
+static bool has_fragment(const struct sim *s, const struct sim_node *n)
+{
+    struct store_cursor c;
+    struct record rec;
+    uint32_t work = 0;
+    bool has = false;
+    store_pass_begin(&c, n->node->replica.store, STORE_RECORDS, 0, STORE_PARTITIONS);
+    while (!has && store_pass_next(&c, &work, UINT32_MAX, &rec)) {
+        bool is_of_request = rec.database == 1 || bytes_equal(rec.key, bytes_text(LAST_KEY));
+        has = is_of_request && !oplog_is_term(rec.origin) && !may_have_copy(s, &rec);
+    }
+    store_cursor_close(&c);
+    return has;
+}
+
 /* Call it only after a loss. A fault of the nodes can leave the voters without a copy, too. */
 static void look_for_copy(struct sim *s)
 {
-    for (uint32_t i = 0; i < s->size; i++) {
-        if (s->nodes[i].node != NULL)
-            note_copy(s, &s->nodes[i]);
+    bool is_torn = false;
+    for (const struct sim_node *n = s->nodes; n < s->nodes + s->size; n++) {
+        if (n->node == NULL)
+            continue;
+        note_copy(s, n);
+        is_torn = is_torn || (leader_is_member(s, n) && has_fragment(s, n));
     }
-    if (limits_copies(s) == 0)
+    if (is_torn || limits_copies(s) == 0)
         excuse(s, EXCUSE_NO_COPY);
 }
 
