@@ -22,6 +22,8 @@ struct sim_carrier {
     struct sim_node *node; /* NULL = the slot is free */
     struct session session;
     bool has_session; /* the node has not closed it */
+    size_t
+        unsent; /* waits for room in the node's socket. The session also counts replies that it holds back */
     struct lane up, down;
 };
 
@@ -140,14 +142,15 @@ bool gateways_reply(struct sim *s, struct sim_node *n, struct session *session)
         struct sim_carrier *c = &g->carriers[i % CARRIERS_MAX];
         if (&c->session != session)
             continue;
-        if (session->unsent == 0) {
+        if (c->unsent == 0) {
             struct buffer *out = node_reply(n->node, session, sim_now(s, n));
             bool sends = buffer_size(out) > 0 && !session->failed;
             if (sends && buffer_size(&c->down.bytes) + buffer_size(out) > CARRIER_SOCKET_BYTES)
-                session->unsent = buffer_size(out);
+                c->unsent = buffer_size(out);
+            session->unsent += c->unsent;
             if (sends)
                 put(s, g, &c->down, out);
-            if (sends && session->unsent == 0)
+            if (sends && c->unsent == 0)
                 session_ask_turn(session);
         }
         if (session_finished(session))
@@ -164,7 +167,7 @@ static uint64_t due_at_node(const struct sim *s, uint32_t index, const struct si
         return MOMENT_NEVER;
     if (c->core == NULL && buffer_size(&c->up.bytes) == 0)
         return s->now_ms;
-    if (c->session.unsent > 0 && buffer_size(&c->down.bytes) == 0)
+    if (c->unsent > 0 && buffer_size(&c->down.bytes) == 0)
         return s->now_ms;
     if (buffer_size(&c->up.bytes) > 0 && (c->core == NULL || session_wants_input(&c->session)))
         return c->up.due_ms;
@@ -175,8 +178,9 @@ static void act_at_node(struct sim *s, struct sim_gateway *g, struct sim_carrier
 {
     struct sim_node *n = c->node;
     s->allocator.fail_one_in = n->failing_until_ms > s->now_ms ? 50 : 0;
-    if (c->session.unsent > 0 && buffer_size(&c->down.bytes) == 0) {
-        c->session.unsent = 0;
+    if (c->unsent > 0 && buffer_size(&c->down.bytes) == 0) {
+        c->session.unsent -= c->unsent;
+        c->unsent = 0;
         session_wake(&c->session);
     } else if (buffer_size(&c->up.bytes) > 0 && session_wants_input(&c->session)) {
         struct bytes segment = next_segment(s, g, &c->up);

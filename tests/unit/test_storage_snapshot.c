@@ -396,6 +396,21 @@ TEST(storage_snapshot_shows_that_damage_during_its_walk_is_no_torn_tail)
     stored_close(&t);
 }
 
+TEST(storage_snapshot_begins_no_history_if_the_journal_of_its_walk_is_lost)
+{
+    struct stored t;
+    crash_after_a_walk_with_a_write(&t);
+    memory_file_cut(stored_file(&t, "journal", 2), SEGMENT_HEADER_BYTES);
+    t.config.history_ms = 60000;
+    assert_int_equal(stored_start(&t), 0);
+    stored_pass(&t, 1000);
+    stored_settle(&t);
+    assert_int_not_equal(t.disk.link_count, 0);
+    for (uint32_t i = 0; i < t.disk.link_count; i++)
+        assert_null(strstr(t.disk.links[i].name, "base-0000000000000002"));
+    stored_close(&t);
+}
+
 TEST(storage_snapshot_is_written_again_if_the_journal_of_its_walk_is_lost)
 {
     struct stored t;
