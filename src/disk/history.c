@@ -311,7 +311,7 @@ void storage_history_resume(struct storage *s, struct moment now)
     if (s->lost.stage != STORAGE_WHOLE)
         return;
     h->ended_ms = now.wall_ms;
-    if (s->recovery.pass == RECOVERY_SALVAGE || storage_lacks_walked(s))
+    if (s->recovery.pass == RECOVERY_SALVAGE || s->recovery.lacks_walked)
         return;
     history_note_snapshot(s, s->current.start, now);
     if (s->config.history_ms == 0)

@@ -22,6 +22,9 @@
 /* Approximate keys that a step of RECOVERY_DROP looks at. */
 #define DROP_STEP_KEYS 2000u
 
+/* After a lost walk, the journal goes on so far behind the walk's end. No entry is so short, and a salvage leaves a gap of 1. */
+#define LOST_WALK_GAP_BYTES 2u
+
 void storage_recover_init(struct storage *s)
 {
     struct recovery *r = &s->recovery;
@@ -104,6 +107,19 @@ static void recovery_note_flush_before(struct storage *s, struct storage_file *f
     f->follows_flush = s->flushed_number != 0 && s->flushed_number + 1 == f->number;
 }
 
+/* True if a journal that ends here lacks a part of the snapshot's walk. A segment with only its header may be missing. */
+static bool ends_before_walk(const struct recovery *r, uint64_t position)
+{
+    return position + SEGMENT_HEADER_BYTES < r->synced;
+}
+
+/* The gap tells each later start of the loss, until a new snapshot has replaced this one. Returns the position after it. */
+static uint64_t skip_lost_walk(struct recovery *r)
+{
+    r->lacks_walked = true;
+    return r->synced + LOST_WALK_GAP_BYTES;
+}
+
 static int take_header(struct storage *s, const struct storage_file *f)
 {
     struct recovery *r = &s->recovery;
@@ -132,6 +148,9 @@ static int take_header(struct storage *s, const struct storage_file *f)
         suspect(s, "a damaged header");
         return 1;
     }
+    if (journal && r->pass == RECOVERY_LOAD && ends_before_walk(r, r->expected) &&
+        r->header.position == r->synced + LOST_WALK_GAP_BYTES)
+        r->expected = skip_lost_walk(r);
     if (journal && r->pass == RECOVERY_LOAD && r->header.position != r->expected) {
         suspect(s, "the segment before it is missing, or ends too early");
         return 1;
@@ -296,7 +315,7 @@ static int restore_node(struct storage *s)
     return replica->refilling ? await_repair(s) : 0;
 }
 
-/* A new snapshot replaces this one, whose end would let a later torn tail look like damage. */
+/* No rewind could use this snapshot, so a new one replaces it. */
 static void tell_lost_walk(struct storage *s)
 {
     s->snapshot.wanted = true;
@@ -328,6 +347,8 @@ static int go_on_writing(struct storage *s)
         position = r->damaged_position;
     else if (!trusted) /* leaves a gap: the history may have a file that this run has not loaded */
         position = r->position_max + 1;
+    if (trusted && ends_before_walk(r, position))
+        position = skip_lost_walk(r);
     if (trusted && (vector_copy(&s->marked, &r->vector) != 0 ||
                     vector_copy(&s->marked_dropped, &r->dropped) != 0))
         return recovery_out_of_memory(s);
@@ -335,7 +356,7 @@ static int go_on_writing(struct storage *s)
     s->snapshot.number = trusted && newest != NULL ? newest->number : 0;
     s->current = (struct storage_segment){.number = number, .start = position};
     s->synced = position;
-    if (trusted && storage_lacks_walked(s))
+    if (trusted && r->lacks_walked)
         tell_lost_walk(s);
     s->flushes = store_deleting_flushes(s->replica->store);
     r->stage = RECOVERY_SEGMENT;

@@ -35,13 +35,6 @@ bool recovery_is_unfinished(const char *name);
 /* Notes that a peer which has heard of this origin can repair the damage. Returns 0 or -ENOMEM. */
 int recovery_note_witness(struct recovery *r, uint64_t origin);
 
-/* During a start: true if the journal ends before the snapshot's walk did, as after a loss of files. The snapshot then has
- * writes that no segment has. A segment with only its header may be missing. */
-static inline bool storage_lacks_walked(const struct storage *s)
-{
-    return s->current.start + SEGMENT_HEADER_BYTES < s->recovery.synced;
-}
-
 /* journal.c */
 /* Returns the position after the last byte written. */
 uint64_t storage_end_of(const struct storage_segment *segment);

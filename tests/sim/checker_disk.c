@@ -169,19 +169,10 @@ static void check_promises(struct sim *s, const struct sim_node *n, uint32_t key
     }
 }
 
-/* A snapshot whose journal is lost makes a later torn tail look like damage, until the next snapshot replaces it. */
-static bool has_harmed_snapshot(const struct sim_node *n, const struct node_view *v)
-{
-    char name[DISK_NAME_BYTES];
-    storage_file_name(STORAGE_SNAPSHOT, v->harmed_snapshot, name);
-    return v->harmed_snapshot != 0 && memory_disk_find(&n->disk.memory, name) != NULL;
-}
-
 void checker_recovered(struct sim *s, const struct sim_node *n)
 {
     struct node_view *v = view_of(s, n);
     v->refilling = n->node->replica.refilling;
-    v->disk_void = v->disk_void || (v->refilling && has_harmed_snapshot(n, v));
     v->returned = v->disk_void;
     if (!n->keeps_disk)
         return;
@@ -194,8 +185,6 @@ void checker_recovered(struct sim *s, const struct sim_node *n)
         check_promises(s, n, k);
     for (uint32_t k = 0; k < s->plan.keys; k++)
         checker_except_returned(s, n, k);
-    if (v->disk_void && n->disk.storage->synced < n->disk.storage->recovery.synced)
-        v->harmed_snapshot = n->disk.storage->snapshot.number;
     /* Damage stays until a snapshot has taken its place. */
     v->disk_void = v->disk_void && n->node->replica.refilling;
     v->power_cut = false;

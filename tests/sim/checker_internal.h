@@ -55,8 +55,6 @@ struct node_view {
     uint64_t resumed_ms; /* … and when it had one again after a while without */
     bool power_cut; /* since then */
     bool disk_void; /* the disk owes nothing of what was before */
-    uint64_t
-        harmed_snapshot; /* the last one that a start has found without its journal; 0 = none */
     bool returned; /* this run began from such a disk */
     bool refilling; /* at the last look */
     bool joining; /* likewise */

@@ -411,6 +411,24 @@ TEST(storage_snapshot_begins_no_history_if_the_journal_of_its_walk_is_lost)
     stored_close(&t);
 }
 
+TEST(storage_snapshot_is_written_again_if_a_crash_follows_the_loss_of_its_journal)
+{
+    struct stored t;
+    crash_after_a_walk_with_a_write(&t);
+    memory_file_cut(stored_file(&t, "journal", 2), SEGMENT_HEADER_BYTES);
+    assert_int_equal(stored_start(&t), 0);
+    t.storage->snapshot.wanted = false; /* as if it took long */
+    write_some(&t, 3);
+    stored_settle(&t);
+    stored_crash(&t, MEMORY_KILL);
+    t.runs++;
+    assert_int_equal(stored_start(&t), 0);
+    stored_settle(&t);
+    assert_false(t.node->replica.refilling);
+    assert_int_equal(t.storage->snapshots, 1);
+    stored_close(&t);
+}
+
 TEST(storage_snapshot_is_written_again_if_the_journal_of_its_walk_is_lost)
 {
     struct stored t;

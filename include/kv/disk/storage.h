@@ -147,6 +147,7 @@ struct recovery {
     struct buffer in;
     uint64_t expected; /* position at which the next segment must begin */
     uint64_t synced; /* greatest synced position according to all marks */
+    bool lacks_walked; /* files are lost, so the snapshot has writes that no segment has */
     uint64_t position_max; /* no file contains a greater position */
     struct vector vector, dropped; /* from the marks before any damage */
     struct vector scratch_vector, scratch_dropped;
