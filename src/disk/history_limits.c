@@ -87,6 +87,15 @@ static uint64_t history_corrected_ms(const struct storage *s, uint64_t stamp_ms)
     return stamp_wall_ms(stamp_shifted(&due, stamp_of_wall(stamp_ms)));
 }
 
+/* Without a chain, files can be missing between the last one and the data directory. A start on a full disk has noted no snapshot. */
+static bool history_ends_early(const struct storage *s)
+{
+    const struct history_state *h = s->history.state;
+    const struct history_file *last = history_last_file(h);
+    uint64_t first_live = s->current.file != NULL ? h->snapshot.name.number : s->snapshot.number;
+    return h->chain == 0 && last != NULL && last->name.number + !last->name.is_base < first_live;
+}
+
 /* Only the spans after the last gap count. Without a span, a rewind has the files of the data directory. */
 void history_note_oldest(struct storage *s)
 {
@@ -102,10 +111,10 @@ void history_note_oldest(struct storage *s)
         }
         has_span = has_span && !files[i].is_before_gap;
     }
-    s->history.oldest_ms = s->config.history_ms == 0    ? 0
-                           : !has_span && h->chain != 0 ? h->snapshot.stamp_ms
-                                                        : oldest_ms;
-    s->history.oldest_ms = history_corrected_ms(s, s->history.oldest_ms);
+    if ((!has_span && h->chain != 0) || (oldest_ms != 0 && history_ends_early(s)))
+        oldest_ms = h->snapshot.stamp_ms != 0 ? h->snapshot.stamp_ms
+                                              : history_stamp_ms(s, s->recovery.begun);
+    s->history.oldest_ms = s->config.history_ms == 0 ? 0 : history_corrected_ms(s, oldest_ms);
 }
 
 /* --- space --------------------------------------------------------------------------------- */
