@@ -32,7 +32,7 @@ static bool is_refusable(const char *text)
 
 static void note_sent(const struct sim *s, struct dialogue *d, const char *text)
 {
-    d->sent.first_ms = d->sent.first_ms != 0 ? d->sent.first_ms : s->now_ms;
+    d->sent.first_ms = d->sent.first_ms != 0 ? d->sent.first_ms : stamp_greater(s->now_ms, 1);
     d->sent.is_refusable = is_refusable(text) || (s->leader->upgrades_6 &&
                                                   strncmp(text, "PUBLISH", strlen("PUBLISH")) == 0);
     d->sent.names_diary = strstr(text, "diary") != NULL;
@@ -59,7 +59,7 @@ static struct awaited_reply awaited_now(struct sim *s, struct dialogue *d, enum 
     for (uint32_t i = 0; i < DIARIES; i++)
         a.written[i] = buffer_size(&d->diaries[i].text);
     a.sent = d->sent;
-    a.sent.first_ms = a.sent.first_ms != 0 ? a.sent.first_ms : s->now_ms;
+    a.sent.first_ms = a.sent.first_ms != 0 ? a.sent.first_ms : stamp_greater(s->now_ms, 1);
     d->sent.first_ms = 0;
     d->sent.has_unseen_write = false;
     return a;
