@@ -343,7 +343,7 @@ static bool repeats_clearing(const struct sim *s, const struct part_write *w)
 }
 
 /* A write wins against all that its node has, and ends with the key if that will expire. But the tombstone of an
- * orphan deletes only that life of the part. A later life can follow in the frame that has made it an orphan. */
+ * orphan deletes only that life of the part. A later life, or a later DEL, can follow in the frame that has made it an orphan. */
 void part_writes_check_new(struct sim *s, const struct sim_node *n, const struct part_write *w,
                            bool of_client)
 {
@@ -362,7 +362,7 @@ void part_writes_check_new(struct sim *s, const struct sim_node *n, const struct
             sim_fail(s, 23, "%s has replaced a part of %s, and its increments stay", n->name,
                      parts_name(w->key));
         bool is_later_life = !of_client && w->tombstone && w->since % 2 != 0 && x->since > w->since;
-        if (ends ? repeats_clearing(s, w) : x->identity != w->identity || is_later_life)
+        if (is_later_life || (ends ? repeats_clearing(s, w) : x->identity != w->identity))
             continue;
         if (w->kind == RECORD_KEY || !ends ? part_writes_compare(w, x) <= 0 : w->since < x->since)
             sim_fail(s, 22, "%s wrote to %s what loses against an older write that it had", n->name,
