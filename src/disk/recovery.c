@@ -107,12 +107,6 @@ static void recovery_note_flush_before(struct storage *s, struct storage_file *f
     f->follows_flush = s->flushed_number != 0 && s->flushed_number + 1 == f->number;
 }
 
-/* True if a journal that ends here lacks a part of the snapshot's walk. A segment with only its header may be missing. */
-static bool ends_before_walk(const struct recovery *r, uint64_t position)
-{
-    return position + SEGMENT_HEADER_BYTES < r->synced;
-}
-
 /* The gap tells each later start of the loss, until a new snapshot has replaced this one. Returns the position after it. */
 static uint64_t skip_lost_walk(struct recovery *r)
 {
@@ -148,7 +142,7 @@ static int take_header(struct storage *s, const struct storage_file *f)
         suspect(s, "a damaged header");
         return 1;
     }
-    if (journal && r->pass == RECOVERY_LOAD && ends_before_walk(r, r->expected) &&
+    if (journal && r->pass == RECOVERY_LOAD && recovery_ends_before_walk(r, r->expected) &&
         r->header.position == r->synced + LOST_WALK_GAP_BYTES)
         r->expected = skip_lost_walk(r);
     if (journal && r->pass == RECOVERY_LOAD && r->header.position != r->expected) {
@@ -347,7 +341,7 @@ static int go_on_writing(struct storage *s)
         position = r->damaged_position;
     else if (!trusted) /* leaves a gap: the history may have a file that this run has not loaded */
         position = r->position_max + 1;
-    if (trusted && ends_before_walk(r, position))
+    if (trusted && recovery_ends_before_walk(r, position))
         position = skip_lost_walk(r);
     if (trusted && (vector_copy(&s->marked, &r->vector) != 0 ||
                     vector_copy(&s->marked_dropped, &r->dropped) != 0))

@@ -363,6 +363,12 @@ bool storage_made_room(struct storage *s, int error);
  * result is in s->recovery. */
 int storage_recover(struct storage *s, struct moment now);
 
+/* True if a journal that ends here lacks a part of the snapshot's walk. A segment with only its header may be missing. */
+static inline bool recovery_ends_before_walk(const struct recovery *r, uint64_t position)
+{
+    return position + SEGMENT_HEADER_BYTES < r->synced;
+}
+
 /* Returns the progress, 0 to 100. */
 unsigned storage_recover_percent(const struct storage *s);
 

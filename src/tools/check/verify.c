@@ -39,6 +39,12 @@ static int print_damage(const struct storage *s)
 {
     const struct recovery *r = &s->recovery;
     const struct storage_file *files = (const void *)buffer_bytes(&s->files).data;
+    if (!r->damaged && (r->lacks_walked || recovery_ends_before_walk(r, r->expected))) {
+        puts("damage     the journal ends too early for the snapshot, so files are missing");
+        puts("           a start serves the rest; the last writes can only come from peers, and a "
+             "transaction can be incomplete");
+        return VERIFY_DAMAGED;
+    }
     if (!r->damaged) {
         puts("damage     none");
         return VERIFY_CLEAN;

@@ -64,6 +64,10 @@ void account_of_early_end(const struct search *s, const struct shard_search *sha
                  "further lack its writes",
                  early_s, account_name(c, path),
                  when_text(search_wanted_ms(s, shard) - shard->early_ms, text));
+    else if (!c->rewind.ends_broken)
+        tool_say("warning    this ends %.3f s early: the files of %s go on until %s, but have no "
+                 "exact state. --inexact takes their last state",
+                 early_s, account_name(c, path), when_text(c->rewind.ended_ms, text));
     else if (shard->early_ms > 0)
         tool_say("warning    this ends %.3f s early: the files of %s go on until %s, but one is "
                  "missing or damaged",

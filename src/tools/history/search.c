@@ -320,7 +320,8 @@ static void search_find_early_end(const struct search *s, struct shard_search *s
     shard_for_each_chain (c, shard) {
         const struct rewind *r = &c->rewind;
         bool has_later_writes = !best->chain->is_running && r->written > best->cut.written;
-        if (!r->ends_broken || (c != best->chain && !has_later_writes))
+        bool is_passed_over = r->has_inexact && !r->at.found && best->chain->directory[0] == 0;
+        if (!(r->ends_broken || is_passed_over) || (c != best->chain && !has_later_writes))
             continue;
         uint64_t early_ms = r->ended_ms > end_ms ? r->ended_ms - end_ms : 0;
         if (shard->broken == NULL || early_ms > shard->early_ms) {
