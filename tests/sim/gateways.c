@@ -22,8 +22,8 @@ struct sim_carrier {
     struct sim_node *node; /* NULL = the slot is free */
     struct session session;
     bool has_session; /* the node has not closed it */
-    size_t
-        unsent; /* waits for room in the node's socket. The session also counts replies that it holds back */
+    /* Waits for room in the node's socket. The session also counts replies that it holds back. */
+    size_t unsent;
     struct lane up, down;
 };
 

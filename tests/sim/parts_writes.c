@@ -332,12 +332,16 @@ struct shown part_writes_shown(const struct sim *s, const struct sim_node *n, ui
 
 /* --- what a node writes -------------------------------------------------------------------- */
 
-/* The writer of a new key repeats another node's delete of the expiry. The key may have been deleted since. */
-static bool repeats_clearing(const struct sim *s, const struct part_write *w)
+/* The writer of a new key repeats another node's delete of the expiry, or of the expired life. The key may have been deleted
+ * since. A node can have the older tombstone of the key only if the later one was dropped. */
+static bool repeats_clearing(const struct sim *s, const struct sim_node *n,
+                             const struct part_write *w, const struct part_write *later)
 {
+    bool is_dropped = vector_covers(&n->node->replica.dropped, later->origin, later->stamp);
     for (const struct part_write *x = s->parts->list; x < s->parts->list + s->parts->count; x++) {
         if (x->identity == w->identity && x->tombstone && x->since == w->since)
-            return w->kind == RECORD_EXPIRY && w->tombstone;
+            return w->tombstone &&
+                   (w->kind == RECORD_EXPIRY || (w->kind == RECORD_KEY && is_dropped));
     }
     return false;
 }
@@ -362,7 +366,7 @@ void part_writes_check_new(struct sim *s, const struct sim_node *n, const struct
             sim_fail(s, 23, "%s has replaced a part of %s, and its increments stay", n->name,
                      parts_name(w->key));
         bool is_later_life = !of_client && w->tombstone && w->since % 2 != 0 && x->since > w->since;
-        if (is_later_life || (ends ? repeats_clearing(s, w) : x->identity != w->identity))
+        if (is_later_life || (ends ? repeats_clearing(s, n, w, x) : x->identity != w->identity))
             continue;
         if (w->kind == RECORD_KEY || !ends ? part_writes_compare(w, x) <= 0 : w->since < x->since)
             sim_fail(s, 22, "%s wrote to %s what loses against an older write that it had", n->name,
