@@ -349,9 +349,11 @@ static void sweep(struct node *n, struct moment now)
     if (has_begun ? !replica_take_store(r)
                   : !replica_borrow_store(r, now.mono_ms, &n->sweep_refused_mono_ms))
         return;
+    uint64_t records = r->outbox.records;
     bool more = expiry_sweep(&n->mesh, now);
     more = expiry_free_fields(&n->mesh, now) || more;
     more = tombstone_gc(&n->mesh, now) || more;
+    r->outbox.swept_records += r->outbox.records - records;
     more = node_free_some(n) || more;
     more = evict_some(&n->clients, now, NULL, 0) || more;
     if (more)

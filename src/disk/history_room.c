@@ -25,5 +25,6 @@ bool storage_history_yields(struct storage *s, int error)
     if (error == 0 || h == NULL)
         return false;
     bool votes = s->replica->log.now.promised != 0 && storage_members_has_any(s);
-    return (s->outbox->records > 0 || h->has_refused_write || votes) && storage_made_room(s, error);
+    return (outbox_has_writes(s->outbox) || h->has_refused_write || votes) &&
+           storage_made_room(s, error);
 }

@@ -243,7 +243,7 @@ static void batch_written(struct storage *s, const struct changes *c, struct mom
     else if (s->synced >= s->records_end)
         s->records_end = 0;
     s->records += s->outbox->records;
-    s->outbox->records = s->outbox->patient_records = 0;
+    s->outbox->records = s->outbox->patient_records = s->outbox->swept_records = 0;
     if (s->lost.stage == STORAGE_WHOLE) /* a start needs the files before this one, too */
         s->replica->log.written = s->replica->log.now;
     if (buffer_size(&s->outbox->batch) == 0 && s->outbox->batch.capacity > BATCH_BYTES_KEPT)

@@ -188,11 +188,11 @@ static bool has_room_without_history(const struct sim_node *n)
     return memory_disk_used(d) - memory_disk_history_bytes(d) < d->dials.capacity_bytes;
 }
 
-/* A mark without records may leave the files before a flush where they are. */
+/* A batch without writes of clients or peers may leave the files before a flush where they are. */
 static void note_room(struct sim_node *n, bool is_journal_full)
 {
     const struct storage *storage = n->disk.storage;
-    bool may_spare = storage->outbox->records == 0 &&
+    bool may_spare = !outbox_has_writes(storage->outbox) &&
                      (n->history.flushed_ms != 0 || storage->history.pinned_bytes != 0);
     n->history.lacked_room |= is_journal_full;
     n->history.is_crowded_out = is_journal_full && !may_spare && has_room_without_history(n);

@@ -637,6 +637,28 @@ TEST(storage_history_gives_up_a_flush_only_for_a_write_that_finds_the_disk_full)
     stored_close(&t);
 }
 
+TEST(storage_history_gives_up_no_flush_for_a_key_that_expires_on_a_full_disk)
+{
+    struct stored t;
+    open_with_limit(&t);
+    put_keys(&t, FLUSHED_KEYS);
+    flush_database(&t, 0);
+    overwrite_for(&t, 2 * MINUTE_MS);
+    struct record session = {.key = bytes_text("session"), .expires_ms = t.now.wall_ms + 5000};
+    assert_int_equal(replica_write(&t.node->replica, t.now, &session), 0);
+    live_for(&t, 1000);
+    stored_crash(&t, MEMORY_KILL);
+    t.disk.dials.capacity_bytes = 1;
+    assert_int_equal(stored_start(&t), 0);
+    for (int second = 0; second < 60; second++) {
+        node_tick(t.node, t.now);
+        live_for(&t, 1000);
+    }
+    assert_int_not_equal(t.node->replica.outbox.records, 0); /* the drop of the key */
+    assert_int_equal(keys_before_flush(&t, 0), FLUSHED_KEYS);
+    stored_close(&t);
+}
+
 /* Overwrites the key each second. */
 static void write_without_links(struct stored *t, const char *key, size_t size, unsigned seconds)
 {

@@ -30,6 +30,8 @@ struct outbox {
     size_t held_bytes; /* room in it that outbox_reserve() leaves free */
     uint64_t records; /* number of records in the batch, without the withheld ones */
     uint64_t patient_records; /* those of them that can wait for the next tick */
+    uint64_t
+        swept_records; /* those of them that only free memory; no client or peer waits for them */
     uint64_t withheld_records, withheld_bytes; /* at the end of the batch: not to be written yet */
     struct vector appended; /* per origin, the greatest stamp ever appended */
     uint64_t unlisted_stamp; /* greatest stamp on the disk that `appended` does not list */
@@ -80,6 +82,12 @@ static inline bool outbox_is_full(const struct outbox *o)
 static inline bool outbox_is_urgent(const struct outbox *o)
 {
     return o->records > o->patient_records;
+}
+
+/* True if the batch has more than the node's own cleanup. */
+static inline bool outbox_has_writes(const struct outbox *o)
+{
+    return o->records > o->swept_records;
 }
 
 /* Keeps the last records from the journal, instead of those that were withheld so far. */
