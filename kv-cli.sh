@@ -896,7 +896,7 @@ status_row() { # NODE: its row, fields parted by tabs; then a line for each prob
         fi
         printf '%s\t' "$1" "${ADDR[$1]}" "${INFO[state]}" "${INFO[keys]}" \
             "${INFO[peers_linked]}/${INFO[peers_expected]}" "${INFO[lag_ms]} ms" \
-            "${INFO[version]}" "${INFO[digest]:--}" "${INFO[ignored_settings]:--}"
+            "${INFO[version]}" "${INFO[shard]-}/${INFO[digest]-}" "${INFO[ignored_settings]:--}"
         echo "$leader"
         [[ ${INFO[state]}:$leader != up:*'(no leader)' ]] ||
             ((INFO[leader_nodes_reached] < INFO[leader_nodes_needed])) || : >"$WORK/election"
@@ -941,7 +941,7 @@ write_status_rows() {
 
 print_status() { # a table of SELECTED; false if one of them is not up
     local node colour state loose=0 ignoring=0 fields width=10 leader='' led=0 unled=0
-    local -A digests=() counts=([up]=0)
+    local -A digests=() shards=() counts=([up]=0)
     local -a reasons=()
     write_status_rows
     for node in "${SELECTED[@]}"; do
@@ -960,7 +960,7 @@ print_status() { # a table of SELECTED; false if one of them is not up
             colour=$YELLOW
             [[ $state != down ]] || colour=$RED
         else
-            digests[${fields[7]}]=1
+            digests[${fields[7]}]=1 shards[${fields[7]%/*}/]=1
             [[ ${fields[4]%/*} == "${fields[4]#*/}" ]] || { colour=$YELLOW && ((loose += 1)); }
             case ${fields[9]} in
                 *'(no leader)') colour=$YELLOW && ((unled += 1)) ;;
@@ -978,7 +978,7 @@ print_status() { # a table of SELECTED; false if one of them is not up
     done
     ((loose == 0)) || printf ', %s not linked to all peers' "$loose"
     ((ignoring == 0)) || printf ', %s with a setting that has no effect' "$ignoring"
-    ((${#digests[@]} < 2)) || printf ', data not equal yet'
+    ((${#digests[@]} == ${#shards[@]})) || printf ', data not equal yet'
     ((unled == 0 || led > 0)) || printf ', no leader'
     ((unled == 0 || led == 0)) || printf ', %s without a leader' "$unled"
     [[ ${counts[down]-} != "${#SELECTED[@]}" ]] ||

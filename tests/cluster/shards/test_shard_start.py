@@ -182,3 +182,12 @@ def test_an_upgraded_shard_serves_on_and_stores_the_map_after_the_last_node(kv, 
     upgrade(b2)
     shards.wait_stored()
     assert ask(a, "GET", OF_A) == b"$1\r\n3\r\n"
+
+
+def test_status_compares_data_only_within_a_shard(kv):
+    a, b = Shards(kv, HALVES).nodes
+    assert ask(a, "SET", OF_A, 1) == OK
+    assert cli(a, b)("status").stdout.endswith(b"2 of 2 up\n")
+    strangers = kv.node(), kv.node()
+    assert strangers[0].cmd("SET", OF_A, "1") == "OK"
+    assert cli(*strangers)("status").stdout.endswith(b"2 of 2 up, data not equal yet\n")
