@@ -171,7 +171,8 @@ static void crash_on_signal(int number, siginfo_t *info, void *context)
     else
         snprintf(cause, sizeof cause, "SIG%s", name);
     crash_report(number, cause, __builtin_return_address(0));
-    if (!is_fault || getpid() != 1)
+    bool repeats = is_fault && number != SIGTRAP && number != SIGSYS;
+    if (!repeats || getpid() != 1)
         crash_end(number);
     signal(number, SIG_DFL); /* the instruction fails again, which ends even process 1 */
 }
@@ -215,7 +216,7 @@ static int crash_read_build_id(struct dl_phdr_info *file, size_t size, void *con
 
 void crash_install(void)
 {
-    static const int FATAL[] = {SIGSEGV, SIGBUS, SIGILL, SIGFPE, SIGABRT};
+    static const int FATAL[] = {SIGSEGV, SIGBUS, SIGILL, SIGFPE, SIGABRT, SIGTRAP, SIGSYS};
     /* SA_NODEFER: a crash within the handler enters it again, instead of ending the process. */
     const struct sigaction ours = {.sa_sigaction = crash_on_signal,
                                    .sa_flags = SA_SIGINFO | SA_ONSTACK | SA_NODEFER};

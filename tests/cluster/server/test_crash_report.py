@@ -18,7 +18,7 @@ from kvtest import BINARY, PLAIN_BINARY, SLOWNESS, clean_environment, eventually
 from resp import Resp, encode
 from shortrun import skip_in_short_run
 
-FATAL = [signal.SIGSEGV, signal.SIGBUS, signal.SIGILL, signal.SIGFPE, signal.SIGABRT]
+FATAL = [signal.SIGSEGV, signal.SIGBUS, signal.SIGILL, signal.SIGFPE, signal.SIGABRT, signal.SIGTRAP, signal.SIGSYS]
 SECRET = "hush"  # is in all keys, values and scripts
 SORT = ["SORT", f"{SECRET}-key", "ALPHA"]
 
