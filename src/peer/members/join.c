@@ -491,7 +491,7 @@ static void describe_address(const struct mesh *mesh, const struct address *a, c
                  "looking for %.70s (%.100s); to start without it, send FORGET %.70s to this node",
                  name, a->reason, a->member != NULL ? a->member->name : name);
     else
-        snprintf(text, JOIN_TEXT_BYTES, "looking for %.100s (%.130s)", name, a->reason);
+        snprintf(text, JOIN_TEXT_BYTES, "looking for %.100s (%.190s)", name, a->reason);
 }
 
 static void describe_founders(const struct mesh *mesh, char *text)
