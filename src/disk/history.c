@@ -1,6 +1,6 @@
 /* Keeps the history for rewinds: gives finished segments, and some snapshots, a second name (history_names.h).
  *
- * No start reads these files, and only the end of a snapshot waits for them. After any failure, the chain
+ * No start loads these files, and only the end of a snapshot waits for them. After any failure, the chain
  * ends, and a new one begins later with the files of the data directory. history_limits.c decides what is removed. */
 #include "history.h"
 
@@ -258,6 +258,31 @@ void storage_history_open(struct storage *s)
                    s->disk->error_text(s->disk, error),
                    h != NULL ? "the node tries again" : "its files stay until the next start");
     buffer_close(&listed);
+}
+
+/* A directory that was emptied, or has started from a backup, begins at position 0 on purpose. */
+bool storage_history_has_lost(struct storage *s, char folder[DISK_NAME_BYTES])
+{
+    if (s->config.read_only && s->history.state == NULL)
+        storage_history_open(s);
+    if (s->history.state == NULL || s->recovery.expected == 0)
+        return false;
+    size_t count;
+    const struct history_file *files = history_files(s->history.state, &count);
+    for (size_t i = count; i-- > 0 && files[i].name.chain == files[count - 1].name.chain;) {
+        const struct history_file *f = &files[i];
+        struct segment_header header;
+        if (history_find_live(s, true, f->name.number + 1) != NULL)
+            break; /* the snapshot covers this file */
+        if (f->name.is_base || f->bytes <= SEGMENT_HEADER_BYTES ||
+            history_find_live(s, false, f->name.number) != NULL ||
+            !history_read_header(s->disk, f, &header) || header.position != s->recovery.expected)
+            continue;
+        history_name_print(&f->name, folder);
+        *strrchr(folder, '/') = 0;
+        return true;
+    }
+    return false;
 }
 
 /* Blocks, but only after a failed listing or a lack of memory. Unknown files would keep deleted data, and their space. */

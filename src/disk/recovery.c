@@ -22,7 +22,7 @@
 /* Approximate keys that a step of RECOVERY_DROP looks at. */
 #define DROP_STEP_KEYS 2000u
 
-/* After a lost walk, the journal goes on so far behind the walk's end. No entry is so short, and a salvage leaves a gap of 1. */
+/* After a lost walk, the journal goes on this many bytes after the walk's end. No entry is so short, and a salvage leaves a gap of 1. */
 #define LOST_WALK_GAP_BYTES 2u
 
 void storage_recover_init(struct storage *s)
@@ -318,6 +318,16 @@ static void tell_lost_walk(struct storage *s)
                "writes are lost unless a peer has them, and a transaction can be incomplete");
 }
 
+static void tell_lost_segment(struct storage *s)
+{
+    char folder[DISK_NAME_BYTES];
+    if (storage_history_has_lost(s, folder))
+        notice_add(&s->replica->notices, NOTICE_WARN,
+                   "disk: the last files of the journal are missing, but the history has copies; "
+                   "if no peer has their writes, run simple-kv rewind latest --from DATA_DIR/%s",
+                   folder);
+}
+
 /* The journal and its marks continue from what was restored, all of which counts as synced. */
 static int go_on_writing(struct storage *s)
 {
@@ -355,6 +365,8 @@ static int go_on_writing(struct storage *s)
     s->flushes = store_deleting_flushes(s->replica->store);
     r->stage = RECOVERY_SEGMENT;
     storage_history_open(s);
+    if (trusted)
+        tell_lost_segment(s);
     return 1;
 }
 

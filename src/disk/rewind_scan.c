@@ -185,14 +185,16 @@ static int scan_file(struct scan *c, uint32_t index)
 }
 
 /* A file of the history is finished: the start after a crash cuts a torn tail off. If another file follows, its position
- * shows what is missing. */
+ * shows what is missing. A data directory gets a snapshot only after the journal of its walk. */
 static void scan_end_chain(struct scan *c, const struct rewind_file *last)
 {
     bool is_cut = c->s.begun && !last->is_base && !last->is_live &&
                   (c->reader.is_torn || c->reader.offset > last->bytes);
-    scan_end_stretch(c, last->is_live);
-    if (is_cut) {
-        scan_note_fault(c, last, "is cut off");
+    bool lacks_walk =
+        c->r->live != NULL && c->s.begun && c->s.next + SEGMENT_HEADER_BYTES < c->base_needed;
+    scan_end_stretch(c, last->is_live && !lacks_walk);
+    if (is_cut || lacks_walk) {
+        scan_note_fault(c, last, is_cut ? "is cut off" : "lacks the journal that followed it");
         c->r->ends_broken = true;
     }
 }

@@ -369,6 +369,10 @@ static inline bool recovery_ends_before_walk(const struct recovery *r, uint64_t 
     return position + SEGMENT_HEADER_BYTES < r->synced;
 }
 
+/* For a recovery that has read all files: true if the history has the next segment of the journal, and the data directory has
+ * lost it. Blocks. folder: out, that of the segment's chain, within the data directory. */
+bool storage_history_has_lost(struct storage *s, char folder[DISK_NAME_BYTES]);
+
 /* Returns the progress, 0 to 100. */
 unsigned storage_recover_percent(const struct storage *s);
 

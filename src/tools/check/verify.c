@@ -17,6 +17,15 @@
 
 #define VERIFY_BACKLOG_BYTES (1u << 20) /* the minimum; the backlog stays empty */
 
+/* A running node removes files during the check, and can overtake it in a segment, which then looks damaged. */
+#define VERIFY_TRIES 20u
+#define VERIFY_AGAIN (-1)
+
+struct verify_tries {
+    uint32_t count;
+    uint64_t damaged_position; /* in the last try; UINT64_MAX = none */
+};
+
 static struct moment now(void)
 {
     struct timespec wall;
@@ -25,27 +34,46 @@ static struct moment now(void)
         .wall_ms = (uint64_t)wall.tv_sec * 1000 + (uint64_t)wall.tv_nsec / 1000000, .mono_ms = 1};
 }
 
-static void print_files(const struct storage *s)
+static void print_files(const struct storage *s, bool names_damage)
 {
     const struct storage_file *files = (const void *)buffer_bytes(&s->files).data;
     size_t count = buffer_size(&s->files) / sizeof *files;
     for (size_t i = 0; i < count; i++)
         printf("%-11s%s  %" PRIu64 " bytes of data%s\n",
                files[i].kind == STORAGE_SNAPSHOT ? "snapshot" : "segment", files[i].name,
-               files[i].bytes, files[i].damaged ? ", damaged" : "");
+               files[i].bytes, names_damage && files[i].damaged ? ", damaged" : "");
 }
 
-static int print_damage(const struct storage *s)
+static bool lacks_walk(const struct recovery *r)
 {
+    return !r->damaged && (r->lacks_walked || recovery_ends_before_walk(r, r->expected));
+}
+
+/* A node cuts a torn tail off before it writes, so in its directory, that is a write in progress. */
+static bool is_damaged(const struct recovery *r, bool in_use)
+{
+    return r->damaged && !(r->torn && in_use);
+}
+
+static int print_damage(struct storage *s, const char *path, bool in_use)
+{
+    char folder[DISK_NAME_BYTES];
     const struct recovery *r = &s->recovery;
     const struct storage_file *files = (const void *)buffer_bytes(&s->files).data;
-    if (!r->damaged && (r->lacks_walked || recovery_ends_before_walk(r, r->expected))) {
+    if (!in_use && !r->damaged && storage_history_has_lost(s, folder)) {
+        printf("damage     the last files of the journal are missing, but the history has copies\n"
+               "           before you start the node, copy them back: cp -ln \"%s/%s\"/journal-* "
+               "\"%s\"\n",
+               path, folder, path);
+        return VERIFY_DAMAGED;
+    }
+    if (lacks_walk(r)) {
         puts("damage     the journal ends too early for the snapshot, so files are missing");
         puts("           a start serves the rest; the last writes can only come from peers, and a "
              "transaction can be incomplete");
         return VERIFY_DAMAGED;
     }
-    if (!r->damaged) {
+    if (!is_damaged(r, in_use)) {
         puts("damage     none");
         return VERIFY_CLEAN;
     }
@@ -67,24 +95,35 @@ static int print_damage(const struct storage *s)
     return repaired ? VERIFY_CLEAN : VERIFY_DAMAGED;
 }
 
-static int verify_report(const struct storage *s, const char *path, bool in_use)
+static int verify_report(struct storage *s, const char *path, bool in_use)
 {
     const struct recovery *r = &s->recovery;
     printf("directory  %s\n", path);
     if (in_use)
-        puts("           in use by a running node: what it is writing now may look torn");
-    print_files(s);
-    if (!r->damaged)
+        puts("           in use by a running node: its newest writes are not checked");
+    print_files(s, is_damaged(r, in_use));
+    if (!is_damaged(r, in_use))
         printf("records    %" PRIu64 "\n", r->records);
     printf("keys       %" PRIu64 "%s\n", store_live_count(s->replica->store),
-           r->damaged ? ", of what is intact" : "");
+           is_damaged(r, in_use) ? ", of what is intact" : "");
     printf("tombstones %" PRIu64 "\n", store_tombstone_count(s->replica->store));
     verify_print_vector("vector", &r->vector);
     rewind_print_history(path);
-    return print_damage(s);
+    return print_damage(s, path, in_use);
 }
 
-static int recover(struct replica *r, struct file_disk *disk, const struct options *o)
+/* For the directory of a running node. Real damage is at the same position each time. */
+static bool must_try_again(struct verify_tries *tries, const struct recovery *r, int outcome)
+{
+    uint64_t before = tries->damaged_position;
+    bool has_damage = outcome == 0 && is_damaged(r, true);
+    tries->damaged_position = has_damage ? r->damaged_position : before;
+    return ++tries->count < VERIFY_TRIES &&
+           (outcome == -ENOENT || tries->damaged_position != before);
+}
+
+static int recover(struct replica *r, struct file_disk *disk, const struct options *o,
+                   struct verify_tries *tries)
 {
     struct storage_config config = {
         .sync = STORAGE_SYNC_NO, .read_only = true, .repair_tail = o->repair_tail};
@@ -97,7 +136,9 @@ static int recover(struct replica *r, struct file_disk *disk, const struct optio
     do
         outcome = storage_recover(s, now());
     while (outcome > 0);
-    if (outcome < 0)
+    if (disk->in_use && must_try_again(tries, &s->recovery, outcome))
+        status = VERIFY_AGAIN;
+    else if (outcome < 0)
         fprintf(stderr, "simple-kv: %s\n", s->reason);
     else if (buffer_size(&s->files) == 0 && !s->recovery.damaged)
         fprintf(stderr, "simple-kv: \"%s\" contains no data of simple-kv\n", o->check);
@@ -125,17 +166,21 @@ static int verify_directory(const struct options *o)
         fprintf(stderr, "simple-kv: %s\n", reason);
         return VERIFY_UNREADABLE;
     }
-    int status = VERIFY_UNREADABLE;
-    struct replica r = {0};
-    if (replica_init(&r, &config, &allocator, now()) != 0)
-        fputs("simple-kv: out of memory\n", stderr);
-    else
-        status = recover(&r, &disk, o);
+    struct verify_tries tries = {.damaged_position = UINT64_MAX};
+    int status;
+    do {
+        struct replica r = {0};
+        status = VERIFY_UNREADABLE;
+        if (replica_init(&r, &config, &allocator, now()) != 0)
+            fputs("simple-kv: out of memory\n", stderr);
+        else
+            status = recover(&r, &disk, o, &tries);
+        replica_close(&r);
+    } while (status == VERIFY_AGAIN);
     if (status == VERIFY_UNREADABLE && faccessat(disk.directory, "dump.rdb", F_OK, 0) == 0)
         fprintf(stderr,
                 "simple-kv: to verify the dump of Redis, run simple-kv check \"%s/dump.rdb\"\n",
                 o->check);
-    replica_close(&r);
     file_disk_close(&disk);
     return status;
 }

@@ -4,6 +4,7 @@
 
 #include "kv/base/check.h"
 #include "kv/disk/history_names.h"
+#include "kv/disk/storage.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -73,7 +74,7 @@ static int chains_find(struct chains *all, const char *path, int depth)
         return chains_fail(all, -errno, path);
     for (int i = 0; i < count; i++) {
         const char *name = entries[i]->d_name;
-        is_chain = is_chain || history_name_parse(&parsed, name);
+        is_chain = is_chain || history_name_parse(&parsed, name) || storage_is_data_name(name);
         is_directory = is_directory || strcmp(name, FILE_DISK_LOCK) == 0 ||
                        strcmp(name, HISTORY_DIRECTORY) == 0 || strncmp(name, "snapshot-", 9) == 0;
     }

@@ -1,7 +1,10 @@
-"""The journal after a snapshot is lost, and the snapshot has writes that only this journal had, too."""
+"""The journal after a snapshot is lost. The snapshot or the history shows that."""
 
+import re
 import shutil
 import subprocess
+
+import pytest
 
 from disktest import check, file_number, names
 from kvtest import BINARY, eventually
@@ -41,6 +44,12 @@ def test_the_check_names_the_loss(kv, tmp_path):
     assert done.returncode == 1 and "the journal ends too early for the snapshot" in done.stdout, done
 
 
+def test_latest_does_not_pass_over_a_snapshot_without_its_journal(kv, tmp_path):
+    directory = lose_journal(kv, tmp_path).options["data_dir"]
+    refused = subprocess.run([BINARY, "--rewind", directory, "--to", "latest"], capture_output=True)
+    assert refused.returncode == 1 and b"lacks the journal that followed it" in refused.stderr, refused.stderr
+
+
 def test_latest_does_not_pass_over_the_writes_after_the_loss(kv, tmp_path):
     node = lose_journal(kv, tmp_path).start().wait_ready()
     node.wait_log("the journal ends too early")
@@ -53,3 +62,46 @@ def test_latest_does_not_pass_over_the_writes_after_the_loss(kv, tmp_path):
     taken = subprocess.run([BINARY, "--rewind", directory, "--to", "latest", "--inexact"],
                            capture_output=True, check=True)
     assert b"after_the_loss" in subprocess.run([BINARY, "--export"], input=taken.stdout, capture_output=True).stdout
+
+
+@pytest.fixture(params=["all", "last"])
+def robbed(request, kv, tmp_path):
+    """A stopped node. Only its history has the segment that deletes one key, and sets another."""
+    directory = tmp_path / "data"
+    node = kv.node(data_dir=directory)
+    assert node.cmd("SET", "deleted", "v") == node.cmd("SAVE") == "OK"
+    node.stop().start().wait_ready()
+    assert (node.cmd("DEL", "deleted"), node.cmd("SET", "newest", "v")) == ("1", "OK")
+    node.stop()
+    assert check(directory).returncode == 0 and "missing" not in node.log()
+    for name in names(directory, "journal-")[0 if request.param == "all" else -1:]:
+        (directory / name).unlink()
+    return node
+
+
+def assert_has_last_writes(node):
+    assert (node.cmd("GET", "deleted"), node.cmd("GET", "newest")) == ("NOT_FOUND", "v")
+
+
+def test_the_check_says_how_to_get_segments_back_from_the_history(robbed):
+    done = check(robbed.options["data_dir"])
+    assert done.returncode == 1, done
+    subprocess.run(re.search("copy them back: (.*)", done.stdout)[1], shell=True, check=True)
+    assert check(robbed.options["data_dir"]).returncode == 0
+    assert_has_last_writes(robbed.start().wait_ready())
+
+
+def test_latest_takes_segments_that_only_the_history_has(robbed):
+    taken = subprocess.run([BINARY, "--rewind", robbed.options["data_dir"], "--to", "latest"], capture_output=True)
+    assert taken.returncode == 0, taken.stderr
+    keys = subprocess.run([BINARY, "--export"], input=taken.stdout, capture_output=True).stdout
+    assert b"newest" in keys and b"deleted" not in keys
+
+
+def test_the_start_names_the_rewind_that_brings_lost_segments_back(robbed, tmp_path):
+    robbed.start().wait_ready().wait_log("the history has copies")
+    command = re.search("run simple-kv (rewind .*)", robbed.log())[1]
+    words = command.replace("DATA_DIR", str(robbed.options["data_dir"])).split()
+    subprocess.run([BINARY, *words, "--yes"], env={"KV_NODES": f"{robbed.host}:{robbed.port}"}, cwd=tmp_path,
+                   check=True)
+    assert_has_last_writes(robbed)
