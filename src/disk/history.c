@@ -260,12 +260,11 @@ void storage_history_open(struct storage *s)
     buffer_close(&listed);
 }
 
-/* A directory that was emptied, or has started from a backup, begins at position 0 on purpose. */
 bool storage_history_has_lost(struct storage *s, char folder[DISK_NAME_BYTES])
 {
     if (s->config.read_only && s->history.state == NULL)
         storage_history_open(s);
-    if (s->history.state == NULL || s->recovery.expected == 0)
+    if (s->history.state == NULL)
         return false;
     size_t count;
     const struct history_file *files = history_files(s->history.state, &count);

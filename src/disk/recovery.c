@@ -318,10 +318,11 @@ static void tell_lost_walk(struct storage *s)
                "writes are lost unless a peer has them, and a transaction can be incomplete");
 }
 
+/* A directory that was emptied, or starts from a backup or dump, begins at position 0 on purpose. */
 static void tell_lost_segment(struct storage *s)
 {
     char folder[DISK_NAME_BYTES];
-    if (storage_history_has_lost(s, folder))
+    if (s->recovery.expected != 0 && storage_history_has_lost(s, folder))
         notice_add(&s->replica->notices, NOTICE_WARN,
                    "disk: the last files of the journal are missing, but the history has copies; "
                    "if no peer has their writes, run simple-kv rewind latest --from DATA_DIR/%s",

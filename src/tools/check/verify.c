@@ -3,6 +3,7 @@
 
 #include "../convert/import_rdb.h"
 #include "kv/data/replica.h"
+#include "kv/disk/history_names.h"
 #include "kv/disk/storage.h"
 #include "kv/server/file_disk.h"
 #include "kv/tools/rewind_run.h"
@@ -60,8 +61,10 @@ static int print_damage(struct storage *s, const char *path, bool in_use)
     char folder[DISK_NAME_BYTES];
     const struct recovery *r = &s->recovery;
     const struct storage_file *files = (const void *)buffer_bytes(&s->files).data;
-    if (!in_use && !r->damaged && storage_history_has_lost(s, folder)) {
-        printf("damage     the last files of the journal are missing, but the history has copies\n"
+    bool is_own = buffer_size(&s->files) > 0 && storage_is_data_name(files[0].name); /* no backup */
+    if (is_own && !in_use && !(r->torn && s->config.repair_tail) &&
+        storage_history_has_lost(s, folder)) {
+        printf("damage     files of the journal are missing, but the history has copies\n"
                "           before you start the node, copy them back: cp -ln \"%s/%s\"/journal-* "
                "\"%s\"\n",
                path, folder, path);
@@ -141,7 +144,10 @@ static int recover(struct replica *r, struct file_disk *disk, const struct optio
     else if (outcome < 0)
         fprintf(stderr, "simple-kv: %s\n", s->reason);
     else if (buffer_size(&s->files) == 0 && !s->recovery.damaged)
-        fprintf(stderr, "simple-kv: \"%s\" contains no data of simple-kv\n", o->check);
+        fprintf(stderr, "simple-kv: \"%s\" contains no data of simple-kv%s\n", o->check,
+                faccessat(disk->directory, HISTORY_DIRECTORY, F_OK, 0) == 0
+                    ? " that a start would load; simple-kv rewind --from DIR lists its history"
+                    : "");
     else
         status = verify_report(s, o->check, disk->in_use);
     storage_free(s);

@@ -83,12 +83,31 @@ def assert_has_last_writes(node):
     assert (node.cmd("GET", "deleted"), node.cmd("GET", "newest")) == ("NOT_FOUND", "v")
 
 
-def test_the_check_says_how_to_get_segments_back_from_the_history(robbed):
-    done = check(robbed.options["data_dir"])
+def follow_the_check(node):
+    done = check(node.options["data_dir"])
     assert done.returncode == 1, done
     subprocess.run(re.search("copy them back: (.*)", done.stdout)[1], shell=True, check=True)
-    assert check(robbed.options["data_dir"]).returncode == 0
-    assert_has_last_writes(robbed.start().wait_ready())
+    assert check(node.options["data_dir"]).returncode == 0
+    assert_has_last_writes(node.start().wait_ready())
+
+
+def test_the_check_says_how_to_get_segments_back_from_the_history(robbed):
+    follow_the_check(robbed)
+
+
+@pytest.mark.parametrize("restarts", [0, 1])
+def test_the_check_finds_the_first_segment_after_a_backup_in_the_history(kv, tmp_path, restarts):
+    directory = tmp_path / "data"
+    directory.mkdir()
+    with (directory / "seed.backup").open("wb") as backup:
+        subprocess.run([BINARY, "--import"], input=b'{"key": "deleted", "value": "v"}\n', stdout=backup, check=True)
+    node = kv.node(data_dir=directory)
+    assert (node.cmd("DEL", "deleted"), node.cmd("SET", "newest", "v")) == ("1", "OK")
+    for _ in range(restarts):
+        node.stop().start().wait_ready()
+    node.stop()
+    (directory / names(directory, "journal-")[0]).unlink()
+    follow_the_check(node)
 
 
 def test_latest_takes_segments_that_only_the_history_has(robbed):
