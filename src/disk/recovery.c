@@ -297,6 +297,7 @@ static int restore_node(struct storage *s)
     clock_restored(&replica->clock, greatest_restored_stamp(s), &r->due);
     replica->clock.holders = count_holders(s);
     replica->unconfirmed_stamp = r->unconfirmed_stamp;
+    replica->parted_stamp = r->stamp_max;
     bool healed = format3_heal_dropped(s);
     if (trusted && r->share_run != 0)
         replica_continue(replica, r->share_run);

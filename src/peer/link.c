@@ -239,8 +239,10 @@ void link_close(struct link *l, struct moment now)
     join_link_ended(l);
     if (l->address != NULL)
         leave_address(l, now);
-    if (l->member != NULL && l->member->sender == l)
+    if (l->member != NULL && l->member->sender == l) {
         l->member->sender = NULL;
+        l->replica->parted_stamp = l->replica->clock.stamps.last;
+    }
     if (l->member != NULL && l->member->receiver == l)
         l->member->receiver = NULL;
     delta_out_end(l);

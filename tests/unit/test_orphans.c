@@ -211,3 +211,26 @@ PAIR_TEST(2, orphans_a_counter_keeps_the_expiry_of_its_value)
     for (uint32_t i = A; i <= B; i++)
         assert_string_equal(pair_command(p, i, "GET n\nTTL n"), "1\n49");
 }
+
+/* A rate limiter sets the expiry only if INCR returns 1. So the counter must never show without it. */
+PAIR_TEST(2, orphans_an_unseen_increment_brings_its_expiry_before_any_comparison)
+{
+    struct pair *p = *state;
+    start(p, 1u << A);
+    pair_command(p, B, "INCR hits\nEXPIRE hits 100");
+    pair_run(p, 1000);
+    pair_cut(p, A, B);
+    pair_command(p, A, "DEL hits");
+    pair_run(p, AWAY_MS);
+    const struct replica *b = &p->nodes[B].node->replica;
+    pair_command(p, B, "INCR hits");
+    uint64_t records = b->changed_records;
+    pair_command(p, B, "INCR hits");
+    assert_int_equal(b->changed_records, records + 1); /* the expiry is repeated only once */
+    copy_records(p, B, A);
+    assert_string_equal(pair_command(p, A, "INCR hits"), "4");
+    heal(p);
+    pair_run(p, 60000);
+    for (uint32_t i = A; i <= B; i++)
+        assert_string_equal(pair_command(p, i, "PTTL hits"), "-2");
+}

@@ -306,6 +306,15 @@ static int keep_under_expiry(struct replica *r, struct moment now, const struct 
     return outlives ? move_end(r, now, share, x) : 0;
 }
 
+/* True if a peer may delete this counter, and drop the tombstone, before it gets the next increment. It would show the counter
+ * without the expiry, and a rate limiter sets none for a counter that exists. */
+static bool may_become_orphan(const struct replica *r, const struct record *share,
+                              const struct expiry *x)
+{
+    return share->kind == RECORD_COUNT && x->expires_ms != 0 && !r->request.logged &&
+           x->stamp <= stamp_greater(r->parted_stamp, r->unconfirmed_stamp);
+}
+
 int replica_add(struct replica *r, struct moment now, struct record *rec, int64_t delta)
 {
     uint8_t sum[RECORD_SHARE_BYTES];
@@ -319,7 +328,7 @@ int replica_add(struct replica *r, struct moment now, struct record *rec, int64_
         return error;
     bool goes_on = store_find_share(r->store, rec, &old);
     /* Rule 3: a node that gets this node's share gets the expiry, too. */
-    if (!goes_on && x.is_part && x.origin != replica_writer(r))
+    if (x.is_part && ((!goes_on && x.origin != replica_writer(r)) || may_become_orphan(r, rec, &x)))
         error = write_expiry(r, now, rec, &x);
     if (error != 0)
         return error;

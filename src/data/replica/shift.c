@@ -83,6 +83,7 @@ uint64_t shift_apply(struct replica *r, struct moment now, const struct stamp_sh
     CHECK(shift_dropped(&r->dropped, shift) == 0);
     r->origin = shift->origin;
     r->unconfirmed_stamp = stamp_shifted(shift, r->unconfirmed_stamp);
+    r->parted_stamp = stamp_shifted(shift, r->parted_stamp);
     r->last_write = stamp_shifted(shift, r->last_write);
     r->acks_wanted = stamp_shifted(shift, r->acks_wanted);
     r->clock.stamps.last = stamp_shifted(shift, r->clock.stamps.last);
