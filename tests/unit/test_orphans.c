@@ -165,10 +165,7 @@ PAIR_TEST(2, orphans_the_old_expiry_does_not_end_a_later_life)
     add_and_delete(p, 1u << A, "EXPIRE k%u 100", "DEL k%u");
     add(p, A, 3);
     heal(p);
-    /* Not the counters: a new share comes with its own copy of the expiry, which is an unseen write. */
-    for (uint32_t i = A; i <= B; i++)
-        assert_string_equal(pair_command(p, i, "TTL k0\nTTL k1\nTTL k3\nTTL k5\nTTL k7"),
-                            "-1\n-1\n-1\n-1\n-1");
+    assert_everywhere(p, "TTL k%u", "-1");
 }
 
 PAIR_TEST(2, orphans_a_late_delete_removes_what_was_written_under_the_expiry)
@@ -233,4 +230,22 @@ PAIR_TEST(2, orphans_an_unseen_increment_brings_its_expiry_before_any_comparison
     pair_run(p, 60000);
     for (uint32_t i = A; i <= B; i++)
         assert_string_equal(pair_command(p, i, "PTTL hits"), "-2");
+}
+
+PAIR_TEST(2, orphans_a_repeated_expiry_that_has_passed_does_not_end_a_later_life)
+{
+    struct pair *p = *state;
+    start(p, 1u << A);
+    each(p, B, "INCR k%u", "1");
+    each(p, B, "EXPIRE k%u 30", "1");
+    pair_run(p, 1000);
+    pair_cut(p, A, B);
+    each(p, A, "DEL k%u", "1");
+    pair_run(p, AWAY_MS);
+    each(p, B, "INCR k%u", "2");
+    add(p, A, 3);
+    add(p, A, 4);
+    pair_run(p, AWAY_MS);
+    heal(p);
+    assert_everywhere(p, "TTL k%u", "-1");
 }

@@ -11,7 +11,8 @@
  *        (24      8  its stamp)
  *
  * The witness is an element that the writer had, and that other nodes may get only after the expiry. For a long
- * string, it can also be the first expiry part, which came with the value.
+ * string, it can also be the first expiry part, which came with the value. A repeated expiry can name the record
+ * that it repeats: peer/sync/orphans.h.
  */
 #ifndef KV_DATA_EXPIRY_H
 #define KV_DATA_EXPIRY_H

@@ -30,8 +30,7 @@ struct outbox {
     size_t held_bytes; /* room in it that outbox_reserve() leaves free */
     uint64_t records; /* number of records in the batch, without the withheld ones */
     uint64_t patient_records; /* those of them that can wait for the next tick */
-    uint64_t
-        swept_records; /* those of them that only free memory; no client or peer waits for them */
+    uint64_t swept_records; /* those of them that only free memory */
     uint64_t withheld_records, withheld_bytes; /* at the end of the batch: not to be written yet */
     struct vector appended; /* per origin, the greatest stamp ever appended */
     uint64_t unlisted_stamp; /* greatest stamp on the disk that `appended` does not list */

@@ -126,8 +126,7 @@ struct replica {
     struct vector restored; /* what the disk had at the start: the earlier runs */
     struct vector dropped; /* per origin, greatest stamp of a tombstone dropped here or by a peer */
     uint64_t unconfirmed_stamp; /* greatest stamp of a tombstone dropped unconfirmed */
-    uint64_t
-        parted_stamp; /* the last stamp before a link to a member, or the previous run, ended */
+    uint64_t parted_stamp; /* the last stamp before a link or the previous run ended */
     bool lacks_own_dump; /* the cluster has left out the dump of Redis that this run has read */
     struct clock clock; /* makes this node's stamps */
     struct claim claim;

@@ -306,13 +306,26 @@ static int keep_under_expiry(struct replica *r, struct moment now, const struct 
     return outlives ? move_end(r, now, share, x) : 0;
 }
 
-/* True if a peer may delete this counter, and drop the tombstone, before it gets the next increment. It would show the counter
- * without the expiry, and a rate limiter sets none for a counter that exists. */
-static bool may_become_orphan(const struct replica *r, const struct record *share,
-                              const struct expiry *x)
+/* True if a peer may delete the key, and drop the tombstone, before it gets this node's next write. */
+static bool may_become_orphan(const struct replica *r, const struct expiry *x)
 {
-    return share->kind == RECORD_COUNT && x->expires_ms != 0 && !r->request.logged &&
+    return x->expires_ms != 0 && !r->request.logged &&
            x->stamp <= stamp_greater(r->parted_stamp, r->unconfirmed_stamp);
+}
+
+/* Rule 3: a node that gets this node's share gets the expiry, too. A counter must not show without it even as an orphan,
+ * because a rate limiter sets no expiry for a counter that exists. */
+static int repeat_expiry(struct replica *r, struct moment now, const struct record *share,
+                         struct expiry x, bool goes_on)
+{
+    bool is_counter = share->kind == RECORD_COUNT, is_at_risk = may_become_orphan(r, &x);
+    bool is_due = (!goes_on && x.origin != replica_writer(r)) || (is_counter && is_at_risk);
+    /* For orphans_before_expiry(). Rule 5 needs an element as the witness, but not for a counter. */
+    if (is_at_risk && x.witness_stamp < x.since && (is_counter || x.witness_origin == 0)) {
+        x.witness_origin = x.origin;
+        x.witness_stamp = x.stamp;
+    }
+    return is_due ? write_expiry(r, now, share, &x) : 0;
 }
 
 int replica_add(struct replica *r, struct moment now, struct record *rec, int64_t delta)
@@ -327,9 +340,8 @@ int replica_add(struct replica *r, struct moment now, struct record *rec, int64_
     if (error != 0)
         return error;
     bool goes_on = store_find_share(r->store, rec, &old);
-    /* Rule 3: a node that gets this node's share gets the expiry, too. */
-    if (x.is_part && ((!goes_on && x.origin != replica_writer(r)) || may_become_orphan(r, rec, &x)))
-        error = write_expiry(r, now, rec, &x);
+    if (x.is_part)
+        error = repeat_expiry(r, now, rec, x, goes_on);
     if (error != 0)
         return error;
     rec->since = goes_on ? record_since(&old) : since_under(r, rec, &x);

@@ -35,6 +35,8 @@ static int merge_record(struct mesh *mesh, struct moment now, struct record *rec
                         const struct delta_in *delta)
 {
     int error = end_earlier_life(mesh, now, rec, delta);
+    if (error == 0 && rec->kind == RECORD_EXPIRY)
+        error = orphans_before_expiry(mesh->replica, now, rec);
     if (error != 0)
         return error;
     rec->first = false; /* this node may have older parts, and peers that do not know the flag */

@@ -96,6 +96,60 @@ int orphans_before_delete(struct mesh *mesh, struct moment now, const struct rec
     return outcome < 0 ? outcome : 0;
 }
 
+/* --- a repeated expiry arrives ------------------------------------------------------------- */
+
+/* A part under an expiry has an older `since` than its stamp. So does a share that goes on, but by rule 3, its expiry would
+ * be here. */
+static bool is_of_later_life(const struct record *part, const struct record *expiry)
+{
+    return record_since(part) > record_since(expiry) && !is_raised(part) &&
+           (record_since(part) == part->stamp || part->share != 0) &&
+           part->origin != expiry->origin;
+}
+
+static bool has_later_life(const struct replica *r, const struct record *expiry)
+{
+    struct store_cursor c;
+    struct record part;
+    uint32_t work = 0;
+    bool found = false;
+    store_cursor_open_parts(&c, r->store, expiry->database, expiry->key, 0);
+    while (!found && store_pass_next(&c, &work, UINT32_MAX, &part))
+        found = is_of_later_life(&part, expiry);
+    store_cursor_close(&c);
+    return found;
+}
+
+/* True if the record is new, and repeats an expiry that this node has had. */
+static bool repeats_known_expiry(const struct replica *r, const struct record *rec)
+{
+    struct expiry x;
+    expiry_read(&x, rec->value);
+    return x.witness_stamp >= record_since(rec) &&
+           vector_covers(&r->vector, x.witness_origin, x.witness_stamp) &&
+           !vector_covers(&r->vector, rec->origin, rec->stamp);
+}
+
+/* The odd `since` wins against each repetition, and loses against each later EXPIRE. */
+int orphans_before_expiry(struct replica *r, struct moment now, const struct record *rec)
+{
+    struct expiry here;
+    struct record own;
+    struct record gone = {.key = rec->key,
+                          .since = record_since(rec) + 1,
+                          .database = rec->database,
+                          .tombstone = true,
+                          .kind = RECORD_EXPIRY};
+    if (rec->tombstone || gone.since > r->unconfirmed_stamp || !repeats_known_expiry(r, rec))
+        return 0;
+    /* A value, a later tombstone or another expiry decides by the usual merge. */
+    if (!store_find_in(r->store, rec->database, rec->key, &own) || !own.tombstone ||
+        record_since(&own) >= gone.since || store_part_since(r->store, &gone) >= gone.since ||
+        store_find_expiry(r->store, rec, &here))
+        return 0;
+    return has_later_life(r, rec) ? replica_write(r, now, &gone) : 0;
+}
+
 /* --- an expired key is dropped ------------------------------------------------------------- */
 
 /* Without the cover of the vector, the part would come back from a node that has it without the expiry. */

@@ -11,6 +11,10 @@
 /* Call it before a peer's record of a key, or its flush, is merged. Returns 0, -ENOMEM or -ENOSPC. */
 int orphans_before_delete(struct mesh *mesh, struct moment now, const struct record *rec);
 
+/* Call it before a peer's expiry part is merged. If the peer has only repeated the expiry of a deleted life, this deletes the
+ * expiry on all nodes, so that it does not end the next life. Returns 0, -ENOMEM or -ENOSPC. */
+int orphans_before_expiry(struct replica *r, struct moment now, const struct record *rec);
+
 /* Call it before an expired key is dropped, if another node may have dropped the key unconfirmed. Returns 0, -ENOMEM,
  * -ENOSPC, or 1 if it has deleted parts. Unless it returns 0, records that point into the store are no longer valid. */
 int orphans_before_drop(struct mesh *mesh, struct moment now, const struct record *expired);
