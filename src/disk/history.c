@@ -278,7 +278,7 @@ bool storage_history_has_lost(struct storage *s, char folder[DISK_NAME_BYTES])
             !history_read_header(s->disk, f, &header) || header.position != s->recovery.expected)
             continue;
         history_name_print(&f->name, folder);
-        *strrchr(folder, '/') = 0;
+        *strchr(folder + sizeof HISTORY_DIRECTORY, '/') = 0;
         return true;
     }
     return false;
