@@ -2,7 +2,7 @@
 # `kv-cli.sh test`: tests a running cluster from all sides and leaves no key behind.
 #
 # Sourced by kv-cli.sh, whose nodes and line protocol it uses. It waits by asking again until a
-# deadline, never for a fixed time.
+# deadline, never for a fixed time. It uses capture, because bash can lose a Ctrl-C during a $(…).
 
 ARRIVAL_SECONDS=15 # what a write is given to arrive
 
@@ -41,7 +41,7 @@ everywhere() { # EXPECTED LINE: every node comes to answer so
 }
 
 test_key() { # NAME: sets KEY, as it goes over the wire, and notes it for the clean-up
-    KEY=$(wire_word "$TEST_PREFIX$1")
+    capture KEY wire_word "$TEST_PREFIX$1"
     TEST_KEYS+=("$KEY")
 }
 
@@ -88,7 +88,8 @@ test_replication() {
 
 holds_big_value() { # NODE
     exchange "$1" "$WORK/reply" < <(printf 'GET %s\nQUIT\n' "$KEY") || return
-    REASON="$1 answers $(wc -c <"$WORK/reply") bytes that are not the value"
+    capture REASON wc -c <"$WORK/reply"
+    REASON="$1 answers $REASON bytes that are not the value"
     cmp -s "$WORK/reply" "$WORK/value"
 }
 
@@ -96,8 +97,10 @@ store_big_value() { # NODE
     exchange "$1" "$WORK/reply" < <(
         printf 'SET %s ' "$KEY" && cat "$WORK/value" && echo QUIT
     ) || return
-    REASON="$1 answered $(head -c 200 "$WORK/reply")"
-    [[ $(<"$WORK/reply") == OK ]]
+    local reply
+    reply=$(<"$WORK/reply")
+    REASON="$1 answered ${reply:0:200}"
+    [[ $reply == OK ]]
 }
 
 test_big_value() {
@@ -151,7 +154,8 @@ test_concurrent_writes() {
     done
     wait "${writers[@]}"
     for node in "${NAMES[@]}"; do
-        REASON="$(grep -c '^OK$' "$WORK/raced.$node") of 500 writes answered OK"
+        capture REASON grep -c '^OK$' "$WORK/raced.$node"
+        REASON+=" of 500 writes answered OK"
         check "500 writes of 10 keys on $node while the others write them too" \
             [ "${REASON%% *}" = 500 ]
     done

@@ -1,5 +1,6 @@
 """What the subcommands do and say after small mistakes, and in odd surroundings."""
 
+import re
 import shutil
 import signal
 import subprocess
@@ -38,6 +39,12 @@ def test_ctrl_c_ends_the_script_although_its_child_ends_normally(node, tmp_path)
     with Cli([node], KV_BINARY=program, TMPDIR=str(scratch)).start("import") as process:
         said = process.communicate(timeout=60 * SLOWNESS)
     assert process.returncode in (-signal.SIGINT, 130) and said == (b"", b"") and not list(scratch.iterdir())
+
+
+def test_the_cluster_test_waits_for_no_command_substitution():
+    """Bash loses about one in a hundred of the Ctrl-Cs that come during one. That is too rare for a test with signals."""
+    lines = (REPOSITORY / "src/cli/test.sh").read_text().splitlines()
+    assert [line for line in lines if re.match(r"(?! *#).*\$\([^(<]", line)] == []
 
 
 def test_a_script_is_told_the_rewind_that_brings_values_back(kv):
