@@ -249,3 +249,14 @@ PAIR_TEST(2, orphans_a_repeated_expiry_that_has_passed_does_not_end_a_later_life
     heal(p);
     assert_everywhere(p, "TTL k%u", "-1");
 }
+
+PAIR_TEST(2, orphans_a_volatile_policy_does_not_evict_a_later_life_without_an_expiry)
+{
+    struct pair *p = *state;
+    for (uint32_t i = A; i <= B; i++)
+        p->nodes[i].config.eviction_policy = EVICTION_VOLATILE_LRU;
+    add_and_delete(p, 1u << A, "EXPIRE k%u 100", "DEL k%u");
+    add(p, A, 3);
+    heal(p);
+    assert_everywhere(p, "TTL k%u", "-1");
+}

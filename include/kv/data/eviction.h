@@ -94,6 +94,9 @@ bool eviction_is_due(struct replica *r);
  * or if out of memory. *tombstone: for replica_write(); its key is borrowed until the next call. */
 bool eviction_next(struct replica *r, struct eviction_run *run, struct record *tombstone);
 
+/* True for the `volatile-` policies. */
+bool eviction_needs_expiry(const struct replica *r);
+
 /* True if the policy allows to evict the key. key: with the expiry that counts. */
 bool eviction_may_take(const struct replica *r, const struct record *key);
 

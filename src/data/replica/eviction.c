@@ -68,7 +68,7 @@ enum eviction_policy eviction_policy_named(const char *name)
     return policy;
 }
 
-static bool needs_expiry(const struct replica *r)
+bool eviction_needs_expiry(const struct replica *r)
 {
     return r->config.eviction_policy >= EVICTION_VOLATILE_LRU;
 }
@@ -85,7 +85,7 @@ bool eviction_can_make_room(const struct replica *r, uint64_t bytes)
 {
     return eviction_is_on(&r->config) && !r->eviction.is_suspended &&
            bytes <= r->config.max_memory_bytes &&
-           (!needs_expiry(r) || store_has_expiring(r->store));
+           (!eviction_needs_expiry(r) || store_has_expiring(r->store));
 }
 
 bool eviction_can_hold(const struct replica *r, uint64_t limit_bytes, uint64_t bytes,
@@ -98,7 +98,8 @@ bool eviction_can_hold(const struct replica *r, uint64_t limit_bytes, uint64_t b
     data -= replaced_bytes < data ? replaced_bytes : data;
     if (bytes > limit)
         return false;
-    return data <= limit || !needs_expiry(r) || store_expiring_take(r->store, data - limit);
+    return data <= limit || !eviction_needs_expiry(r) ||
+           store_expiring_take(r->store, data - limit);
 }
 
 bool eviction_is_due(struct replica *r)
@@ -201,7 +202,7 @@ static bool may_be_incomplete(const struct replica *r, const struct eviction_run
 
 static bool next_candidate(struct replica *r, struct eviction_run *run, struct store_candidate *c)
 {
-    while (store_hand_next(r->store, needs_expiry(r), &run->budget, c)) {
+    while (store_hand_next(r->store, eviction_needs_expiry(r), &run->budget, c)) {
         if (!record_expired(&c->key, run->now.wall_ms) && !may_be_incomplete(r, run, &c->key))
             return true;
     }
@@ -360,7 +361,8 @@ bool eviction_next(struct replica *r, struct eviction_run *run, struct record *t
 
 bool eviction_may_take(const struct replica *r, const struct record *key)
 {
-    return r->config.eviction_policy != EVICTION_NONE && (!needs_expiry(r) || key->expires_ms != 0);
+    return r->config.eviction_policy != EVICTION_NONE &&
+           (!eviction_needs_expiry(r) || key->expires_ms != 0);
 }
 
 bool eviction_take_rest(struct replica *r, const struct eviction_run *run, const struct record *key,

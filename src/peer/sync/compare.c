@@ -79,6 +79,26 @@ static void delete_expiry_later(struct link *l, const struct record *rec)
     buffer_added(&l->delta_in.expiries, record_bytes(&gone));
 }
 
+/* Returns true if parts of the expired key can still arrive, which the sender has dropped with it. They would show without
+ * the expiry. A delta has no such parts, because this node takes over its vector. */
+static bool awaits_expired_parts(const struct link *l, const struct record *key)
+{
+    const struct replica *r = l->replica;
+    const struct vector *had = &l->delta_in.vector;
+    struct expiry x;
+    /* After an unconfirmed drop, the expiry may be a deleted one, which must not end a later life. */
+    if (!l->delta_in.scrub || !store_find_expiry(r->store, key, &x) || x.expires_ms == 0 ||
+        x.expires_ms > l->now.wall_ms || x.since <= r->unconfirmed_stamp)
+        return false;
+    for (uint32_t i = 0; i < had->count; i++) {
+        uint64_t here = vector_get(&r->vector, had->entries[i].origin);
+        if (here < had->entries[i].stamp &&
+            here < stamp_of_wall(x.expires_ms + r->config.max_clock_drift_ms))
+            return true;
+    }
+    return false;
+}
+
 static void delete_expiries(struct link *l)
 {
     struct buffer *expiries = &l->delta_in.expiries;
@@ -86,7 +106,8 @@ static void delete_expiries(struct link *l)
     while (buffer_size(expiries) > 0 && l->state != LINK_CLOSED) {
         int64_t size = record_decode(&gone, buffer_bytes(expiries));
         CHECK(size > 0);
-        int error = orphans_remove_expiry(l->mesh, l->now, &gone);
+        int error =
+            awaits_expired_parts(l, &gone) ? 0 : orphans_remove_expiry(l->mesh, l->now, &gone);
         if (error != 0)
             link_fail_merge(l, error);
         buffer_consume(expiries, (size_t)size);

@@ -2,6 +2,7 @@
 #include "fragments.h"
 
 #include "kv/data/rdb_origin.h"
+#include "orphans.h"
 #include "sync.h"
 
 #include <errno.h>
@@ -110,21 +111,34 @@ static bool is_unshared(const struct link *l, const struct record *part)
             (part->stamp <= had && vector_get(&d->vector, part->origin) <= had));
 }
 
-static bool has_unshared(struct link *l, const struct record *key)
+/* True if the other side has written the element without this expiry, so it has created the key anew. */
+static bool is_of_new_key(const struct link *l, const struct record *part, const struct expiry *x)
+{
+    return orphans_is_later(part, x) && part->origin != l->replica->origin &&
+           !vector_covers(&l->delta_in.asked, part->origin, part->stamp);
+}
+
+/* The eviction would take a new key with it. If that has no expiry, a `volatile-` policy must leave it. */
+static bool has_evictable_rest(struct link *l, const struct record *key)
 {
     struct delta_in *d = &l->delta_in;
     struct store_cursor c;
     struct record part;
+    struct expiry x;
     uint64_t hash = record_hash(key->database, key->key), parts = 0;
-    bool found = false;
+    bool found = false, is_new = false, may_spare = eviction_needs_expiry(l->replica);
     if (d->whole_key == hash && d->whole_checks > 0) {
         d->whole_checks--;
         return false;
     }
+    store_find_expiry(l->replica->store, key, &x);
     store_cursor_open_parts(&c, l->replica->store, key->database, key->key, 0);
-    for (; !found && next_element(&c, &part); parts++)
-        found = is_unshared(l, &part);
+    for (; !is_new && (may_spare || !found) && next_element(&c, &part); parts++) {
+        found = found || is_unshared(l, &part);
+        is_new = may_spare && is_of_new_key(l, &part, &x);
+    }
     store_cursor_close(&c);
+    found = found && !is_new;
     d->whole_key = hash;
     d->whole_checks = found ? 0 : parts / PARTS_PER_DELETE;
     return found;
@@ -140,7 +154,8 @@ int fragments_before_delete(struct link *l, const struct record *rec)
     if (r->config.eviction_policy == EVICTION_NONE ||
         !find_key(r->store, rec, l->now.wall_ms, &key) || !eviction_may_take(r, &key))
         return 0;
-    if (l->delta_in.scrub ? key.expires_ms == 0 || rec->kind == RECORD_KEY : !has_unshared(l, &key))
+    if (l->delta_in.scrub ? key.expires_ms == 0 || rec->kind == RECORD_KEY
+                          : !has_evictable_rest(l, &key))
         return 0;
     int error = evict_rest(l->mesh, l->now, &key);
     return error != 0 ? error : 1;

@@ -182,6 +182,11 @@ static bool find_lost_expiry(struct store *s, const struct record *gone, struct 
     return true;
 }
 
+bool orphans_is_later(const struct record *part, const struct expiry *x)
+{
+    return record_since(part) >= stamp_following(x->since) && !is_raised(part);
+}
+
 /* True if the key has elements, and all belong to the life of the expiry. Makes one of them the witness. Any other
  * element is of a later life, which this expiry must not end. */
 static bool has_only_orphans(struct store *s, const struct record *key, struct expiry *x)
@@ -196,7 +201,7 @@ static bool has_only_orphans(struct store *s, const struct record *key, struct e
         if (part.kind == RECORD_EXPIRY)
             continue;
         found = true;
-        later = record_since(&part) >= stamp_following(x->since) && !is_raised(&part);
+        later = orphans_is_later(&part, x);
         x->witness_origin = part.origin;
         x->witness_stamp = part.stamp;
     }

@@ -5,8 +5,12 @@
 #define KV_PEER_SYNC_ORPHANS_H
 
 #include "kv/base/moment.h"
+#include "kv/data/expiry.h"
 #include "kv/data/record.h"
 #include "kv/peer/mesh.h"
+
+/* True if the element began after this expiry was set, and was not written under it. */
+bool orphans_is_later(const struct record *part, const struct expiry *x);
 
 /* Call it before a peer's record of a key, or its flush, is merged. Returns 0, -ENOMEM or -ENOSPC. */
 int orphans_before_delete(struct mesh *mesh, struct moment now, const struct record *rec);
