@@ -381,6 +381,19 @@ PAIR_TEST(2, eviction_takes_the_rest_of_every_type_that_a_peer_has_added_to)
     client_assert_both(p, "KEYS *", "0");
 }
 
+PAIR_TEST(2, eviction_that_arrives_after_unconfirmed_drops_leaves_a_new_key_without_an_expiry)
+{
+    struct pair *p = *state;
+    cut_with_a_hash(p, EVICTION_VOLATILE_LRU);
+    evict_all(p, 1);
+    pair_run(p, 3000);
+    assert_string_equal(pair_command(p, 1, "HSET user name new"), "1");
+    drop_tombstones(p, 0);
+    assert_answer(p, "HSET user seen 1", "0");
+    heal(p);
+    client_assert_both(p, "HLEN user\nHGET user name\nTTL user", "1\nnew\n-1");
+}
+
 PAIR_TEST(2, eviction_takes_the_rest_after_a_delta)
 {
     struct pair *p = *state;

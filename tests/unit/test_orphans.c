@@ -4,7 +4,7 @@
 
 #define AWAY_MS 25000u /* long enough for an unconfirmed drop, and for two scrubs */
 
-enum { A, B };
+enum { A, B, C };
 
 /* Each type with parts. A line has the number of the write, which is also the number of the key's element. */
 static const char *const ADDS[] = {"HSET k0 f%u v",      "SADD k1 m%u",    "ZINCRBY k2 1 m%u",
@@ -257,6 +257,22 @@ PAIR_TEST(2, orphans_a_volatile_policy_does_not_evict_a_later_life_without_an_ex
         p->nodes[i].config.eviction_policy = EVICTION_VOLATILE_LRU;
     add_and_delete(p, 1u << A, "EXPIRE k%u 100", "DEL k%u");
     add(p, A, 3);
+    heal(p);
+    assert_everywhere(p, "TTL k%u", "-1");
+}
+
+/* B first compares with C, which has the delete but not the next life. So B writes the old expiry again. */
+PAIR_TEST(3, orphans_an_expiry_that_a_comparison_has_repeated_does_not_end_a_later_life)
+{
+    struct pair *p = *state;
+    pair_cut(p, B, C);
+    add_and_delete(p, 1u << A | 1u << C, "EXPIRE k%u 200", "DEL k%u");
+    pair_cut(p, A, C);
+    add(p, A, 3);
+    pair_heal(p, B, C);
+    pair_run(p, AWAY_MS);
+    each(p, C, "EXISTS k%u", "1");
+    pair_heal(p, A, C);
     heal(p);
     assert_everywhere(p, "TTL k%u", "-1");
 }

@@ -75,6 +75,10 @@ int fragments_before_eviction(struct mesh *mesh, struct moment now, const struct
 {
     struct replica *r = mesh->replica;
     struct record key;
+    /* Orphans go one by one, because another eviction would also take a new key that has no expiry. */
+    int error = eviction_needs_expiry(r) ? orphans_before_delete(mesh, now, tombstone) : 0;
+    if (error != 0)
+        return error;
     if (store_parts_newest(r->store, tombstone) < tombstone->since ||
         vector_covers(&r->vector, tombstone->origin, tombstone->stamp) ||
         !find_key(r->store, tombstone, now.wall_ms, &key) || record_since(&key) >= tombstone->since)

@@ -264,6 +264,11 @@ int orphans_remove_expiry(struct mesh *mesh, struct moment now, const struct rec
         return drop_expiry(r, gone);
     if (x.is_hidden || x.expires_ms <= now.wall_ms)
         return drop_expired_key(mesh, now, gone, &x);
+    /* For orphans_before_expiry(). Rule 5 needs no witness for an element of the expiry's own writer. */
+    if (x.witness_origin == replica_writer(r)) {
+        x.witness_origin = x.origin;
+        x.witness_stamp = x.stamp;
+    }
     int error = write_expiry_again(r, now, gone, &x);
     return error == 0 && gone->kind == RECORD_KEY ? drop_expiry(r, gone) : error;
 }
