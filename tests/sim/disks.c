@@ -29,6 +29,7 @@ void disk_open(struct sim *s, struct sim_node *n)
     memory_disk_init(&d->memory, hash_mix(s->plan.seed, 100 + n->index));
     memory_disk_init(&d->older, hash_mix(s->plan.seed, 200 + n->index));
     memory_disk_init(&d->copy, hash_mix(s->plan.seed, 300 + n->index));
+    vector_init(&d->intact, &s->plain);
     d->config = (struct storage_config){.segment_bytes = SEGMENT_BYTES,
                                         .snapshot_bytes = SNAPSHOT_BYTES,
                                         .snapshot_percent = 200,
@@ -44,6 +45,7 @@ void disk_close(struct sim_node *n)
     memory_disk_close(&n->disk.memory);
     memory_disk_close(&n->disk.older);
     memory_disk_close(&n->disk.copy);
+    vector_close(&n->disk.intact);
 }
 
 enum memory_crash disk_crash_drawn(struct sim *s)
@@ -387,17 +389,29 @@ void disk_damage_text(struct sim *s, struct sim_node *n, const char *text)
     leader_disk_void(s, n);
 }
 
-static bool knows_a_writer(const struct replica *peer, struct store *remains)
+/* Later, the store also has records from peers, which say nothing about the node's own data. */
+static void note_intact(struct sim *s, struct sim_node *n)
 {
+    struct sim_disk *d = &n->disk;
     struct store_cursor c;
     struct record rec;
     uint32_t work = 0;
-    bool knows = false;
-    store_pass_begin(&c, remains, STORE_RECORDS, 0, STORE_PARTITIONS);
-    while (!knows && store_pass_next(&c, &work, UINT32_MAX, &rec))
-        knows = vector_get(&peer->vector, rec.origin) != 0;
+    d->intact_run = n->config.origin;
+    vector_close(&d->intact);
+    vector_init(&d->intact, &s->plain);
+    store_pass_begin(&c, n->node->replica.store, STORE_RECORDS, 0, STORE_PARTITIONS);
+    while (store_pass_next(&c, &work, UINT32_MAX, &rec))
+        CHECK(vector_advance(&d->intact, rec.origin, rec.stamp) == 0);
     store_cursor_close(&c);
-    return knows;
+}
+
+static bool knows_a_writer(const struct replica *peer, const struct vector *writers)
+{
+    for (uint32_t i = 0; i < writers->count; i++) {
+        if (vector_get(&peer->vector, writers->entries[i].origin) != 0)
+            return true;
+    }
+    return false;
 }
 
 /* True if the peer must repair the disk without the operator. It is not enough that the peer has heard of the last run: its
@@ -410,12 +424,14 @@ static bool must_repair(const struct replica *peer, const struct sim_node *n)
         (vector_get(r->before_damage, last_run) != 0 ||
          (!r->has_remains && !store_is_empty(peer->store))))
         return true;
-    return peer != r && knows_a_writer(peer, r->store);
+    return peer != r && knows_a_writer(peer, &n->disk.intact);
 }
 
 void disk_salvage(struct sim *s, struct sim_node *n)
 {
     struct sim_disk *d = &n->disk;
+    if (n->node->replica.refilling && d->intact_run != n->config.origin)
+        note_intact(s, n);
     if (!s->healing || !n->node->replica.refilling)
         return;
     if (d->salvage_ms == 0)

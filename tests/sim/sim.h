@@ -113,6 +113,8 @@ struct sim_disk {
     enum memory_crash how; /* … and this becomes of it then */
     bool harmed; /* something in it is damaged, and nothing sound has taken its place yet */
     uint64_t harmed_origin; /* of the last run before that */
+    struct vector intact; /* the writers of the records that a damaged disk still had */
+    uint64_t intact_run; /* the run that has read them */
     uint64_t salvage_ms; /* when the operator gives up waiting for a peer; 0 = not set yet */
     struct storage_config config;
     struct storage *storage; /* NULL while the node is down, or has no disk */
