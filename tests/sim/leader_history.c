@@ -246,6 +246,12 @@ static bool is_dialogue(const struct sim *s, const struct session *session)
     return dialogues_of(s) != NULL && session->of_leader_port && session->database != 1;
 }
 
+/* Its connection has ended in this turn, so no reply can reach the client. */
+static bool is_gone(const struct session *session)
+{
+    return session->is_guest && session->route->tunnel->carrier == NULL;
+}
+
 /* Before the next command, Redis serves all clients that wait for an item that is there. Only a write wakes them, so an item
  * that had expired when they began to wait does not, even if the clock goes back. */
 static void check_none_sleeps(struct sim *s, const struct clients *clients, struct model_call call)
@@ -256,7 +262,8 @@ static void check_none_sleeps(struct sim *s, const struct clients *clients, stru
     buffer_init(call.reply = &reply, &s->plain);
     list_for_each (item, &clients->routes) {
         const struct session *other = container_of(item, struct route, all)->session;
-        if (!blocking_is_blocked(other) || clients->woken_waits || is_dialogue(s, other))
+        if (!blocking_is_blocked(other) || clients->woken_waits || is_dialogue(s, other) ||
+            is_gone(other))
             continue;
         const struct request *waiter = &h->requests[last_run(h, request_of(other), false)];
         call.now_ms = stamp_greater(now_ms, waiter->clock_ms);
