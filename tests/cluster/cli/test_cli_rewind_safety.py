@@ -8,7 +8,7 @@ import pytest
 
 from clitest import CONNECT
 from kvtest import BINARY, MIB, Clock, clean_environment, eventually
-from leadertest import ask, connect, start_cluster
+from leadertest import ask, connect, start_cluster, wait_leader
 from relay import Relay
 from resp import Resp
 from rewindcli import Rewinder, moment
@@ -127,13 +127,16 @@ def test_a_renewed_key_was_not_created_since(kv, tmp_path):
     assert "OK 0 keys" in cli.rewind(f"@{then}", "--keep-new", "--yes")
 
 
-def test_stored_users_come_back_only_into_a_cluster_that_never_had_any(kv, tmp_path):
+@pytest.mark.parametrize("asks_leader", [True, False])
+def test_stored_users_come_back_only_into_a_cluster_that_never_had_any(kv, tmp_path, asks_leader):
     lost = kv.node("lost", data_dir=tmp_path / "lost")
     with Resp(lost.host, lost.port) as client:
         client.value("ACL", "SETUSER", "shop", "on", ">apples", "~*", "+@all")
         client.value("SET", "k", "v")
     lost.stop()
     cluster = start_cluster(kv)
+    leader = wait_leader(cluster)
+    cluster = sorted(cluster, key=lambda node: node is leader, reverse=asks_leader)
     cli, words = Rewinder(cluster, tmp_path), ("latest", "--from", tmp_path / "lost")
     assert "Stored users that come back, and stay after an undo: shop\n" in cli.rewind(*words, "--try")
     assert ask(cluster[0], "ACL", "STORED") == []
