@@ -24,7 +24,6 @@ import re
 import shlex
 import subprocess
 import sys
-import threading
 import time
 
 INVARIANTS = range(1, 56)
@@ -121,16 +120,15 @@ def known_lines():
 def run(simulator, options, limit_s):
     """Returns what the simulator says, up to its first failure or the limit."""
     lines = []
-    with subprocess.Popen([simulator, *options], stdout=subprocess.PIPE, text=True) as process:
-        timer = threading.Timer(limit_s, process.kill)  # a mutant can loop without a word
-        timer.start()
+    # A mutant can loop without a word. Only its own CPU time counts, because it gives way to other tests.
+    command = ["prlimit", f"--cpu={max(1, round(limit_s))}", simulator, *options]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
         try:
             for line in process.stdout:
                 lines.append(line.strip())
                 if "simple-kv-sim --seed" in line:
                     break
         finally:
-            timer.cancel()
             process.kill()
     return lines
 
