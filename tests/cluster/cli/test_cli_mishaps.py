@@ -42,7 +42,7 @@ def test_ctrl_c_ends_the_script_although_its_child_ends_normally(node, tmp_path)
 
 
 def test_the_cluster_test_waits_for_no_command_substitution():
-    """Bash loses about one in a hundred of the Ctrl-Cs that come during one. That is too rare for a test with signals."""
+    """Bash loses about one in a hundred of the Ctrl-Cs that come during one. A test with signals would miss it."""
     lines = (REPOSITORY / "src/cli/test.sh").read_text().splitlines()
     assert [line for line in lines if re.match(r"(?! *#).*\$\([^(<]", line)] == []
 
