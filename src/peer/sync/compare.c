@@ -80,7 +80,7 @@ static void delete_expiry_later(struct link *l, const struct record *rec)
 }
 
 /* Returns true if parts of the expired key can still arrive, which the sender has dropped with it. They would show without
- * the expiry. A delta has no such parts, because this node takes over its vector. */
+ * the expiry. After a complete delta, this node discards them, because it takes over the vector. */
 static bool awaits_expired_parts(const struct link *l, const struct record *key)
 {
     const struct replica *r = l->replica;
