@@ -7,8 +7,8 @@ import subprocess
 import pytest
 
 from clitest import CONNECT
-from kvtest import BINARY, MIB, Clock, clean_environment, eventually
-from leadertest import ask, connect, start_cluster, wait_leader
+from kvtest import BINARY, MIB, Clock, clean_environment, eventually, free_ports
+from leadertest import ask, connect, leader_port, start_cluster, wait_leader
 from relay import Relay
 from resp import Resp
 from rewindcli import Rewinder, moment
@@ -127,13 +127,17 @@ def test_a_renewed_key_was_not_created_since(kv, tmp_path):
     assert "OK 0 keys" in cli.rewind(f"@{then}", "--keep-new", "--yes")
 
 
-@pytest.mark.parametrize("asks_leader", [True, False])
-def test_stored_users_come_back_only_into_a_cluster_that_never_had_any(kv, tmp_path, asks_leader):
-    lost = kv.node("lost", data_dir=tmp_path / "lost")
+def lose_a_node_with_a_user(kv, directory):
+    lost = kv.node("lost", data_dir=directory)
     with Resp(lost.host, lost.port) as client:
         client.value("ACL", "SETUSER", "shop", "on", ">apples", "~*", "+@all")
         client.value("SET", "k", "v")
     lost.stop()
+
+
+@pytest.mark.parametrize("asks_leader", [True, False])
+def test_stored_users_come_back_only_into_a_cluster_that_never_had_any(kv, tmp_path, asks_leader):
+    lose_a_node_with_a_user(kv, tmp_path / "lost")
     cluster = start_cluster(kv)
     leader = wait_leader(cluster)
     cluster = sorted(cluster, key=lambda node: node is leader, reverse=asks_leader)
@@ -149,6 +153,19 @@ def test_stored_users_come_back_only_into_a_cluster_that_never_had_any(kv, tmp_p
     eventually(lambda: cluster[0].lines("ACL", "STORED") == [], 30, "the node has the delete")
     assert "Stored users that are missing, and cannot log in: shop\n" in cli.rewind(*words, "--yes")
     assert ask(cluster[0], "ACL", "STORED") == []
+
+
+def test_stored_users_stay_out_of_another_cluster_that_has_the_published_port(kv, tmp_path):
+    lose_a_node_with_a_user(kv, tmp_path / "lost")
+    other = kv.node("other", leader_port=free_ports(1)[0], data_dir=tmp_path / "other")
+    wait_leader([other])
+    node = start_cluster(kv, 1, leader_publish=f"127.0.0.1:{leader_port(other)}")[0]
+    with Relay(node.port) as forwarded:
+        cli = Rewinder([node], tmp_path, KV_NODES=f"node1={forwarded.address}")
+        shown = cli.rewind("latest", "--from", tmp_path / "lost", "--yes")
+    assert ask(other, "ACL", "STORED") == []
+    assert "cannot log in: shop\n" in shown and "it is not the leader port of this node" in shown
+    assert ask(node, "GET", "k") == b"v"
 
 
 def test_a_recovery_accounts_for_slots_that_have_moved_since(kv, tmp_path):
