@@ -163,6 +163,22 @@ static uint64_t last_position(const struct storage_segment *current)
     return stamp_greater(current->start + current->bytes, 1) - 1;
 }
 
+/* A shift lowers the vector below records that keep their stamps. Only the files before it show that these were covered. In
+ * a later snapshot, they look like the beginning of a catch-up, so they wait for the vector again. */
+static void note_uncovered_by_shift(struct sim_node *n)
+{
+    struct replica *r = &n->node->replica;
+    struct store_cursor c;
+    struct record rec;
+    uint32_t work = 0;
+    store_pass_begin(&c, r->store, STORE_RECORDS, 0, STORE_PARTITIONS);
+    while (store_pass_next(&c, &work, UINT32_MAX, &rec)) {
+        if (!vector_covers(&r->vector, rec.origin, rec.stamp) &&
+            vector_covers(&n->history.unshifted, rec.origin, rec.stamp))
+            CHECK(vector_advance(&n->history.merged, rec.origin, rec.stamp) == 0);
+    }
+}
+
 /* The first mark of a snapshot can have a newer vector than the journal. */
 static void note_snapshot(struct sim_node *n)
 {
@@ -170,6 +186,8 @@ static void note_snapshot(struct sim_node *n)
     note_state(n->history.sim, n,
                (struct past){.position = last_position(&n->disk.storage->current)});
     struct past *all = pasts_of(n, &count);
+    if (!all[count - 1].is_settled && n->history.unshifted.count > 0)
+        note_uncovered_by_shift(n);
     all[count - 1].is_settled = false;
     /* The header has this time, and the clock may have gone back since. */
     all[count - 1].wall_ms =
