@@ -4,12 +4,14 @@
 #include "unit.h"
 
 #include "kv/base/random.h"
+#include "kv/data/deadlines.h"
 #include "kv/data/shift.h"
 
 #define HOUR_MS 3600000
 #define ROUNDS  200U
 #define WRITES  12U
 #define CHOICES 10U
+#define INDEXED 70U /* so many fields have an index of their deadlines */
 
 enum { AHEAD, RIGHT };
 
@@ -62,6 +64,50 @@ static void receive_and_shift(struct pair *p)
     assert_true(shift_apply(r, p->now, &shift) > 0);
 }
 
+static void add_fields(struct pair *p, unsigned count)
+{
+    char line[32];
+    for (unsigned i = 0; i < count; i++) {
+        snprintf(line, sizeof line, "HSET k other%u 1", i);
+        run_later(p, RIGHT, line);
+    }
+}
+
+static void assert_like_a_copy(struct replica *r, uint64_t wall_ms)
+{
+    struct record key = {.key = bytes_text("k")}, ours, theirs;
+    struct store *copy = store_new(r->allocator, 1);
+    merge_all(r->store, copy);
+    store_free_removed(copy, UINT64_MAX);
+    assert_true(store_digest(copy) == store_digest(r->store));
+    assert_int_equal(store_part_count(copy), store_part_count(r->store));
+    assert_int_equal(store_expiring_count(copy), store_expiring_count(r->store));
+    assert_true(store_next_deadline(copy, &key, 0) == store_next_deadline(r->store, &key, 0));
+    bool exists = store_get(r->store, key.key, wall_ms, &ours);
+    assert_int_equal(store_get(copy, key.key, wall_ms, &theirs), exists);
+    assert_true(!exists ||
+                (ours.expires_ms == theirs.expires_ms && bytes_equal(ours.value, theirs.value)));
+    store_free(copy);
+}
+
+TEST(shift_finds_the_deadline_that_then_follows_a_persist)
+{
+    struct pair p;
+    for (unsigned others = 0; others <= INDEXED; others++) {
+        start_apart(&p);
+        add_fields(&p, others);
+        run_later(&p, RIGHT, "HINCRBY k f 1");
+        run_later(&p, AHEAD, "HINCRBY k f 1\nHEXPIRE k 9000 FIELDS 1 f\nHPERSIST k FIELDS 1 f");
+        run_later(&p, RIGHT, "HEXPIRE k 1 FIELDS 1 f");
+        receive_and_shift(&p);
+        assert_like_a_copy(&p.nodes[AHEAD].node->replica, p.now.wall_ms);
+        assert_string_equal(run_later(&p, AHEAD, "HGET k f"), "2");
+        pair_run(&p, 2000);
+        assert_string_equal(run_later(&p, AHEAD, "HEXISTS k f"), "0");
+        pair_close(&p);
+    }
+}
+
 TEST(shift_ends_the_increments_that_are_then_older_than_a_write_of_their_part)
 {
     struct pair p;
@@ -85,17 +131,15 @@ TEST(shift_leaves_only_what_a_peer_would_merge_and_any_write_can_follow)
     for (uint64_t round = unit_rounds(ROUNDS); round > 0; round--) {
         const char *const *lines = FAMILIES[round % (sizeof FAMILIES / sizeof FAMILIES[0])];
         start_apart(&p);
+        add_fields(&p, lines == FAMILIES[0] && random_below(&random, 2) == 0 ? INDEXED : 0);
         for (uint64_t i = 1 + random_below(&random, WRITES); i > 0; i--) {
             uint32_t node = (uint32_t)random_below(&random, 2);
             run_later(&p, node, lines[random_below(&random, CHOICES)]);
+            if (random_below(&random, 4) == 0)
+                merge_all(p.nodes[RIGHT].node->replica.store, p.nodes[AHEAD].node->replica.store);
         }
         receive_and_shift(&p);
-        struct replica *r = &p.nodes[AHEAD].node->replica;
-        struct store *copy = store_new(r->allocator, 1);
-        merge_all(r->store, copy);
-        store_free_removed(copy, UINT64_MAX);
-        assert_true(store_digest(copy) == store_digest(r->store));
-        store_free(copy);
+        assert_like_a_copy(&p.nodes[AHEAD].node->replica, p.now.wall_ms);
         for (uint32_t i = 0; i < WRITES; i++)
             run_later(&p, AHEAD, lines[random_below(&random, CHOICES)]);
         pair_close(&p);

@@ -29,6 +29,16 @@ static int lengthen(struct merge *m, struct tree_place *at)
     return 0;
 }
 
+/* has_deadlines leaves out a counter whose last deadline is "never". A shift can make another one the last. */
+static bool may_gain_deadline(struct packed cell)
+{
+    struct cell field;
+    if (cell_kind(cell.data) != RECORD_FIELD || !cell_layout(cell.data[0])->counted)
+        return false;
+    cell_read(cell, &field);
+    return cell_deadline(&field).ms == RECORD_FIELD_NEVER;
+}
+
 int store_lengthen_parts(struct store *s, struct entry *e, const struct stamp_shift *shift)
 {
     uint64_t after = shift->after;
@@ -36,12 +46,14 @@ int store_lengthen_parts(struct store *s, struct entry *e, const struct stamp_sh
     struct tree_place at;
     int error = 0;
     merge_begin_entry(&m, s, e);
+    bool needs_index = m.has_deadlines;
     bool more = tree_sum(&m.tree).newest > after && tree_at(&m.tree, 0, &at);
     for (; more; more = error == 0 && tree_next(&at)) {
+        needs_index = needs_index || may_gain_deadline(tree_cell(&at));
         if (cell_stamp(tree_cell(&at)) > after)
             error = lengthen(&m, &at);
     }
-    if (error == 0 && m.has_deadlines && tree_sum(&m.tree).newest > after)
+    if (error == 0 && needs_index && tree_sum(&m.tree).newest > after)
         error = deadlines_reserve_shift(&m, shift);
     merge_end(&m);
     return error;
