@@ -88,9 +88,16 @@ static void follow_disk(struct sim_node *n)
     }
 }
 
+/* A journal that has lost its end is like an old image of the disk: it can end within a delta that was completed later. */
+static bool is_back_in_delta(struct sim_node *n)
+{
+    return n->disk.harmed && n->disk.storage->current.start < n->mixed.whole_position &&
+           has_uncovered(n);
+}
+
 void mixed_open(struct sim_node *n)
 {
-    bool mixed = n->keeps_disk && n->mixed.disk;
+    bool mixed = n->keeps_disk && (n->mixed.disk || is_back_in_delta(n));
     n->mixed = (struct sim_mixed){.store = mixed, .disk = mixed, .in_delta = mixed};
 }
 
