@@ -270,13 +270,6 @@ void election_tick(struct mesh *mesh, struct moment now)
 
 /* --- rules 4 and 5: commands and their replies ------------------------------------------------ */
 
-/* A key that has expired by the clock of the last leader must not be back. */
-static bool is_behind_last_leader(const struct mesh *mesh, struct moment now)
-{
-    uint64_t led_ms = mesh->election.led_ms;
-    return now.wall_ms < led_ms && led_ms - now.wall_ms <= mesh->replica->config.max_clock_drift_ms;
-}
-
 /* A follower may have released a reply that shows the tail. A stalled leader must first hear that it has not. */
 static bool tail_may_be_answered(const struct mesh *mesh)
 {
@@ -300,12 +293,12 @@ bool election_may_run(const struct mesh *mesh, struct moment now)
     if (e->stage != ELECTION_RUNS || e->began == 0)
         return false;
     if (e->stands_in)
-        return r->request.paused || !is_behind_last_leader(mesh, now);
+        return r->request.paused || !candidate_is_behind_last_leader(mesh, now);
     if (log->term == 0)
         return !election_uses_log(mesh);
     if (r->request.paused) /* only commands that do not use the store get past a script */
         return true;
-    if (log->must_close || e->needless_mono_ms != 0 || is_behind_last_leader(mesh, now))
+    if (log->must_close || e->needless_mono_ms != 0 || candidate_is_behind_last_leader(mesh, now))
         return false;
     if (e->hides_tail)
         return e->is_stalled && !tail_may_be_answered(mesh) &&

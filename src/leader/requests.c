@@ -25,6 +25,13 @@ static bool admits(const struct link *l)
            l->vote.answer.kept >= l->vote.needs;
 }
 
+/* A leader can fail while it waits for the clock of the last one. Its voters may be new, and never have heard that clock. */
+static uint64_t clock_to_pass_on(const struct link *l)
+{
+    bool waits = candidate_is_behind_last_leader(l->mesh, l->now);
+    return waits ? l->mesh->election.led_ms : l->now.wall_ms;
+}
+
 static struct vote_request request_for(const struct link *l)
 {
     const struct election *e = &l->mesh->election;
@@ -34,7 +41,7 @@ static struct vote_request request_for(const struct link *l)
                                  .term = e->term,
                                  .merged = l->replica->log.merged,
                                  .commits = l->vote.is_pair ? e->own.answer.kept : 0,
-                                 .wall_ms = l->now.wall_ms,
+                                 .wall_ms = clock_to_pass_on(l),
                                  .flags = e->flags | personal,
                                  .rank = e->rank,
                                  .reach = e->reach,

@@ -110,6 +110,9 @@ void candidate_give_up(struct mesh *mesh);
 /* The same, and the next leader waits for this node's clock. */
 void candidate_step_down(struct mesh *mesh, struct moment now);
 
+/* True while a leader must run no command, because a key that has expired by the last leader's clock would be back. */
+bool candidate_is_behind_last_leader(const struct mesh *mesh, struct moment now);
+
 /* --- rank.c --- */
 
 /* Bits of a rank, in the order of their weight. */
