@@ -5,6 +5,7 @@
 
 #include "kv/base/check.h"
 #include "kv/base/hash.h"
+#include "kv/data/cluster_records.h"
 #include "kv/data/replica_log.h"
 #include "kv/data/shift.h"
 
@@ -39,6 +40,8 @@ void pasts_read(struct replica *r, const struct vector *unshifted, struct past *
     p->is_covered = p->is_settled = true;
     for (uint8_t database = 0; database < PAST_DATABASES; database++)
         p->flushed[database] = store_flushed(r->store, database);
+    for (size_t i = 0; cluster_records_at(r->store, i, &rec); i++)
+        p->is_settled = p->is_settled && vector_covers(&r->vector, rec.origin, rec.stamp);
     for (uint32_t i = 0; i < STORE_PARTITIONS; i++) {
         uint32_t work = 0;
         if (store_partition_stamp_max(r->store, i) == 0)
