@@ -2,6 +2,7 @@
 #include "unit.h"
 #include "visitor.h"
 
+#include "kv/leader/election.h"
 #include "kv/leader/voting.h"
 
 #define FAILOVER_MS 6000u
@@ -138,4 +139,21 @@ PAIR_TEST(3, election_keeps_its_leader_if_the_successor_dies_during_the_transfer
     pair_run(p, PAIR_STEP_MS);
     assert_reply(p, 0, "GET k\n", "confirmed\n");
     session_close(&slow.session);
+}
+
+/* As after a report of a voter that has heard a faster clock. The other voters know only what this leader tells them. */
+PAIR_TEST(3, election_waits_for_a_clock_that_the_last_leader_was_waiting_for)
+{
+    struct pair *p = *state;
+    pair_start_with_leader(p);
+    assert_reply(p, 0, "SET k v\nPEXPIRE k 4000\n", "OK\n1\n");
+    p->nodes[0].node->mesh.election.led_ms = p->now.wall_ms + 4500;
+    pair_run(p, 1000);
+    pair_stop(p, 0);
+    pair_run(p, 1000);
+    const struct mesh *next = &p->nodes[1].node->mesh;
+    assert_int_not_equal(next->election.began, 0);
+    assert_false(election_may_run(next, pair_now(p, 1)));
+    pair_run(p, 2600);
+    assert_reply(p, 1, "EXISTS k\n", "0\n");
 }

@@ -21,7 +21,7 @@ static const char *const FAMILIES[][CHOICES] = {
      "EXPIRE k 9000", "DEL k"},
     {"ZINCRBY k 1 m", "ZINCRBY k 1 m", "ZADD k 5 m", "ZREM k m", "ZADD k 1 n", "PEXPIRE k 3",
      "EXPIRE k 9000", "PERSIST k", "DEL k", "FLUSHDB"},
-    {"INCR k", "INCR k", "SET k 5", "SET k 5 EX 9000", "SET k 5 KEEPTTL", "PEXPIRE k 3",
+    {"INCR k", "INCR k", "SET k 5", "SETEX k 9000 5", "INCRBYFLOAT k 1", "PEXPIRE k 3",
      "EXPIRE k 9000", "PERSIST k", "DEL k", "FLUSHDB"},
     {"SETBIT k 9000 1", "SETBIT k 1 1", "APPEND k x", "SET k 5", "PFADD k e", "PEXPIRE k 3",
      "EXPIRE k 9000", "PERSIST k", "DEL k", "FLUSHDB"}};
