@@ -153,12 +153,6 @@ void candidate_step_down(struct mesh *mesh, struct moment now)
     candidate_give_up(mesh);
 }
 
-bool candidate_is_behind_last_leader(const struct mesh *mesh, struct moment now)
-{
-    uint64_t led_ms = mesh->election.led_ms;
-    return now.wall_ms < led_ms && led_ms - now.wall_ms <= mesh->replica->config.max_clock_drift_ms;
-}
-
 /* Returns the latest term of which this node knows. */
 static uint64_t latest_term(const struct mesh *mesh, struct moment now)
 {

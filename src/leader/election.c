@@ -293,12 +293,12 @@ bool election_may_run(const struct mesh *mesh, struct moment now)
     if (e->stage != ELECTION_RUNS || e->began == 0)
         return false;
     if (e->stands_in)
-        return r->request.paused || !candidate_is_behind_last_leader(mesh, now);
+        return r->request.paused || !election_is_behind_last_leader(mesh, now);
     if (log->term == 0)
         return !election_uses_log(mesh);
     if (r->request.paused) /* only commands that do not use the store get past a script */
         return true;
-    if (log->must_close || e->needless_mono_ms != 0 || candidate_is_behind_last_leader(mesh, now))
+    if (log->must_close || e->needless_mono_ms != 0 || election_is_behind_last_leader(mesh, now))
         return false;
     if (e->hides_tail)
         return e->is_stalled && !tail_may_be_answered(mesh) &&

@@ -25,10 +25,16 @@ static bool admits(const struct link *l)
            l->vote.answer.kept >= l->vote.needs;
 }
 
+bool election_is_behind_last_leader(const struct mesh *mesh, struct moment now)
+{
+    uint64_t led_ms = mesh->election.led_ms;
+    return now.wall_ms < led_ms && led_ms - now.wall_ms <= mesh->replica->config.max_clock_drift_ms;
+}
+
 /* A leader can fail while it waits for the clock of the last one. Its voters may be new, and never have heard that clock. */
 static uint64_t clock_to_pass_on(const struct link *l)
 {
-    bool waits = candidate_is_behind_last_leader(l->mesh, l->now);
+    bool waits = election_is_behind_last_leader(l->mesh, l->now);
     return waits ? l->mesh->election.led_ms : l->now.wall_ms;
 }
 

@@ -110,9 +110,6 @@ void candidate_give_up(struct mesh *mesh);
 /* The same, and the next leader waits for this node's clock. */
 void candidate_step_down(struct mesh *mesh, struct moment now);
 
-/* True while a leader must run no command, because a key that has expired by the last leader's clock would be back. */
-bool candidate_is_behind_last_leader(const struct mesh *mesh, struct moment now);
-
 /* --- rank.c --- */
 
 /* Bits of a rank, in the order of their weight. */
@@ -202,6 +199,9 @@ static inline uint64_t requests_next_round(struct election *e, bool of_all)
 bool requests_are_due(const struct link *l);
 /* Sends the leader's entries, and a CANDIDATE if one is due. */
 void requests_send(struct link *l);
+
+/* True while a leader must run no command, because a key that has expired by the last leader's clock would be back. */
+bool election_is_behind_last_leader(const struct mesh *mesh, struct moment now);
 
 /* --- entries.c --- */
 
