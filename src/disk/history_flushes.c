@@ -12,16 +12,6 @@ bool history_live_has_flush(const struct storage *s, uint64_t number)
     return number == s->current.number && storage_current_has_flush(s);
 }
 
-/* If a start cannot write, the flush can come long after the last write to its segment. header: of `next`; NULL = unknown. */
-static void note_flush_before(struct history_file *f, const struct history_file *next,
-                              const struct segment_header *header)
-{
-    f->has_flush |= header == NULL || header->follows_flush;
-    if (header != NULL && header->follows_flush)
-        f->ended_ms = stamp_greater(
-            f->ended_ms, header->created_ms < next->ended_ms ? header->created_ms : next->ended_ms);
-}
-
 /* If the link of a segment has failed, the segment begins the next chain, and the one before it ends an earlier chain. */
 static void note_flush_in_earlier_chain(struct storage *s, struct history_file *files,
                                         const struct history_file *next,
@@ -32,7 +22,7 @@ static void note_flush_in_earlier_chain(struct storage *s, struct history_file *
         if (!f->name.is_base && f->name.number + 1 == next->name.number &&
             history_read_header(s->disk, f, &earlier) &&
             earlier.position + f->bytes == header->position)
-            note_flush_before(f, next, header);
+            f->has_flush = true;
     }
 }
 
@@ -61,7 +51,7 @@ void history_find_flushes(struct storage *s)
         size_t before = i > 1 && files[i - 1].name.is_base ? i - 2 : i - 1;
         if (i > 0 && files[before].name.chain == f->name.chain &&
             files[before].name.number + 1 == f->name.number)
-            note_flush_before(&files[before], f, is_read ? &header : NULL);
+            files[before].has_flush |= !is_read || header.follows_flush;
         else if (is_read && header.follows_flush)
             note_flush_in_earlier_chain(s, files, f, &header);
     }

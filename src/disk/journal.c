@@ -147,8 +147,9 @@ int storage_rotate(struct storage *s)
     size_t count;
     struct storage_file *files = storage_files(s, &count);
     files[count - 1].follows_flush = storage_current_has_flush(s);
-    s->flushes = store_deleting_flushes(s->replica->store);
+    /* A flush that came while a start could not write belongs to the new segment: the history may have the old one already. */
     if (old.file != NULL) {
+        s->flushes = store_deleting_flushes(s->replica->store);
         s->ended = s->current;
         note_end(s, &s->ended, true); /* until the sync has cut off the unused space */
     }

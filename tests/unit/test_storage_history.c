@@ -596,30 +596,34 @@ TEST(storage_history_keeps_a_flush_of_a_peer)
     stored_close(&t);
 }
 
-/* The flush is much younger than the last write to its segment. */
-TEST(storage_history_knows_the_age_of_a_flush_that_came_while_a_start_could_not_write)
+/* The segment before the flush is in the history already, and is much older. */
+TEST(storage_history_keeps_a_flush_that_came_while_a_start_could_not_write)
 {
-    struct stored t;
-    open_with_history(&t, PERIOD_MS);
-    put_keys(&t, FLUSHED_KEYS);
-    stored_stop(&t);
-    t.disk.dials.write_error_one_in = 1;
-    assert_int_equal(stored_start(&t), 0);
-    live_for(&t, PERIOD_MS * 3 / 4);
-    struct record rec = {
-        .stamp = stamp_of_wall(t.now.wall_ms), .origin = PEER, .tombstone = true, .flush = true};
-    assert_int_equal(replica_receive(&t.node->replica, &rec), 0);
-    assert_int_equal(vector_advance(&t.node->replica.vector, PEER, rec.stamp), 0);
-    t.disk.dials.write_error_one_in = 0;
-    live_for(&t, 3000);
-    assert_int_equal(storage_snapshot(t.storage), 0);
-    overwrite_for(&t, 15000);
-    t.config.history_bytes = LIMIT_BYTES;
-    stored_stop(&t);
-    assert_int_equal(stored_start(&t), 0);
-    live_for(&t, PERIOD_MS / 2);
-    assert_int_equal(keys_before_flush(&t, 0), FLUSHED_KEYS);
-    stored_close(&t);
+    for (int variant = 0; variant < 4; variant++) {
+        struct stored t;
+        open_with_limit(&t);
+        put_keys(&t, FLUSHED_KEYS);
+        stored_stop(&t);
+        t.disk.dials.write_error_one_in = 1;
+        assert_int_equal(stored_start(&t), 0);
+        live_for(&t, PERIOD_MS * 3 / 4);
+        struct record rec = {.stamp = stamp_of_wall(t.now.wall_ms),
+                             .origin = PEER,
+                             .tombstone = true,
+                             .flush = true};
+        assert_int_equal(replica_receive(&t.node->replica, &rec), 0);
+        assert_int_equal(vector_advance(&t.node->replica.vector, PEER, rec.stamp), 0);
+        t.disk.dials.write_error_one_in = 0;
+        live_for(&t, 3000);
+        overwrite_for(&t, variant < 2 ? 0 : 15000);
+        if (variant % 2 == 0)
+            stored_crash(&t, MEMORY_KILL);
+        else
+            stored_stop(&t);
+        assert_int_equal(stored_start(&t), 0);
+        assert_flush_outlasts_writes(&t);
+        stored_close(&t);
+    }
 }
 
 TEST(storage_history_keeps_each_flush_that_has_deleted_keys)
