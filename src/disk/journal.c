@@ -108,6 +108,7 @@ static int write_header(struct storage *s, uint64_t number, uint64_t position, u
                                .origin = s->replica->origin,
                                .share_run = s->replica->share_run,
                                .follows_flush = storage_current_has_flush(s),
+                               .may_move_expiries = !s->replica->clock.due.keeps_expiries,
                                .is_unsharded =
                                    !s->replica->config.is_shard || s->replica->was_unsharded};
     segment_header_encode(&h, header);

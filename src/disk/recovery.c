@@ -153,6 +153,7 @@ static int take_header(struct storage *s, const struct storage_file *f)
         recovery_file(s, r->index)->origin = r->header.origin;
     if (journal) {
         s->replica->last_origin = r->header.origin;
+        r->may_move_expiries = r->header.may_move_expiries;
         recovery_note_flush_before(s, recovery_file(s, r->index));
     }
     if (journal && r->pass == RECOVERY_LOAD)
@@ -294,7 +295,8 @@ static int restore_node(struct storage *s)
     struct vector none;
     vector_init(&none, s->allocator);
     stamp_observe(&replica->clock.stamps, r->stamp_max);
-    clock_restored(&replica->clock, greatest_restored_stamp(s), &r->due);
+    clock_restored(&replica->clock, greatest_restored_stamp(s), &r->due,
+                   trusted && r->may_move_expiries);
     replica->clock.holders = count_holders(s);
     replica->unconfirmed_stamp = r->unconfirmed_stamp;
     replica->parted_stamp = r->stamp_max;

@@ -48,7 +48,8 @@ void segment_header_encode(const struct segment_header *h, uint8_t at[SEGMENT_HE
     put_u64(at + AT_ORIGIN, h->origin);
     put_u64(at + AT_SHARE, h->share_run);
     put_u32(at + AT_FLAGS, (h->may_have_changes ? 1u : 0u) | (h->is_unsharded ? 2u : 0u) |
-                               (h->has_deletes ? 4u : 0u) | (h->follows_flush ? 8u : 0u));
+                               (h->has_deletes ? 4u : 0u) | (h->follows_flush ? 8u : 0u) |
+                               (h->may_move_expiries ? 16u : 0u));
     put_u32(at + AT_HEADER_CHECKSUM, hash_checksum(bytes_of(at, AT_HEADER_CHECKSUM)));
 }
 
@@ -74,7 +75,8 @@ int segment_header_decode(struct segment_header *h, struct bytes from)
                                      kind == SEGMENT_BACKUP && (at[AT_FLAGS] & 1) != 0,
                                  .has_deletes = kind == SEGMENT_BACKUP && (at[AT_FLAGS] & 4) != 0,
                                  .is_unsharded = (at[AT_FLAGS] & 2) != 0,
-                                 .follows_flush = (at[AT_FLAGS] & 8) != 0};
+                                 .follows_flush = (at[AT_FLAGS] & 8) != 0,
+                                 .may_move_expiries = (at[AT_FLAGS] & 16) != 0};
     return kind < SEGMENT_JOURNAL || kind > SEGMENT_BACKUP ? -EBADMSG : (int)SEGMENT_HEADER_BYTES;
 }
 

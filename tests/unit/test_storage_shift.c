@@ -247,3 +247,42 @@ TEST(storage_finds_a_lead_that_only_the_tail_of_the_log_has)
     stored_crash(&t, MEMORY_KILL);
     stored_close(&t);
 }
+
+static void merge_lock(struct stored *t)
+{
+    struct replica *r = &t->node->replica;
+    struct record rec = {.key = bytes_text("lock"),
+                         .stamp = clock_stamp(&r->clock, t->now),
+                         .origin = 5,
+                         .expires_ms = t->now.wall_ms + 600000};
+    assert_int_equal(replica_merge(r, &rec, false), STORE_MERGED);
+    stored_pass(t, 2000);
+}
+
+/* Only the wrong clock has made an expiry, or the corrected one has, too. A snapshot and restarts do not change that. */
+TEST(storage_corrects_expiries_after_a_clock_was_corrected_while_the_node_was_down)
+{
+    for (int renews = 0; renews < 2; renews++) {
+        struct fixture f;
+        open_fixture(&f);
+        merge_lock(&f.t);
+        stored_crash(&f.t, MEMORY_KILL);
+        f.t.now.wall_ms -= AHEAD_MS;
+        assert_int_equal(stored_start(&f.t), 0);
+        if (renews)
+            merge_lock(&f.t);
+        assert_int_equal(storage_snapshot(f.t.storage), 0);
+        stored_settle(&f.t);
+        for (int restart = 0; restart < 2; restart++) {
+            stored_crash(&f.t, MEMORY_KILL);
+            assert_int_equal(stored_start(&f.t), 0);
+        }
+        struct stamp_shift shift = shift_plan(&f.t.node->replica, f.t.now);
+        assert_int_equal(storage_shift(f.t.storage, f.t.now, &shift), 0);
+        stored_crash(&f.t, MEMORY_KILL);
+        assert_int_equal(stored_start(&f.t), 0);
+        assert_in_range(expiry_of(&f.t, "lock") - f.t.now.wall_ms, 590000, 610000);
+        stored_crash(&f.t, MEMORY_KILL);
+        stored_close(&f.t);
+    }
+}

@@ -57,8 +57,9 @@ struct clock {
 void clock_begin(struct clock *c, struct notices *notices, uint64_t drift_max_ms,
                  struct moment now);
 
-/* Call after restoring data. greatest: the greatest restored stamp. due: from the journal. */
-void clock_restored(struct clock *c, uint64_t greatest, const struct stamp_shift *due);
+/* Call after restoring data. greatest: the greatest restored stamp. The rest is from the journal. */
+void clock_restored(struct clock *c, uint64_t greatest, const struct stamp_shift *due,
+                    bool may_move_expiries);
 
 /* Notes that peers confirm the clock: only later stamps can be ahead of time. */
 void clock_settle(struct clock *c);

@@ -15,7 +15,7 @@
  *         40      8  origin of the run that wrote the file
  *         48      8  share_run (replica.h), only in a segment
  *         56      4  flags: 1 = a backup that may have changes (dump.h); 2 = is_unsharded; 4 = has_deletes;
- *                           8 = follows_flush
+ *                           8 = follows_flush; 16 = may_move_expiries
  *         60      4  checksum: hash_checksum() of the 60 bytes before it
  *
  * Mark:
@@ -79,6 +79,7 @@ struct segment_header {
         has_deletes; /* of a backup: RESTORE deletes each of its keys and libraries that has no value */
     bool is_unsharded; /* of a segment: the data has been served without --shards */
     bool follows_flush; /* of a segment: a flush has deleted keys during the one before it */
+    bool may_move_expiries; /* of a segment: a shift may do that, until a mark has keeps_expiries */
 };
 
 enum mark_type { MARK_VECTOR = 1, MARK_END = 2, MARK_SHIFT = 3, MARK_STOP = 4, MARK_CHANGES = 5 };

@@ -108,7 +108,8 @@ uint64_t clock_stamp(struct clock *c, struct moment now)
     return stamp_next(&c->stamps, wall_ms, now.fraction_us);
 }
 
-void clock_restored(struct clock *c, uint64_t greatest, const struct stamp_shift *due)
+void clock_restored(struct clock *c, uint64_t greatest, const struct stamp_shift *due,
+                    bool may_move_expiries)
 {
     uint64_t wall_ms = c->started.wall_ms, greatest_ms = stamp_wall_ms(greatest);
     CHECK(due->origin == 0); /* a shift that is still due has no new run yet */
@@ -120,8 +121,8 @@ void clock_restored(struct clock *c, uint64_t greatest, const struct stamp_shift
         c->suspect_ms = 0;
     if (greatest_ms <= wall_ms + (uint64_t)clock_tolerance_ms(c))
         return;
-    /* Without a due shift, the journal does not say whether the last run had this lead already. */
-    c->due.keeps_expiries = due->keeps_expiries || due->by == 0;
+    /* Without a due shift, a journal of 0.5.0 does not say whether the last run had this lead already. */
+    c->due.keeps_expiries = due->keeps_expiries || (due->by == 0 && !may_move_expiries);
     /* The lead shrinks while a node is down. The journal may know how large it was. */
     c->lead_ms = greatest_ms - wall_ms;
     if (c->lead_ms < stamp_wall_ms(due->by))
