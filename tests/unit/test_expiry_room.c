@@ -124,6 +124,17 @@ PAIR_TEST(2, expiry_room_a_node_that_is_cut_off_follows_a_jump_only_when_it_is_f
     assert_short_lives_cost_nothing(p, B);
 }
 
+PAIR_TEST(2, expiry_room_only_forget_lets_a_node_confirm_its_own_jump)
+{
+    struct pair *p = *state;
+    p->nodes[B].config.forget_after_ms = 10000;
+    jump_while_cut_off(p);
+    assert_int_equal(store_live_count(replica_of(p, B)->store), SESSIONS * 5 / 2);
+    assert_string_equal(pair_command(p, B, "FORGET a"), "OK");
+    pair_run(p, 2000);
+    assert_in_range(store_live_count(replica_of(p, B)->store), 0, SESSIONS);
+}
+
 /* Lasts for longer than the absent node may have the keys. */
 static void assert_absence_costs_nothing(struct pair *p, enum eviction_policy policy)
 {

@@ -153,6 +153,17 @@ static bool is_majority(const struct mesh *mesh, const struct opinions *o)
     return (o->agree + 1) * 2 > members_expected(&mesh->members) + 1;
 }
 
+/* A node that is cut off forgets all its peers after --forget-after. That says nothing about its clock. */
+static bool may_be_cut_off(const struct mesh *mesh, const struct opinions *o)
+{
+    for (uint32_t i = 0; i < mesh->members.count && o->agree == 0; i++) {
+        const struct member *m = mesh->members.list[i];
+        if (m->contact_mono_ms != 0 && !m->is_dismissed)
+            return true;
+    }
+    return false;
+}
+
 /* A node that has joined has heard all peers that it can reach. After a jump, they have to agree anew. */
 static bool is_trusted(const struct mesh *mesh, struct moment now)
 {
@@ -306,7 +317,7 @@ bool clocks_check(struct mesh *mesh, struct moment now)
     struct opinions o = clocks_ask(mesh, now);
     c->agreed = o.agree > 0;
     c->doubted = o.doubted;
-    if (is_majority(mesh, &o)) {
+    if (is_majority(mesh, &o) && !may_be_cut_off(mesh, &o)) {
         c->agreed_lead_ms = c->lead_ms;
         c->agreed_offset_ms = c->offset_ms;
     }
