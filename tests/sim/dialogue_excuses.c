@@ -2,6 +2,8 @@
  * hit, and only if the command was under way at that time. */
 #include "dialogues.h"
 
+#include "kv/leader/bypass.h"
+
 /* Only a leader runs the commands of dialogues. A refusal can also end in the very turn in which a command has met it. */
 void dialogues_note_trouble(struct sim *s, const struct sim_node *n)
 {
@@ -12,6 +14,8 @@ void dialogues_note_trouble(struct sim *s, const struct sim_node *n)
     is.refuses[REFUSING_DISK] =
         mesh->replica->outbox.blocked || (is.leads && (e->is_stalled || e->hides_tail));
     is.refuses[REFUSING_CLOCK] = mesh->clock_disagrees;
+    is.refuses[REFUSING_BYPASS] =
+        is.leads && is.refuses[REFUSING_DISK] && !bypass_can_be_kept(mesh, sim_now(s, n));
     for (enum refusing r = 0; r < REFUSING_KINDS; r++) {
         if ((was.leads || is.leads) && (was.refuses[r] || is.refuses[r]))
             all->refusing_ms[r] = s->now_ms;
@@ -47,16 +51,18 @@ static bool mentions(struct bytes error, const char *text)
 unsigned dialogue_excuses(const struct sim *s, const struct dialogue *d,
                           const struct awaited_reply *a, struct bytes error)
 {
-    static const char *const ERRORS[REFUSING_KINDS] = {
-        [REFUSING_DISK] = "MISCONF", [REFUSING_CLOCK] = "until the clock is corrected"};
+    static const char *const ERRORS[REFUSING_KINDS] = {[REFUSING_DISK] = "MISCONF",
+                                                       [REFUSING_CLOCK] =
+                                                           "until the clock is corrected",
+                                                       [REFUSING_BYPASS] = "MISCONF"};
     const struct dialogues *all = dialogues_of(s);
     if (error.size == 0) /* the diary may lack a write whose error the dialogue has not seen */
         return a->sent.names_diary ? d->trouble : 0;
     if (s->plan.min_acks > 0 && mentions(error, "NOREPLICAS"))
         return EXCUSE_BIT(FEW_ACKS);
     for (enum refusing r = 0; r < REFUSING_KINDS; r++) {
-        if (mentions(error, ERRORS[r]) && a->sent.is_refusable &&
-            is_since(all->refusing_ms[r], a->sent_ms))
+        bool can_hit = r == REFUSING_BYPASS ? a->sent.publishes : a->sent.is_refusable;
+        if (mentions(error, ERRORS[r]) && can_hit && is_since(all->refusing_ms[r], a->sent_ms))
             return EXCUSE_BIT(REFUSING);
     }
     return mentions(error, "memory") && is_since(all->scarce_ms, a->sent.first_ms)

@@ -33,8 +33,8 @@ static bool is_refusable(const char *text)
 static void note_sent(const struct sim *s, struct dialogue *d, const char *text)
 {
     d->sent.first_ms = d->sent.first_ms != 0 ? d->sent.first_ms : stamp_greater(s->now_ms, 1);
-    d->sent.is_refusable = is_refusable(text) || (s->leader->upgrades_6 &&
-                                                  strncmp(text, "PUBLISH", strlen("PUBLISH")) == 0);
+    d->sent.publishes = strncmp(text, "PUBLISH", strlen("PUBLISH")) == 0;
+    d->sent.is_refusable = is_refusable(text) || (s->leader->upgrades_6 && d->sent.publishes);
     d->sent.names_diary = strstr(text, "diary") != NULL;
 }
 

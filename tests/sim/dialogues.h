@@ -71,11 +71,11 @@ enum awaited_kind {
 struct sent_commands {
     uint64_t first_ms; /* 0 = nothing */
     bool has_unseen_write; /* the dialogue would not see its error */
-    bool is_refusable, names_diary; /* the last command */
+    bool is_refusable, publishes, names_diary; /* the last command */
 };
 
-/* Why a leader refuses writes. */
-enum refusing { REFUSING_DISK, REFUSING_CLOCK, REFUSING_KINDS };
+/* Why a leader refuses writes. It refuses PUBLISH only if a disk cannot even keep the position of a bypass. */
+enum refusing { REFUSING_DISK, REFUSING_CLOCK, REFUSING_BYPASS, REFUSING_KINDS };
 
 /* A node as it was at the end of its last turn. */
 struct refuser {

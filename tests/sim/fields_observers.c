@@ -98,6 +98,23 @@ static void tell_record(struct sim *s, const struct sim_node *n, const struct us
                 (double)(int64_t)(x->stamp - start) / (double)second, x->expires_ms);
 }
 
+/* True if the tombstone completes a client's DEL, which has ended the expiry under which the field was written. The field has
+ * outlived the DEL only by its raised, odd `since`: see orphans.h. */
+static bool deletes_orphan(const struct used_hash *h, const struct hash_record *x)
+{
+    if (x->kind != RECORD_FIELD || x->expires_ms != 0 || x->since % 2 == 0)
+        return false;
+    bool has_lost_expiry = false;
+    for (unsigned i = 0; i < h->write_count; i++) {
+        const struct hash_record *w = &h->writes[i].record;
+        has_lost_expiry |= w->kind == RECORD_EXPIRY && w->lives && w->since < h->unfreed.key.since;
+        if (w->kind == RECORD_FIELD && w->lives && w->field == x->field && w->share == x->share &&
+            w->since == x->since)
+            return has_lost_expiry;
+    }
+    return false;
+}
+
 static struct used_hash *observe(struct sim *s, struct sim_node *n, const struct record *rec,
                                  bool of_client, bool frees)
 {
@@ -110,7 +127,7 @@ static struct used_hash *observe(struct sim *s, struct sim_node *n, const struct
         excuse(s, h, EXCUSE_WRONG_CLOCK);
     if (frees)
         note_removal(s, h, has_not_waited(s, n));
-    else
+    if (!frees || deletes_orphan(h, &x))
         hash_merge(&h->unfreed, x);
     hash_merge(&h->whole, x);
     /* A counter that begins after a deadline deletes the expired life, whether that was freed or not. */
