@@ -24,6 +24,7 @@
 #include "kv/peer/horizon.h"
 #include "kv/peer/join.h"
 #include "kv/peer/link.h"
+#include "kv/peer/renewals.h"
 #include "kv/peer/restored.h"
 #include "kv/peer/tombstone_gc.h"
 #include "kv/script/scripts.h"
@@ -385,6 +386,7 @@ static void tick(struct node *n, struct moment now)
     else
         take_back_sweep(n, now);
     mesh_forget_absent(&n->mesh, now);
+    renewals_report_contacts(&n->mesh, now);
     if (n->mesh.settings_noted != n->mesh.settings.generation)
         follow_settings(n);
     mesh_note_members(&n->mesh);

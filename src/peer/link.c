@@ -553,7 +553,7 @@ void link_tick(struct link *l, struct moment now)
         return;
     end_silent_tunnels(l, now);
     if (l->members_told != l->mesh->members.generation)
-        link_send_members(l);
+        link_send_members(l, now);
     if (l->searches_told != link_searches(l))
         link_send_heartbeat(l, now); /* the peer may wait for this alone */
     if (l->role == LINK_SENDER)

@@ -154,6 +154,26 @@ PAIR_TEST(3, renewals_a_run_that_has_ended_may_have_passed_the_key_on)
     assert_sessions_live(p);
 }
 
+/* C cannot dial B, so B gets no stream from C, and no vector shows their contact. */
+PAIR_TEST(3, renewals_a_link_in_one_direction_may_have_passed_the_key_on)
+{
+    struct pair *p = *state;
+    start(p);
+    cut_off(p, C);
+    pair_run(p, 2 * AWAY_MS);
+    pair_heal(p, B, C);
+    p->unreachable[C][B] = true;
+    pair_run(p, 2 * AWAY_MS);
+    each(p, B, "HSET s%u user 1 cart %u", "2");
+    each(p, B, "PEXPIRE s%u 3000", "1");
+    pair_run(p, 1000);
+    assert_int_equal(each(p, C, "PEXPIRE s%u 1000000", "1"), SESSIONS);
+    pair_run(p, 2 * AWAY_MS);
+    heal(p, C);
+    pair_run(p, AWAY_MS);
+    assert_sessions_live(p);
+}
+
 PAIR_TEST(3, renewals_a_key_that_the_absent_node_cannot_have_is_dropped)
 {
     struct pair *p = *state;

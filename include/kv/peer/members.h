@@ -77,6 +77,8 @@ struct member {
     uint64_t delegated; /* it may release replies that show this leader's log up to this stamp */
     uint32_t lost_leads; /* how often in a row a node with a lower priority has succeeded it */
     uint64_t contact_mono_ms; /* when it was last heard from; 0 = never */
+    uint64_t reported_mono_ms; /* a contact that MEMBERS reports, as no vector shows it; 0 = none */
+    uint64_t peer_contact_mono_ms; /* the latest one that a peer has reported; 0 = none */
     uint64_t awaited_mono_ms; /* while joining: when it last sent something missing; 0 = not yet */
     bool given_up; /* joining no longer waits for it; logged once */
     bool had_data; /* when it was last linked; if it was not, a peer with data has named it */

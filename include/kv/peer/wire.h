@@ -20,7 +20,7 @@ static inline bool link_has_room(const struct link *l)
 }
 
 /* wire.c */
-void link_send_members(struct link *l);
+void link_send_members(struct link *l, struct moment now);
 /* True if a new peer should wait for this new node: it searches, or it has not told the peer yet whom it has
  * found. */
 bool link_searches(const struct link *l);

@@ -386,7 +386,7 @@ void link_on_hello(struct link *l, struct moment now, struct frame_reader *paylo
         if (l->member->receiver == NULL)
             l->member->receiver = l;
         link_send_hello(l, now);
-        link_send_members(l);
+        link_send_members(l, now);
         return;
     }
     l->address->member = l->member;
@@ -399,7 +399,7 @@ void link_on_hello(struct link *l, struct moment now, struct frame_reader *paylo
     }
     l->member->sender = l;
     distance_note_answer(&l->distance, now.mono_ms);
-    link_send_members(l);
+    link_send_members(l, now);
     messages_begin(l);
     script_copies_begin(l);
 }
@@ -470,13 +470,23 @@ static void hear_runs(struct members *members, struct frame_reader *list, uint16
     }
 }
 
+/* For renewals.h, to which this node's start is a contact anyway. */
+static void hear_contacts(struct mesh *mesh, struct moment now, struct frame_reader *payload)
+{
+    while (payload->rest.size > 0 && !payload->failed) {
+        struct member *m = members_find(&mesh->members, frame_read_text(payload));
+        uint64_t ago_ms = frame_read_u64(payload);
+        if (m != NULL && !payload->failed && ago_ms < now.mono_ms - mesh->replica->started.mono_ms)
+            m->peer_contact_mono_ms = stamp_greater(m->peer_contact_mono_ms, now.mono_ms - ago_ms);
+    }
+}
+
 void link_on_members(struct link *l, struct moment now, struct frame_reader *payload)
 {
     struct members *members = &l->mesh->members;
     uint16_t count = frame_read_u16(payload);
     struct frame_reader list = *payload;
     l->target.members_known = true;
-    (void)now;
     for (uint16_t i = 0; i < count && !payload->failed; i++) {
         struct bytes name = frame_read_text(payload);
         struct bytes host = frame_read_text(payload);
@@ -500,4 +510,5 @@ void link_on_members(struct link *l, struct moment now, struct frame_reader *pay
             members_set_address(members, m, host, port);
     }
     hear_runs(members, &list, count, payload);
+    hear_contacts(l->mesh, now, payload);
 }

@@ -89,7 +89,7 @@ void link_send_heartbeat(struct link *l, struct moment now)
     frame_end(&l->out, begun, FRAME_HEARTBEAT);
 }
 
-void link_send_members(struct link *l)
+void link_send_members(struct link *l, struct moment now)
 {
     const struct members *members = &l->mesh->members;
     CHECK(l->member != NULL);
@@ -105,6 +105,13 @@ void link_send_members(struct link *l)
     for (uint32_t i = 0; i < members->count; i++) {
         frame_put_u64(&l->out, members->list[i]->run);
         frame_put_u64(&l->out, members->list[i]->run_stamp);
+    }
+    for (uint32_t i = 0; i < members->count; i++) {
+        const struct member *m = members->list[i];
+        if (m->reported_mono_ms != 0) {
+            frame_put_text(&l->out, bytes_text(m->name));
+            frame_put_u64(&l->out, now.mono_ms - m->reported_mono_ms);
+        }
     }
     frame_end(&l->out, begun, FRAME_MEMBERS);
     l->members_told = members->generation;

@@ -1,5 +1,5 @@
 /* Compares the life of an expired key with the times at which this node has last heard its members. */
-#include "renewals.h"
+#include "kv/peer/renewals.h"
 
 #include "kv/data/deadlines.h"
 #include "kv/data/replica.h"
@@ -14,6 +14,32 @@ static uint64_t last_contact(const struct replica *r, struct moment now, uint64_
     uint64_t ago_ms = now.mono_ms - (contact_mono_ms != 0 ? contact_mono_ms : r->started.mono_ms);
     uint64_t stamp_ms = now.wall_ms + r->clock.lead_ms;
     return stamp_of_wall(stamp_ms > ago_ms ? stamp_ms - ago_ms : 0);
+}
+
+/* The time by which a contact can be later than the peers know. */
+static uint64_t contact_lag_ms(const struct replica *r)
+{
+    return LINK_AHEAD_MS + LINK_HEARTBEAT_MS + r->config.max_clock_drift_ms;
+}
+
+static bool is_contact_unknown(const struct replica *r, const struct member *m, struct moment now)
+{
+    uint64_t shown = stamp_greater(vector_get(&r->vector, m->run), m->run_stamp);
+    if (m->reported_mono_ms != 0)
+        shown = stamp_greater(shown, last_contact(r, now, m->reported_mono_ms));
+    return m->contact_mono_ms != 0 &&
+           last_contact(r, now, m->contact_mono_ms) > shown + stamp_of_wall(contact_lag_ms(r));
+}
+
+void renewals_report_contacts(struct mesh *mesh, struct moment now)
+{
+    for (uint32_t i = 0; i < mesh->members.count; i++) {
+        struct member *m = mesh->members.list[i];
+        if (is_contact_unknown(mesh->replica, m, now)) {
+            m->reported_mono_ms = m->contact_mono_ms;
+            mesh->members.generation++;
+        }
+    }
 }
 
 /* Returns a stamp after which no member renews the key. A member accepts an EXPIRE by its clock, but its stamps follow the
@@ -46,8 +72,8 @@ static bool may_have_reached(const struct replica *r, const struct record *key, 
     if (!vector_covers(&r->vector, key->origin, key->stamp))
         return true;
     /* Links notice a silence late, and the clocks of the writer and of the member can both be wrong. */
-    return begun <= last + stamp_of_wall(LINK_SILENCE_MS + LINK_AHEAD_MS + LINK_HEARTBEAT_MS +
-                                         2 * r->config.max_clock_drift_ms);
+    return begun <=
+           last + stamp_of_wall(LINK_SILENCE_MS + contact_lag_ms(r) + r->config.max_clock_drift_ms);
 }
 
 /* An absent member can have a renewal in the tail of its log, and the next election can adopt that tail. Only a leader
@@ -93,7 +119,8 @@ enum renewal renewals_unheard(const struct mesh *mesh, struct moment now,
         bool has_told_all = vector_covers(&m->agreed, m->origin, after);
         heard += has_told_all;
         unheard += !has_told_all;
-        uint64_t contact = last_contact(r, now, m->contact_mono_ms);
+        uint64_t contact =
+            last_contact(r, now, stamp_greater(m->contact_mono_ms, m->peer_contact_mono_ms));
         /* The member can have passed the key on to an absent one, and not have reported this contact, also if its own
          * link has ended since. Its earlier runs never will. */
         last_start = stamp_greater(last_start, m->run_stamp);

@@ -1,7 +1,6 @@
 /* Judges whether a tombstone may be dropped. */
 #include "verdict.h"
 
-#include "../members/renewals.h"
 #include "kv/base/check.h"
 #include "kv/data/deadlines.h"
 #include "kv/data/headroom.h"
@@ -9,6 +8,7 @@
 #include "kv/data/replica_log.h"
 #include "kv/data/walk.h"
 #include "kv/peer/link.h"
+#include "kv/peer/renewals.h"
 
 /* A client's write can take about so many times its encoded size in the store. */
 #define BYTES_PER_REQUESTED 2u

@@ -3,8 +3,8 @@
  * A member that this node does not hear can go on with EXPIRE. If this node dropped the expired key, its vector would say
  * that the key was deleted, and the next comparison would delete the living key on that member. So the key stays hidden
  * until this node has heard every member that can have it, up to a time after the expiry. */
-#ifndef KV_PEER_MEMBERS_RENEWALS_H
-#define KV_PEER_MEMBERS_RENEWALS_H
+#ifndef KV_PEER_RENEWALS_H
+#define KV_PEER_RENEWALS_H
 
 #include "kv/base/moment.h"
 #include "kv/data/record.h"
@@ -20,5 +20,9 @@ enum renewal {
 /* expired: from store_cursor_next_remains(), with a time of expiry; or a due field. */
 enum renewal renewals_unheard(const struct mesh *mesh, struct moment now,
                               const struct record *expired);
+
+/* Call in each tick. The peers see this node's contacts in its vector. But a node can send records to a member without getting
+ * the member's stream, and MEMBERS then has to report the contact. */
+void renewals_report_contacts(struct mesh *mesh, struct moment now);
 
 #endif
