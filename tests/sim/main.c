@@ -54,6 +54,8 @@ static int usage(void)
           "      compaction      keep their keys in the server's heap, and compact it\n"
           "      compression     compress their links\n"
           "      history         keep a history on a disk, which the checker rewinds\n"
+          "  --without NAME,…  frames to leave out, so that an older seed keeps its story\n"
+          "      contact-reports the contacts in MEMBERS\n"
           "  --events N        of the phase under faults [10000]\n"
           "  --nodes N, --keys N, --clients N, --min-acks N\n"
           "                    use these numbers instead of those that the seed draws\n"
@@ -88,6 +90,7 @@ static struct sim_plan plan_of(const struct options *o, uint64_t seed)
     if (o->faults_given)
         plan.faults = o->given.faults;
     plan.features = o->given.features;
+    plan.omissions = o->given.omissions;
     return plan;
 }
 
@@ -221,6 +224,8 @@ static bool take_value(struct options *o, const char *name, char *value)
         return o->faults_given = names_find_list(name, fault_names, value, &o->given.faults);
     if (strcmp(name, "--with") == 0)
         return names_find_list(name, feature_names, value, &o->given.features);
+    if (strcmp(name, "--without") == 0)
+        return names_find_list(name, omission_names, value, &o->given.omissions);
     uint64_t number = strtoull(value, &end, 10);
     return *value != 0 && *end == 0 && take_number(o, name, number);
 }

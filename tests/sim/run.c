@@ -2,6 +2,7 @@
 #include "checker.h"
 #include "fields.h"
 #include "leader.h"
+#include "omissions.h"
 #include "parts.h"
 #include "sim.h"
 #include "stories.h"
@@ -176,6 +177,7 @@ static void run_calm(struct sim *s)
 struct sim_result sim_run(const struct sim_plan *plan, FILE *story)
 {
     static struct sim s; /* large; one at a time */
+    omissions_set(plan->omissions);
     sim_open(&s, plan, story);
     if (parts_have_leader(plan))
         leader_run(&s);

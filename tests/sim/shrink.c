@@ -78,6 +78,10 @@ void shrink_print(const struct sim_plan *plan)
         (unsigned long long)plan->seed, plan->events, plan->nodes, plan->keys, plan->clients,
         plan->min_acks, mode_names[plan->parts], story_names[plan->story]);
     names_print(stdout, fault_names, plan->faults, ",");
+    if (plan->omissions != 0) {
+        printf(" --without ");
+        names_print(stdout, omission_names, plan->omissions, ",");
+    }
     if (plan->features != 0) {
         printf(" --with ");
         names_print(stdout, feature_names, plan->features, ",");

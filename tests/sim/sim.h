@@ -90,6 +90,7 @@ struct sim_plan {
     uint32_t story; /* enum story_kind */
     uint32_t parts; /* enum parts_kinds */
     uint32_t features; /* bits of enum feature */
+    uint32_t omissions; /* bits of enum omission */
 };
 
 /* A node that is none of the members, in the place behind them. */

@@ -56,8 +56,7 @@ struct counters {
     uint64_t divergence_repaired; /* records that differed between two nodes for no valid reason */
     uint64_t wrong_port_uses; /* see wrong_port.h */
     uint64_t tombstones_dropped; /* including unconfirmed ones */
-    uint64_t
-        expired_forced; /* expired keys that max_memory has forced out: see peer/members/renewals.h */
+    uint64_t expired_forced; /* expired keys that max_memory has forced out: see peer/renewals.h */
     uint64_t tombstones_unconfirmed; /* dropped without every member's confirmation */
 };
 

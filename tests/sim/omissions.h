@@ -1,0 +1,15 @@
+/* What the nodes of a run leave out, for --without.
+ *
+ * One more frame gives a seed another story, and some stories are too rare to find again. So their lines in `regressions` run
+ * without the frames that the nodes have learned since. The linker puts omissions.c in the way: the node has no such switch. */
+#ifndef OMISSIONS_H
+#define OMISSIONS_H
+
+#include <stdint.h>
+
+enum omission { OMIT_CONTACT_REPORTS };
+
+/* bits: of enum omission. They count until the next call. */
+void omissions_set(uint32_t bits);
+
+#endif
