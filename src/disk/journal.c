@@ -101,16 +101,17 @@ bool storage_current_has_flush(const struct storage *s)
 static int write_header(struct storage *s, uint64_t number, uint64_t position, uint64_t wall_ms)
 {
     uint8_t header[SEGMENT_HEADER_BYTES];
-    struct segment_header h = {.kind = SEGMENT_JOURNAL,
-                               .number = number,
-                               .position = position,
-                               .created_ms = wall_ms,
-                               .origin = s->replica->origin,
-                               .share_run = s->replica->share_run,
-                               .follows_flush = storage_current_has_flush(s),
-                               .may_move_expiries = !s->replica->clock.due.keeps_expiries,
-                               .is_unsharded =
-                                   !s->replica->config.is_shard || s->replica->was_unsharded};
+    const struct clock *clock = &s->replica->clock;
+    struct segment_header h = {
+        .kind = SEGMENT_JOURNAL,
+        .number = number,
+        .position = position,
+        .created_ms = wall_ms,
+        .origin = s->replica->origin,
+        .share_run = s->replica->share_run,
+        .follows_flush = storage_current_has_flush(s),
+        .may_move_expiries = !clock->due.keeps_expiries && !clock->doubts_expiries,
+        .is_unsharded = !s->replica->config.is_shard || s->replica->was_unsharded};
     segment_header_encode(&h, header);
     return storage_write_all(s, s->next, 0, bytes_of(header, sizeof header));
 }

@@ -151,9 +151,9 @@ static int take_header(struct storage *s, const struct storage_file *f)
     }
     if (r->pass == RECOVERY_LOAD)
         recovery_file(s, r->index)->origin = r->header.origin;
+    r->doubts_expiries = !r->header.may_move_expiries;
     if (journal) {
         s->replica->last_origin = r->header.origin;
-        r->may_move_expiries = r->header.may_move_expiries;
         recovery_note_flush_before(s, recovery_file(s, r->index));
     }
     if (journal && r->pass == RECOVERY_LOAD)
@@ -296,7 +296,7 @@ static int restore_node(struct storage *s)
     vector_init(&none, s->allocator);
     stamp_observe(&replica->clock.stamps, r->stamp_max);
     clock_restored(&replica->clock, greatest_restored_stamp(s), &r->due,
-                   trusted && r->may_move_expiries);
+                   !trusted || r->doubts_expiries);
     replica->clock.holders = count_holders(s);
     replica->unconfirmed_stamp = r->unconfirmed_stamp;
     replica->parted_stamp = r->stamp_max;

@@ -135,6 +135,20 @@ PAIR_TEST(2, expiry_room_only_forget_lets_a_node_confirm_its_own_jump)
     assert_in_range(store_live_count(replica_of(p, B)->store), 0, SESSIONS);
 }
 
+/* So it is after a restart, because the files do not list forgotten members. */
+PAIR_TEST(2, expiry_room_a_node_that_has_never_reached_its_peer_confirms_no_jump)
+{
+    struct pair *p = *state;
+    p->nodes[B].config.forget_after_ms = 10000;
+    pair_start(p, B);
+    pair_run(p, 20000);
+    assert_string_equal(pair_command(p, B, "SETEX k 900 v"), "OK");
+    p->nodes[B].clock_ahead_ms = HOUR_MS;
+    pair_run(p, CLOCK_DOUBT_MS + 2000);
+    p->nodes[B].clock_ahead_ms = 0;
+    assert_string_equal(pair_command(p, B, "GET k"), "v");
+}
+
 /* Lasts for longer than the absent node may have the keys. */
 static void assert_absence_costs_nothing(struct pair *p, enum eviction_policy policy)
 {

@@ -174,6 +174,21 @@ PAIR_TEST(3, renewals_a_link_in_one_direction_may_have_passed_the_key_on)
     assert_sessions_live(p);
 }
 
+/* After a restart, a node knows only the addresses of its forgotten peers. They may have what it has loaded. */
+PAIR_TEST(3, renewals_addresses_that_were_given_up_hold_the_keys_of_the_start)
+{
+    struct pair *p = *state;
+    p->nodes[A].config.forget_after_ms = 10000;
+    pair_start(p, A);
+    pair_run(p, 6000);
+    log_in(p);
+    pair_run(p, 2 * AWAY_MS);
+    assert_int_equal(store_tombstone_count(replica_of(p, A)->store), SESSIONS);
+    assert_string_equal(pair_command(p, A, "FORGET 10.0.0.2:8080\nFORGET 10.0.0.3:8080"), "OK\nOK");
+    pair_run(p, AWAY_MS);
+    assert_int_equal(store_tombstone_count(replica_of(p, A)->store), 0);
+}
+
 PAIR_TEST(3, renewals_a_key_that_the_absent_node_cannot_have_is_dropped)
 {
     struct pair *p = *state;

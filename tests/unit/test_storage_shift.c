@@ -259,7 +259,8 @@ static void merge_lock(struct stored *t)
     stored_pass(t, 2000);
 }
 
-/* Only the wrong clock has made an expiry, or the corrected one has, too. A snapshot and restarts do not change that. */
+/* Only the wrong clock has made an expiry, or the corrected one has, too. A snapshot and one more wrong start
+ * do not change that. */
 TEST(storage_corrects_expiries_after_a_clock_was_corrected_while_the_node_was_down)
 {
     for (int renews = 0; renews < 2; renews++) {
@@ -275,6 +276,7 @@ TEST(storage_corrects_expiries_after_a_clock_was_corrected_while_the_node_was_do
         stored_settle(&f.t);
         for (int restart = 0; restart < 2; restart++) {
             stored_crash(&f.t, MEMORY_KILL);
+            f.t.now.wall_ms += restart == 0 ? AHEAD_MS : -AHEAD_MS;
             assert_int_equal(stored_start(&f.t), 0);
         }
         struct stamp_shift shift = shift_plan(&f.t.node->replica, f.t.now);

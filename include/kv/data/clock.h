@@ -44,6 +44,8 @@ struct clock {
     uint64_t leaps; /* how often the clock was set ahead; the mesh reconnects each time */
     bool agreed; /* at the last tick, a peer's clock agreed with this one */
     bool doubted; /* at the last tick, this clock was ahead of one that may be right */
+    /* An earlier run may have made right expiries with stamps that led. Ends when a majority confirms this clock. */
+    bool doubts_expiries;
     bool continues; /* set for one write: see clock_stamp() */
     uint32_t holders; /* how many peers have got stamps of this lead; a start estimates it */
     struct stamp_shift due; /* stamps ahead of time; if by = 0, none up to `after` are */
@@ -59,7 +61,7 @@ void clock_begin(struct clock *c, struct notices *notices, uint64_t drift_max_ms
 
 /* Call after restoring data. greatest: the greatest restored stamp. The rest is from the journal. */
 void clock_restored(struct clock *c, uint64_t greatest, const struct stamp_shift *due,
-                    bool may_move_expiries);
+                    bool doubts_expiries);
 
 /* Notes that peers confirm the clock: only later stamps can be ahead of time. */
 void clock_settle(struct clock *c);

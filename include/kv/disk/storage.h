@@ -160,7 +160,7 @@ struct recovery {
     uint64_t unconfirmed_stamp;
     uint64_t stamp_max; /* greatest stamp in the vectors of all marks */
     struct stamp_shift due; /* at the last mark */
-    bool may_move_expiries; /* by the last segment and its marks */
+    bool doubts_expiries; /* for clock.h: by the last header, and the marks after it */
     /* The first damage. */
     bool damaged, torn; /* torn: it is after everything that was synced */
     uint32_t damaged_index;

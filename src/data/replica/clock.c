@@ -85,6 +85,7 @@ __attribute__((noinline)) static void follow(struct clock *c, struct moment now)
         c->holders = 0; /* they were counted for another lead */
     if (!led && c->lead_ms != 0) {
         tell_set(c, "back", c->lead_ms);
+        c->due.keeps_expiries |= c->doubts_expiries;
         /* If the clock goes back by no more than it had jumped, it was right before that. */
         if (c->leap_ms != 0 && lead_ms <= (int64_t)c->leap_ms + clock_tolerance_ms(c))
             c->due.after = c->leap_after;
@@ -109,11 +110,12 @@ uint64_t clock_stamp(struct clock *c, struct moment now)
 }
 
 void clock_restored(struct clock *c, uint64_t greatest, const struct stamp_shift *due,
-                    bool may_move_expiries)
+                    bool doubts_expiries)
 {
     uint64_t wall_ms = c->started.wall_ms, greatest_ms = stamp_wall_ms(greatest);
     CHECK(due->origin == 0); /* a shift that is still due has no new run yet */
     c->due = *due;
+    c->doubts_expiries = doubts_expiries;
     c->doubt_mono_ms = c->started.mono_ms + CLOCK_DOUBT_MS;
     if (due->by == 0)
         c->due.after = greatest;
@@ -121,8 +123,7 @@ void clock_restored(struct clock *c, uint64_t greatest, const struct stamp_shift
         c->suspect_ms = 0;
     if (greatest_ms <= wall_ms + (uint64_t)clock_tolerance_ms(c))
         return;
-    /* Without a due shift, a journal of 0.5.0 does not say whether the last run had this lead already. */
-    c->due.keeps_expiries = due->keeps_expiries || (due->by == 0 && !may_move_expiries);
+    c->due.keeps_expiries |= doubts_expiries;
     /* The lead shrinks while a node is down. The journal may know how large it was. */
     c->lead_ms = greatest_ms - wall_ms;
     if (c->lead_ms < stamp_wall_ms(due->by))

@@ -161,7 +161,7 @@ static bool may_be_cut_off(const struct mesh *mesh, const struct opinions *o)
         if (m->contact_mono_ms != 0 && !m->is_dismissed)
             return true;
     }
-    return false;
+    return o->agree == 0 && members_given_up(&mesh->members) > 0;
 }
 
 /* A node that has joined has heard all peers that it can reach. After a jump, they have to agree anew. */
@@ -320,6 +320,7 @@ bool clocks_check(struct mesh *mesh, struct moment now)
     if (is_majority(mesh, &o) && !may_be_cut_off(mesh, &o)) {
         c->agreed_lead_ms = c->lead_ms;
         c->agreed_offset_ms = c->offset_ms;
+        c->doubts_expiries = c->doubts_expiries && !o.witnessed;
     }
     bool is_shared = clocks_offers_lead(mesh, now);
     if (c->lead_ms != 0)

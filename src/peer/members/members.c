@@ -381,6 +381,16 @@ uint32_t members_expected(const struct members *m)
     return count;
 }
 
+uint32_t members_given_up(const struct members *m)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < m->address_count; i++) {
+        const struct address *a = m->addresses[i];
+        count += a->forgotten && !a->is_dismissed && a->member == NULL && !a->own;
+    }
+    return count;
+}
+
 static bool is_listed(const struct address *a)
 {
     return a->configured || a->look_up != 0;
