@@ -77,6 +77,19 @@ bool history_live_has_any_flush(const struct storage *s)
     return first_live_flush(s, 0) != UINT64_MAX;
 }
 
+bool storage_history_has_flush(const struct storage *s)
+{
+    size_t count;
+    if (s->history.state == NULL)
+        return false;
+    const struct history_file *files = history_files(s->history.state, &count);
+    for (size_t i = 0; i < count; i++) {
+        if (files[i].has_flush)
+            return true;
+    }
+    return history_live_has_any_flush(s);
+}
+
 /* Returns the number of the first segment with a flush that the history has not linked yet, or UINT64_MAX. */
 static uint64_t first_unlinked_flush(const struct storage *s, uint64_t chain)
 {

@@ -617,6 +617,9 @@ int storage_shift(struct storage *s, struct moment now, const struct stamp_shift
     storage_note_outcome(s, error, now);
     if (error == 0)
         shift_marked(s);
+    /* Without the mark, a rewind would date the pinned files by the wrong clock. */
+    if (error == 0 && storage_history_has_flush(s))
+        s->flushed_number = s->current.number;
     s->shifted_number = s->current.number;
     s->shift = (struct stamp_shift){0};
     return error;

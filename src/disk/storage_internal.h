@@ -133,6 +133,8 @@ bool storage_history_yields(struct storage *s, int error);
  * If a later snapshot might not fit, this one must wait instead: until links work again, or the journal needs the room. */
 #define STORAGE_HISTORY_WAITS 1
 int storage_history_objection(struct storage *s, struct moment now);
+/* True if the history keeps files for a flush, or is about to. */
+bool storage_history_has_flush(const struct storage *s);
 /* True if this file must not be removed yet. */
 bool storage_history_awaits(const struct storage *s, const struct storage_file *f);
 /* Handles the end of a request. False if it belongs to another part. */

@@ -279,8 +279,8 @@ struct storage {
     uint64_t mark_mono_ms; /* when the last mark was written */
     struct stamp_shift shift; /* the shift being written; by = 0: none */
     uint64_t shifted_number; /* number of the segment with the last shift */
-    uint64_t
-        flushed_number; /* of the last segment in which the start has found a flush; 0 = none */
+    /* Of the last segment in which the start has found a flush, or whose shift is pinned like one; 0 = none. */
+    uint64_t flushed_number;
     uint32_t flushes; /* store_deleting_flushes() when the current segment began */
     bool marked_due; /* the last mark contains a shift that is due */
     bool marked_lead; /* the last mark of this run says that the stamps lead the clock */
