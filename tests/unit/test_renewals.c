@@ -183,11 +183,12 @@ PAIR_TEST(3, renewals_addresses_that_were_given_up_hold_the_keys_of_the_start)
     pair_run(p, 6000);
     log_in(p);
     pair_run(p, 2 * AWAY_MS);
-    assert_int_equal(store_tombstone_count(replica_of(p, A)->store), SESSIONS);
+    assert_true(store_expired_bytes(replica_of(p, A)->store) > SESSIONS * 1000);
     assert_string_equal(pair_command(p, A, "FORGET 10.0.0.2:8080\nFORGET 10.0.0.3:8080"), "OK\nOK");
     pair_run(p, AWAY_MS);
-    assert_int_equal(store_tombstone_count(replica_of(p, A)->store), 0);
+    assert_int_equal(store_expired_bytes(replica_of(p, A)->store), 0);
 }
+ALSO_WITH_FIELDS(3, renewals_addresses_that_were_given_up_hold_the_keys_of_the_start)
 
 PAIR_TEST(3, renewals_a_key_that_the_absent_node_cannot_have_is_dropped)
 {
