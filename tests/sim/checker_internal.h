@@ -59,6 +59,7 @@ struct node_view {
     bool refilling; /* at the last look */
     bool joining; /* likewise */
     uint64_t fed_ms; /* when it was last being sent a delta while joining */
+    uint32_t expected; /* peers, at the last look while it was joining */
     uint64_t upset_ms; /* when something last kept it from its peers */
     struct vector owed[SIM_NODES_MAX]; /* what each peer had when this run began … */
     uint64_t keys[SIM_NODES_MAX]; /* … and how many keys, if it served clients */

@@ -324,6 +324,11 @@ static void check_patience(struct sim *s, const struct sim_node *n)
         s->now_ms < later(v->started_ms, v->upset_ms) + CLOCK_SETTLED_UNSURE_MS + JOINING_MS_MAX;
     if (refused || is_fed(&n->node->mesh) || may_wait(s, n) || join_awaits_founders(&n->node->mesh))
         v->fed_ms = s->now_ms;
+    /* With a part of its first data, it must wait until the operator has forgotten the lost peers, one by one. */
+    uint32_t expected = members_expected(&n->node->mesh.members);
+    if (n->node->mesh.has_part && expected < v->expected)
+        v->fed_ms = s->now_ms;
+    v->expected = expected;
     uint64_t since_ms =
         later(later(v->started_ms, v->fed_ms), later(v->upset_ms, n->paused_until_ms));
     if (!n->node->replica.refilling && s->now_ms > since_ms + JOINING_MS_MAX && !awaits_boot(s, n))

@@ -155,9 +155,22 @@ static bool has_other_seat(const struct sim *s, const struct roster *roster, con
            strcmp(s->nodes[index].name, name) != 0;
 }
 
+static const char *orphan_member(const struct sim *s, const struct mesh *mesh)
+{
+    for (uint32_t i = 0; i < mesh->members.count; i++) {
+        const struct member *m = mesh->members.list[i];
+        if (member_counts(m) && is_orphan(s, m->name))
+            return m->name;
+    }
+    return NULL;
+}
+
 /* Returns such a name for which the node waits; NULL = there is none. */
 static const char *orphan_of(const struct sim *s, const struct mesh *mesh)
 {
+    const char *member = orphan_member(s, mesh);
+    if (member != NULL && mesh->is_new && mesh->has_part)
+        return member; /* the log asks for it, and no voter can go before the node has joined */
     const struct roster *roster = &mesh->election.quorum.voters.roster;
     for (uint32_t i = 0; i < roster->count; i++) {
         const struct roster_row *row = &roster->rows[i];
@@ -166,12 +179,7 @@ static const char *orphan_of(const struct sim *s, const struct mesh *mesh)
             !forced_removals_have(&mesh->forced_removals, row->name))
             return row->name;
     }
-    for (uint32_t i = 0; i < mesh->members.count; i++) {
-        const struct member *m = mesh->members.list[i];
-        if (member_counts(m) && is_orphan(s, m->name))
-            return m->name;
-    }
-    return NULL;
+    return member;
 }
 
 /* Does what the node's errors ask for. Returns false if there is nothing to do. */
