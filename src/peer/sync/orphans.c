@@ -142,9 +142,10 @@ int orphans_before_expiry(struct replica *r, struct moment now, const struct rec
                           .kind = RECORD_EXPIRY};
     if (rec->tombstone || gone.since > r->unconfirmed_stamp || !repeats_known_expiry(r, rec))
         return 0;
-    /* A value, a later tombstone or another expiry decides by the usual merge. */
+    /* A value, a later tombstone or flush, or another expiry decides by the usual merge. */
     if (!store_find_in(r->store, rec->database, rec->key, &own) || !own.tombstone ||
         record_since(&own) >= gone.since || store_part_since(r->store, &gone) >= gone.since ||
+        store_flushed(r->store, rec->database) >= gone.since ||
         store_find_expiry(r->store, rec, &here))
         return 0;
     return has_later_life(r, rec) ? replica_write(r, now, &gone) : 0;
