@@ -165,6 +165,7 @@ struct user_change {
     bool is_committed; /* a node's vector has covered it */
     /* Its client got an error. It counts only once a leader has written the table again. */
     bool lacks_root;
+    bool was_halved; /* memory has run out while a node merged it */
 };
 
 struct login {

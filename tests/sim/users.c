@@ -51,6 +51,18 @@ void users_started(struct sim *s, struct sim_node *n)
 
 /* --- the model ------------------------------------------------------------------------------- */
 
+/* A delta can bring the page of a halved change without its root. The page has replaced that of the earlier changes, so the node
+ * must keep its users until the root comes. */
+static bool has_half_a_change(const struct users_run *run, const struct sim_node *n)
+{
+    for (uint32_t i = 1; i <= run->count; i++) {
+        const struct user_change *c = &run->changes[i];
+        if (c->was_halved && !vector_covers(&n->node->replica.vector, c->origin, c->stamp))
+            return true;
+    }
+    return false;
+}
+
 /* Also raises the node's floor. Call it after each turn, because a crash can take a commit from the vector again. */
 static void note_commits(struct sim *s, const struct sim_node *n)
 {
@@ -58,9 +70,12 @@ static void note_commits(struct sim *s, const struct sim_node *n)
     struct users_node *un = &run->nodes[n->index];
     for (uint32_t i = un->covered + 1; i <= run->count; i++) {
         struct user_change *c = &run->changes[i];
+        c->was_halved |= oplog_is_same(n->node->replica.log.halved,
+                                       (struct oplog_position){c->origin, c->stamp});
         if (vector_covers(&n->node->replica.vector, c->origin, c->stamp)) {
             c->is_committed = true;
-            if (!c->lacks_root || n->node->clients.stored.form != ACL_TORN)
+            if (n->node->clients.stored.form != ACL_TORN ||
+                (!c->lacks_root && !has_half_a_change(run, n)))
                 un->covered = i;
         }
     }
