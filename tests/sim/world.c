@@ -201,11 +201,14 @@ static bool must_exit(struct sim *s, struct sim_node *n)
 static bool take_turn(struct sim *s, struct sim_node *n)
 {
     struct moment now = sim_now(s, n);
+    uint64_t forced = n->node->replica.counters.tombstones_unconfirmed;
     disk_begin_turn(s, n);
     node_turn(n->node, now);
     if (!disk_survives(s, n))
         return false;
     parts_check_served(s, n);
+    if (n->node->replica.counters.tombstones_unconfirmed != forced)
+        checker_look_at_keys(s, n); /* a link may now read an older write of the same key */
     network_flush(s, n);
     node_begin_replies(n->node);
     send_replies(s, n, now);
