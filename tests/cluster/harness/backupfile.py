@@ -117,7 +117,8 @@ class File:
         require((self.share_run != 0) == (self.kind == SEGMENT and version >= 3), "share_run")
         self.flags = struct.unpack_from("<I", data, 56)[0]
         require(self.flags == 0 or ((self.flags, self.kind) == (1, BACKUP) and version >= 4) or
-                ((self.flags, self.kind) in ((2, SEGMENT), (4, BACKUP)) and version >= 7), "flags")
+                ((self.flags, self.kind) == (4, BACKUP) and version >= 7) or
+                (self.flags & ~(2 | 8 | 16) == 0 and self.kind == SEGMENT and version >= 7), "flags")
         require(struct.unpack_from("<I", data, 60)[0] == checksum(data[:60]), "checksum")
         self.records, self.marks, at = [], [], HEADER_BYTES
         self.changes, in_changes = [], False

@@ -289,8 +289,14 @@ def read_members(payload):
             at += 2 + size
         found[fields[0]] = (fields[1], *struct.unpack_from("<HQ", payload, at))
         at += 10
-    runs = list(struct.iter_unpack("<QQ", payload[at:]))
+    runs = list(struct.iter_unpack("<QQ", payload[at:at + 16 * count]))
     assert len(runs) == count
+    at += 16 * count
+    while at < len(payload):  # contacts
+        size = struct.unpack_from("<H", payload, at)[0]
+        name, ago_ms = struct.unpack_from(f"<{size}sQ", payload, at + 2)
+        assert name in found and ago_ms < 3600_000
+        at += 2 + size + 8
     return found
 
 
