@@ -4,6 +4,14 @@
  * segment. The header of the next segment tells of the flush, so a start need not read the entries of the history. */
 #include "history.h"
 
+#include "kv/data/replica.h"
+
+bool storage_current_has_flush(const struct storage *s)
+{
+    return s->flushes != store_deleting_flushes(s->replica->store) ||
+           (s->flushed_number != 0 && s->flushed_number >= s->current.number);
+}
+
 bool history_live_has_flush(const struct storage *s, uint64_t number)
 {
     const struct storage_file *next = history_find_live(s, false, number + 1);

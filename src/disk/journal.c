@@ -92,12 +92,6 @@ static int write_end(struct storage *s, enum mark_type type)
     return error;
 }
 
-bool storage_current_has_flush(const struct storage *s)
-{
-    return s->flushes != store_deleting_flushes(s->replica->store) ||
-           (s->flushed_number != 0 && s->flushed_number >= s->current.number);
-}
-
 static int write_header(struct storage *s, uint64_t number, uint64_t position, uint64_t wall_ms)
 {
     uint8_t header[SEGMENT_HEADER_BYTES];

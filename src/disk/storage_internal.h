@@ -46,8 +46,6 @@ void storage_segment_created(struct storage *s, int status, struct moment now);
 /* Ends the current segment, if there is one, and begins the one created ahead. Returns 0, -EBUSY if
  * the new one does not exist yet or the last one is not synced, or another error. */
 int storage_rotate(struct storage *s);
-/* True if a flush has deleted keys during the current segment, or during the last one before the start. */
-bool storage_current_has_flush(const struct storage *s);
 /* Ends the current segment before it is full. Call it in each tick until the next one has begun. */
 void storage_end_early(struct storage *s);
 /* For outbox.write. */
@@ -133,6 +131,8 @@ bool storage_history_yields(struct storage *s, int error);
  * If a later snapshot might not fit, this one must wait instead: until links work again, or the journal needs the room. */
 #define STORAGE_HISTORY_WAITS 1
 int storage_history_objection(struct storage *s, struct moment now);
+/* True if a flush has deleted keys during the current segment, or during the last one before the start. */
+bool storage_current_has_flush(const struct storage *s);
 /* True if the history keeps files for a flush, or is about to. */
 bool storage_history_has_flush(const struct storage *s);
 /* True if this file must not be removed yet. */
