@@ -324,7 +324,7 @@ static void check_patience(struct sim *s, const struct sim_node *n)
         s->now_ms < later(v->started_ms, v->upset_ms) + CLOCK_SETTLED_UNSURE_MS + JOINING_MS_MAX;
     if (refused || is_fed(&n->node->mesh) || may_wait(s, n) || join_awaits_founders(&n->node->mesh))
         v->fed_ms = s->now_ms;
-    /* With a part of its first data, it must wait until the operator has forgotten the lost peers, one by one. */
+    /* A node with only a part of its first data must wait until the operator has forgotten the lost peers, one by one. */
     uint32_t expected = members_expected(&n->node->mesh.members);
     if (n->node->mesh.has_part && expected < v->expected)
         v->fed_ms = s->now_ms;

@@ -9,7 +9,9 @@
 /* Each list ends with NULL. The places are those of enum parts_kinds, enum story_kind, enum fault and enum feature. */
 extern const char *const mode_names[], *const story_names[], *const fault_names[],
                                                                  *const feature_names[];
-extern const char *const omission_names[]; /* likewise, of enum omission */
+
+/* The names for --without, in the order of enum omission. The list ends with NULL. */
+extern const char *const omission_names[];
 
 /* Finds the place of a name. Otherwise lists the right names on stderr, and returns false. option: for the message. */
 bool names_find(const char *option, const char *const *names, const char *name, uint32_t *place);

@@ -1,7 +1,7 @@
 /* What the nodes of a run leave out, for --without.
  *
  * One more frame gives a seed another story, and some stories are too rare to find again. So their lines in `regressions` run
- * without the frames that the nodes have learned since. The linker puts omissions.c in the way: the node has no such switch. */
+ * without the frames that the nodes have learned since. The node has no such switch, so the linker wraps its functions. */
 #ifndef OMISSIONS_H
 #define OMISSIONS_H
 

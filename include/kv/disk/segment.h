@@ -79,7 +79,7 @@ struct segment_header {
         has_deletes; /* of a backup: RESTORE deletes each of its keys and libraries that has no value */
     bool is_unsharded; /* of a segment: the data has been served without --shards */
     bool follows_flush; /* of a segment: a flush has deleted keys during the one before it */
-    bool may_move_expiries; /* of a segment: a shift may do that, until a mark has keeps_expiries */
+    bool may_move_expiries; /* of a segment: a shift moves expiries, until a mark forbids it */
 };
 
 enum mark_type { MARK_VECTOR = 1, MARK_END = 2, MARK_SHIFT = 3, MARK_STOP = 4, MARK_CHANGES = 5 };

@@ -224,7 +224,7 @@ struct address *members_next_dial(struct members *m, uint64_t mono_ms);
 /* Returns the number of expected peers: members, and addresses whose member is unknown. */
 uint32_t members_expected(const struct members *m);
 
-/* Returns the number of addresses that only --forget-after has forgotten. A start knows no more of a forgotten member. */
+/* Returns the number of addresses that only --forget-after has forgotten. After a restart, they stand for forgotten members. */
 uint32_t members_given_up(const struct members *m);
 
 /* Returns how many peers there are at least. An address whose member is unknown may belong to a member that is down. */

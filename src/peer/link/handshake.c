@@ -470,7 +470,7 @@ static void hear_runs(struct members *members, struct frame_reader *list, uint16
     }
 }
 
-/* For renewals.h, to which this node's start is a contact anyway. */
+/* Reads the peer's contacts with members. Skips those before this node's start, which renewals.c counts as a contact. */
 static void hear_contacts(struct mesh *mesh, struct moment now, struct frame_reader *payload)
 {
     while (payload->rest.size > 0 && !payload->failed) {
