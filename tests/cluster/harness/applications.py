@@ -1,8 +1,11 @@
 """Clients that move between the nodes of a cluster, and expect every reply that one Redis gives."""
 
+import itertools
 import random
 import threading
+from functools import cache
 
+from documentpeer import PARTITIONS, partition
 from kvtest import eventually
 from olddata import IN_2100_MS
 from resp import Resp, encode
@@ -48,6 +51,14 @@ def content(conn, databases=range(16), pattern="*"):
     return found
 
 
+@cache
+def markers(name, database):
+    """Returns two keys that show whether the writes before them have arrived. A stream keeps the order of the writes,
+    but a third node's delta can overtake it. A delta begins with one of these keys, and ends with the other."""
+    keys = (f"{name}:{number}".encode() for number in itertools.count())
+    return [next(key for key in keys if partition(key, database) == wanted) for wanted in (0, PARTITIONS - 1)]
+
+
 class Application(threading.Thread):
     """Has a database of its own. Visits a random node, waits until the node has all its earlier writes, and sends
     random commands. Each visit also increments a counter that all applications share."""
@@ -78,12 +89,14 @@ class Application(threading.Thread):
         with Resp(node.host, node.port) as conn:
             conn.value("INCR", self.SHARED)
             conn.value("SELECT", self.database)
-            for name, visit in self.last_visits.items():  # the writes of one node arrive in their order
-                eventually(lambda name=name, visit=visit: conn.value("GET", name) == visit, 20,
+            for name, visit in self.last_visits.items():
+                keys = markers(name, self.database)
+                eventually(lambda keys=keys, visit=visit: conn.value("MGET", *keys) == [visit, visit], 20,
                            f"{node.name} has the writes of {name}")
             self._compare(node, conn, model)
             self.last_visits[node.name] = b"%d" % self.increments
-            conn.value("SET", node.name, self.increments)
+            first, last = markers(node.name, self.database)
+            conn.value("MSET", first, self.increments, last, self.increments)
         self.increments += 1
 
     def _compare(self, node, conn, model):

@@ -91,8 +91,9 @@ def key_hash(key):
     return xxhash.xxh3_64_intdigest(key)
 
 
-def partition(about):
-    return key_hash(about[0] if isinstance(about, tuple) else about) >> 52
+def partition(about, database=0):
+    hashed = key_hash(about[0] if isinstance(about, tuple) else about)
+    return (mix(hashed, database) if database else hashed) >> 52
 
 
 def mix(a, b):
