@@ -190,6 +190,75 @@ PAIR_TEST(3, renewals_addresses_that_were_given_up_hold_the_keys_of_the_start)
 }
 ALSO_WITH_FIELDS(3, renewals_addresses_that_were_given_up_hold_the_keys_of_the_start)
 
+/* Restarts A without --peers. As from a disk, it gets its list of members, and its sessions with their old stamps. */
+static void restart_without_peers(struct pair *p)
+{
+    char members[1000];
+    struct bytes text = buffer_bytes(&replica_of(p, A)->members_text);
+    snprintf(members, sizeof members, "%.*s", (int)text.size, (const char *)text.data);
+    struct store_cursor c;
+    struct record rec;
+    uint32_t work = 0;
+    pair_stop(p, A);
+    p->nodes[A].peers = 0;
+    pair_start(p, A);
+    struct replica *r = replica_of(p, A);
+    buffer_append(&r->members_text, bytes_text(members));
+    mesh_restore_members(&p->nodes[A].node->mesh);
+    store_pass_begin(&c, replica_of(p, B)->store, STORE_RECORDS, 0, STORE_PARTITIONS);
+    while (store_pass_next(&c, &work, UINT32_MAX, &rec)) {
+        assert_true(replica_merge(r, &rec, false) >= 0);
+        assert_int_equal(vector_advance(&r->vector, rec.origin, rec.stamp), 0);
+    }
+    store_cursor_close(&c);
+}
+
+static void forget_all_and_restart(struct pair *p)
+{
+    p->nodes[A].config.forget_after_ms = 10000;
+    start(p);
+    log_in(p);
+    each(p, A, "PEXPIRE s%u 30000", "1");
+    pair_run(p, 1000);
+    cut_off(p, A);
+    pair_run(p, 25000);
+    restart_without_peers(p);
+    assert_int_equal(p->nodes[A].node->mesh.members.count, 0);
+    renew(p, B, AWAY_MS);
+}
+
+PAIR_TEST(3, renewals_a_restart_does_not_make_a_node_that_was_cut_off_the_majority)
+{
+    struct pair *p = *state;
+    forget_all_and_restart(p);
+    heal(p, A);
+    renew(p, B, 2 * AWAY_MS);
+    assert_sessions_live(p);
+    assert_int_equal(p->nodes[A].node->mesh.missed.count, 0);
+}
+ALSO_WITH_FIELDS(3, renewals_a_restart_does_not_make_a_node_that_was_cut_off_the_majority)
+
+PAIR_TEST(3, renewals_missed_members_hold_their_keys_until_forget)
+{
+    struct pair *p = *state;
+    forget_all_and_restart(p);
+    assert_true(store_expired_bytes(replica_of(p, A)->store) > SESSIONS * 1000);
+    assert_string_equal(pair_command(p, A, "FORGET b\nFORGET c"), "OK\nOK");
+    pair_run(p, AWAY_MS);
+    assert_int_equal(store_expired_bytes(replica_of(p, A)->store), 0);
+}
+
+PAIR_TEST(3, renewals_a_majority_misses_no_member)
+{
+    struct pair *p = *state;
+    p->nodes[A].config.forget_after_ms = 10000;
+    start(p);
+    cut_off(p, C);
+    pair_run(p, 25000);
+    assert_int_equal(members_expected(&p->nodes[A].node->mesh.members), 1);
+    assert_int_equal(p->nodes[A].node->mesh.missed.count, 0);
+}
+
 PAIR_TEST(3, renewals_a_key_that_the_absent_node_cannot_have_is_dropped)
 {
     struct pair *p = *state;

@@ -8,6 +8,7 @@
 #include "kv/peer/absent_subscribers.h"
 #include "kv/peer/expect.h"
 #include "kv/peer/members.h"
+#include "kv/peer/missed.h"
 #include "kv/peer/script_copies.h"
 #include "kv/peer/settings.h"
 #include "kv/peer/topics.h"
@@ -63,7 +64,8 @@ struct mesh {
     uint32_t earlier_partition; /* where restored.h has last found an earlier write */
     struct wiped wiped;
     struct expect expect;
-    uint64_t notes_generation; /* rises if these two have news for replica.members_text */
+    struct missed missed;
+    uint64_t notes_generation; /* rises if these three have news for replica.members_text */
     struct forced_removals forced_removals;
     uint64_t forced_removals_noted;
     struct settings settings;

@@ -100,6 +100,7 @@ static void dismiss(struct command_call *call, struct member *m)
     if (member_counts(m))
         mesh_forget(call->clients->mesh, m, call->now.wall_ms);
     m->is_dismissed = true;
+    missed_check(call->clients->mesh);
 }
 
 /* m: NULL if the name is this node's, or if only the voters have it. */
@@ -152,6 +153,7 @@ static void cmd_forget(struct command_call *call)
                    roster_find(&mesh->election.quorum.voters.roster, name) != NULL;
     /* A default name has the form of an address. */
     bool is_address = m == NULL && forget_address(&mesh->members, word);
+    bool was_missed = m == NULL && missed_remove(mesh, word);
     if (!is_node)
         m = missing_at(mesh, word);
     if (is_node && orders_are_needed(mesh) && !call->replica->loading) {
@@ -159,7 +161,7 @@ static void cmd_forget(struct command_call *call)
     } else if (m != NULL && mesh_hears(m)) {
         reply_error(call->reply, "member '%s' is linked; only one that is gone can be forgotten",
                     name);
-    } else if (m != NULL || is_address) {
+    } else if (m != NULL || is_address || was_missed) {
         if (m != NULL)
             dismiss(call, m);
         reply_ok(call->reply);

@@ -4,6 +4,7 @@
  *     =familiar 1 HASH           of each familiar address, and of forgotten names: strangers.h
  *     =write-off VERSION HASH    see forced_removals.h
  *     =of-0.6 1 HASH             of the name of each member that has 0.6.0 or later
+ *     =missed STAMP NAME         see missed.h
  *     =alone PAST 0              see wiped.h
  *     =forgotten COUNT HASH      see expect.h; with the hash of this node's name, because a copy has not seen them go
  *
@@ -18,6 +19,7 @@
 #define LINE_FAMILIAR       "=familiar"
 #define LINE_FORCED_REMOVAL "=write-off"
 #define LINE_OF_0_6         "=of-0.6"
+#define LINE_MISSED         "=missed"
 #define LINE_ALONE          "=alone"
 #define LINE_FORGOTTEN      "=forgotten"
 
@@ -44,8 +46,11 @@ static void parse_hashes(struct mesh *mesh, struct bytes text)
     while (text.size > 0) {
         struct bytes line = bytes_take_until(&text, '\n'), kind = bytes_take_until(&line, ' ');
         uint64_t version, hash;
-        if (!bytes_parse_u64(bytes_take_until(&line, ' '), &version) ||
-            !bytes_parse_u64(line, &hash))
+        if (!bytes_parse_u64(bytes_take_until(&line, ' '), &version))
+            continue;
+        if (bytes_equal(kind, bytes_text(LINE_MISSED)))
+            missed_restore(mesh, line, version);
+        if (!bytes_parse_u64(line, &hash))
             continue;
         if (bytes_equal(kind, bytes_text(LINE_SELF)))
             mesh->earlier_name_hash = hash;
@@ -97,6 +102,9 @@ static void print_hashes(const struct mesh *mesh, struct buffer *out)
         if (m->is_of_0_6 && m->forgotten_ms == 0)
             print_hash(out, LINE_OF_0_6, 1, hash_key(bytes_text(m->name)));
     }
+    for (uint32_t i = 0; i < mesh->missed.count; i++)
+        buffer_printf(out, LINE_MISSED " %" PRIu64 " %s\n", mesh->missed.list[i].stamp,
+                      mesh->missed.list[i].name);
     if (mesh->wiped.past != WIPED_IN_CLUSTER)
         print_hash(out, LINE_ALONE, mesh->wiped.past, 0);
     if (mesh->expect.forgotten != 0)

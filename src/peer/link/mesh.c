@@ -250,6 +250,7 @@ void mesh_forget(struct mesh *mesh, struct member *m, uint64_t wall_ms)
     CHECK(!mesh_hears(m));
     m->forgotten_ms = wall_ms;
     strangers_keep_name(mesh, m);
+    missed_add(mesh, bytes_text(m->name), mesh->replica->clock.stamps.last);
     m->still_counts = m->is_dismissed = false;
     mesh->members.generation++;
     notice_add(&mesh->replica->notices, NOTICE_WARN,
@@ -313,6 +314,7 @@ void mesh_forget_absent(struct mesh *mesh, struct moment now)
             m->still_counts = mesh_has_leader_ports(mesh);
         }
     }
+    missed_check(mesh);
     if (limit_ms == 0)
         return;
     for (uint32_t i = 0; i < mesh->members.address_count; i++) {

@@ -149,9 +149,10 @@ enum renewal renewals_unheard(const struct mesh *mesh, struct moment now,
         last = stamp_greater(last, last_start);
     if (unknown > 0)
         last = stamp_greater(last, last_contact(r, now, 0));
-    uint32_t given_up = members_given_up(&mesh->members);
+    uint32_t given_up = missed_nodes(mesh);
     if (given_up > 0)
-        last_of_forgotten = stamp_greater(last_of_forgotten, last_contact(r, now, 0));
+        last_of_forgotten =
+            stamp_greater(last_of_forgotten, missed_since(mesh, last_contact(r, now, 0)));
     bool is_majority = heard > unheard + unknown + given_up && !may_adopt_absent_tail(mesh);
     /* A node that is cut off forgets all its peers after --forget-after. */
     if (!is_majority)

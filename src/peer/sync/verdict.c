@@ -260,7 +260,7 @@ struct collection verdict_plan(struct mesh *mesh, struct moment now)
 static bool is_alone(const struct mesh *mesh, const struct collection *c)
 {
     const struct replica *r = mesh->replica;
-    return mesh->members.count == 0 && members_given_up(&mesh->members) == 0 && c->confirmed != 0 &&
+    return mesh->members.count == 0 && missed_nodes(mesh) == 0 && c->confirmed != 0 &&
            c->now.mono_ms - r->started.mono_ms >= r->config.max_clock_drift_ms &&
            mesh_unsettled_stamp(mesh) >
                stamp_of_wall(c->now.wall_ms + r->config.max_clock_drift_ms);
