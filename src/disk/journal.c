@@ -209,6 +209,7 @@ static int make_mark(struct storage *s, struct changes *c)
                         .synced = s->synced,
                         .unconfirmed_stamp = stamp_shifted(&s->shift, replica->unconfirmed_stamp),
                         .shift = s->shift,
+                        .doubts_expiries = replica->clock.doubts_expiries,
                         .records = s->records + s->outbox->records};
     if (s->shift.by == 0)
         put_lead(&mark, &replica->clock);

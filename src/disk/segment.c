@@ -99,6 +99,15 @@ static void put_shift(const struct mark *m, struct buffer *out)
     buffer_added(out, MARK_SHIFT_BYTES);
 }
 
+/* A flag in the stamp, so that 0.5.0 can read the mark. A stamp that is too great only costs comparisons. */
+#define MARK_DOUBTS_EXPIRIES UINT64_C(1)
+
+static uint64_t unconfirmed_field(const struct mark *m)
+{
+    uint64_t stamp = m->unconfirmed_stamp + (m->unconfirmed_stamp < STAMP_MAX);
+    return (stamp & ~MARK_DOUBTS_EXPIRIES) | (m->doubts_expiries ? MARK_DOUBTS_EXPIRIES : 0);
+}
+
 void mark_encode(const struct mark *m, const struct vector *vector, const struct vector *dropped,
                  struct buffer *out)
 {
@@ -111,7 +120,7 @@ void mark_encode(const struct mark *m, const struct vector *vector, const struct
     at[MARK_AT_TYPE] = (uint8_t)m->type;
     put_u64(at + MARK_AT_POSITION, m->position);
     put_u64(at + MARK_AT_SYNCED, m->synced);
-    put_u64(at + MARK_AT_UNCONFIRMED, m->unconfirmed_stamp);
+    put_u64(at + MARK_AT_UNCONFIRMED, unconfirmed_field(m));
     put_u64(at + MARK_AT_RECORDS, m->records);
     buffer_added(out, MARK_AT_VECTORS);
     if (m->type == MARK_SHIFT)
@@ -185,10 +194,12 @@ static int64_t decode_mark(struct mark *m, struct bytes from, size_t size)
     const uint8_t *at = from.data;
     if (hash_checksum(bytes_of(at + 4, size - 4)) != get_u32(at))
         return -EBADMSG;
+    uint64_t unconfirmed = get_u64(at + MARK_AT_UNCONFIRMED);
     *m = (struct mark){.type = (enum mark_type)at[MARK_AT_TYPE],
                        .position = get_u64(at + MARK_AT_POSITION),
                        .synced = get_u64(at + MARK_AT_SYNCED),
-                       .unconfirmed_stamp = get_u64(at + MARK_AT_UNCONFIRMED),
+                       .unconfirmed_stamp = unconfirmed & ~MARK_DOUBTS_EXPIRIES,
+                       .doubts_expiries = (unconfirmed & MARK_DOUBTS_EXPIRIES) != 0,
                        .records = get_u64(at + MARK_AT_RECORDS),
                        .vectors = bytes_of(at + MARK_AT_VECTORS, size - MARK_AT_VECTORS)};
     bool known = at[MARK_AT_TYPE] == MARK_VECTOR || at[MARK_AT_TYPE] == MARK_CHANGES ||

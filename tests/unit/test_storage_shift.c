@@ -34,6 +34,7 @@ static void open_fixture(struct fixture *f)
     f->shift = (struct stamp_shift){
         .after = f->t.node->replica.clock.stamps.last, .by = stamp_of_wall(AHEAD_MS), .origin = 99};
     f->shift.floor = f->shift.after;
+    f->t.node->replica.clock.is_confirmed = true;
     f->t.now.wall_ms += AHEAD_MS;
     assert_int_equal(stored_write(&f->t, 1), 0);
     stored_settle(&f->t);
@@ -284,6 +285,45 @@ TEST(storage_corrects_expiries_after_a_clock_was_corrected_while_the_node_was_do
         stored_crash(&f.t, MEMORY_KILL);
         assert_int_equal(stored_start(&f.t), 0);
         assert_in_range(expiry_of(&f.t, "lock") - f.t.now.wall_ms, 590000, 610000);
+        stored_crash(&f.t, MEMORY_KILL);
+        stored_close(&f.t);
+    }
+}
+
+static void restart_at(struct stored *t, uint64_t wall_ms)
+{
+    stored_crash(t, MEMORY_KILL);
+    t->now.wall_ms = wall_ms;
+    assert_int_equal(stored_start(t), 0);
+}
+
+TEST(storage_remembers_an_expiry_that_the_wrong_clock_has_not_made)
+{
+    struct fixture f;
+    open_fixture(&f);
+    struct record rec = {.key = bytes_text("lock"), .expires_ms = f.t.now.wall_ms + 600000};
+    assert_int_equal(replica_write(&f.t.node->replica, f.t.now, &rec), 0);
+    stored_pass(&f.t, 2000);
+    restart_at(&f.t, f.t.now.wall_ms - AHEAD_MS);
+    assert_true(shift_plan(&f.t.node->replica, f.t.now).keeps_expiries);
+    assert_int_equal(f.t.node->replica.unconfirmed_stamp, 0);
+    stored_crash(&f.t, MEMORY_KILL);
+    stored_close(&f.t);
+}
+
+TEST(storage_keeps_expiries_if_two_runs_were_ahead_by_different_amounts)
+{
+    for (uint64_t more_ms = 0; more_ms <= AHEAD_MS; more_ms += AHEAD_MS) {
+        struct fixture f;
+        open_fixture(&f);
+        assert_int_equal(vector_advance(&f.t.node->replica.vector, 5, f.before), 0); /* a peer */
+        assert_int_equal(stored_write(&f.t, 2), 0);
+        stored_pass(&f.t, 2000);
+        restart_at(&f.t, f.t.now.wall_ms + more_ms);
+        assert_int_equal(stored_write(&f.t, 3), 0);
+        stored_pass(&f.t, 2000);
+        restart_at(&f.t, f.t.now.wall_ms - more_ms - AHEAD_MS);
+        assert_int_equal(shift_plan(&f.t.node->replica, f.t.now).keeps_expiries, more_ms != 0);
         stored_crash(&f.t, MEMORY_KILL);
         stored_close(&f.t);
     }

@@ -44,8 +44,10 @@ struct clock {
     uint64_t leaps; /* how often the clock was set ahead; the mesh reconnects each time */
     bool agreed; /* at the last tick, a peer's clock agreed with this one */
     bool doubted; /* at the last tick, this clock was ahead of one that may be right */
-    /* An earlier run may have made right expiries with stamps that led. Ends when a majority confirms this clock. */
+    bool is_confirmed; /* by a majority, since the start and the last jump ahead */
+    /* If this clock is ahead, some expiries may not share its error. Ends when a majority confirms the clock. */
     bool doubts_expiries;
+    uint64_t timed_ms; /* the last time of expiry that a command has computed from this clock */
     bool continues; /* set for one write: see clock_stamp() */
     uint32_t holders; /* how many peers have got stamps of this lead; a start estimates it */
     struct stamp_shift due; /* stamps ahead of time; if by = 0, none up to `after` are */

@@ -29,7 +29,7 @@
  *                          5 changes of a backup begin or end
  *         12      8  position of the mark's first byte
  *         20      8  synced: everything before this position was synced when the mark was written
- *         28      8  unconfirmed_stamp: greatest stamp of a tombstone dropped unconfirmed
+ *         28      8  unconfirmed_stamp: greatest stamp of a tombstone dropped unconfirmed, made even; plus 1 = doubts_expiries
  *         36      8  number of records in this file before the mark
  *        (44     32  shift (stamp.h): after (8), by (8) > 0, floor (8), origin (8); only type 3)
  *          …      …  vector (vector.h); in a segment only the changes since the last mark
@@ -101,6 +101,7 @@ enum mark_lead {
 struct mark {
     enum mark_type type;
     enum mark_lead lead; /* only for MARK_SHIFT */
+    bool doubts_expiries; /* as in struct clock */
     uint64_t position;
     uint64_t synced;
     uint64_t unconfirmed_stamp;

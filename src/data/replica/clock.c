@@ -57,6 +57,9 @@ static void set_ahead(struct clock *c, struct moment now, uint64_t ms)
         c->leap_after = c->leap_ms == 0 ? c->stamps.last : c->leap_after;
         c->leap_ms += ms;
     }
+    c->doubts_expiries |= !c->is_confirmed; /* it may have been ahead before, by less */
+    c->is_confirmed = false;
+    c->timed_ms = 0;
     c->leaps++;
     tell_set(c, "ahead", ms);
 }

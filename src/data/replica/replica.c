@@ -412,6 +412,17 @@ static int write_to_log(struct replica *r, struct moment now, const struct recor
     return 0;
 }
 
+/* Returns true if the record has an expiry from elsewhere than the clock, as after KEEPTTL, RENAME or a restore. A shift can
+ * tell that only of a repeated expiry part. */
+static bool carries_expiry(const struct clock *c, struct moment now, const struct record *rec)
+{
+    struct expiry x = {.expires_ms = rec->expires_ms};
+    if (rec->kind == RECORD_EXPIRY && !rec->tombstone && rec->since == 0)
+        expiry_read(&x, rec->value);
+    return x.expires_ms > now.wall_ms && x.expires_ms != RECORD_FIELD_NEVER &&
+           x.expires_ms != c->timed_ms;
+}
+
 int replica_write(struct replica *r, struct moment now, struct record *rec)
 {
     CHECK(!r->loading && !r->request.paused); /* the disk may have a newer record of the key */
@@ -432,6 +443,8 @@ int replica_write(struct replica *r, struct moment now, struct record *rec)
         rec->since = store_flushed(r->store, rec->database);
     if (rec->since >= rec->stamp)
         rec->since = 0;
+    if (carries_expiry(&r->clock, now, rec))
+        r->clock.doubts_expiries = true;
     size_t size = record_bytes(rec);
     uint64_t write_before = r->last_write;
     int error = r->request.logged ? write_to_log(r, now, rec, size) : write_own(r, now, rec);

@@ -26,6 +26,18 @@ uint64_t shift_last_kept(const struct replica *r, struct moment now)
     return last < latest ? last : latest;
 }
 
+/* Returns true if the shift would move the end of a run to before the clock went wrong. So that run was ahead by less. */
+static bool has_smaller_lead(const struct replica *r, const struct stamp_shift *shift)
+{
+    uint64_t tolerance = stamp_of_wall((uint64_t)clock_tolerance_ms(&r->clock));
+    for (uint32_t i = 0; i < r->vector.count; i++) {
+        uint64_t end = r->vector.entries[i].stamp;
+        if (end > shift->after && end + tolerance < shift->floor + shift->by)
+            return true;
+    }
+    return false;
+}
+
 /* `floor` keeps moved stamps above all that this node had merged before it made them. Otherwise
  * small clock differences and slow messages could put them below. */
 struct stamp_shift shift_plan(struct replica *r, struct moment now)
@@ -40,6 +52,7 @@ struct stamp_shift shift_plan(struct replica *r, struct moment now)
     /* If it is unknown when the clock went wrong, all stamps in the future move. */
     if (c->due.after > latest)
         shift.floor = vector_greatest(&r->vector, latest);
+    shift.keeps_expiries |= has_smaller_lead(r, &shift);
     CHECK(shift.by != 0 && shift.floor <= shift.after && shift.after <= STAMP_MAX);
     return shift;
 }

@@ -161,7 +161,7 @@ static bool may_be_cut_off(const struct mesh *mesh, const struct opinions *o)
         if (m->contact_mono_ms != 0 && !m->is_dismissed)
             return true;
     }
-    return o->agree == 0 && members_given_up(&mesh->members) > 0;
+    return o->agree == 0 && missed_nodes(mesh) > 0;
 }
 
 /* A node that has joined has heard all peers that it can reach. After a jump, they have to agree anew. */
@@ -210,6 +210,8 @@ void clocks_refused(struct mesh *mesh, const struct member *m)
     if (c->lead_ms != 0 || !ahead || m->stamps_lead)
         return;
     uint64_t by = stamp_of_wall((uint64_t)-m->clock_difference_ms);
+    if (c->due.by != 0 && by > c->due.by + stamp_of_wall((uint64_t)clock_tolerance_ms(c)))
+        c->doubts_expiries = true;
     if (c->due.by == 0 || by < c->due.by || by - c->due.by > stamp_of_wall(CLOCK_STEP_MS))
         c->due.by = by;
 }
@@ -320,6 +322,7 @@ bool clocks_check(struct mesh *mesh, struct moment now)
     if (is_majority(mesh, &o) && !may_be_cut_off(mesh, &o)) {
         c->agreed_lead_ms = c->lead_ms;
         c->agreed_offset_ms = c->offset_ms;
+        c->is_confirmed = true;
         c->doubts_expiries = c->doubts_expiries && !o.witnessed;
     }
     bool is_shared = clocks_offers_lead(mesh, now);
