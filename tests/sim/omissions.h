@@ -7,7 +7,7 @@
 
 #include <stdint.h>
 
-enum omission { OMIT_CONTACT_REPORTS };
+enum omission { OMIT_CONTACT_REPORTS, OMIT_MISSED_MEMBERS };
 
 /* bits: of enum omission. They count until the next call. */
 void omissions_set(uint32_t bits);

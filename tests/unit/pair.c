@@ -449,6 +449,11 @@ int pair_set_up_3(void **state)
     return set_up(state, 3);
 }
 
+int pair_set_up_4(void **state)
+{
+    return set_up(state, 4);
+}
+
 int pair_tear_down(void **state)
 {
     struct pair *p = *state;

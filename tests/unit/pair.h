@@ -101,11 +101,12 @@ bool pair_is_meshed(const struct pair *p);
 /* Whether the running nodes hold the same live data and as many keys. */
 bool pair_is_equal(const struct pair *p);
 
-/* Defines a test whose *state is a struct pair of 1, 2 or 3 nodes, all down. */
+/* Defines a test whose *state is a struct pair of 1 to 4 nodes, all down. */
 #define PAIR_TEST(nodes, name) TEST_WITH(name, pair_set_up_##nodes, pair_tear_down)
 int pair_set_up_1(void **state);
 int pair_set_up_2(void **state);
 int pair_set_up_3(void **state);
+int pair_set_up_4(void **state);
 int pair_tear_down(void **state);
 
 #endif

@@ -248,6 +248,30 @@ PAIR_TEST(3, renewals_missed_members_hold_their_keys_until_forget)
     assert_int_equal(store_expired_bytes(replica_of(p, A)->store), 0);
 }
 
+PAIR_TEST(4, renewals_a_new_node_does_not_make_a_node_that_was_cut_off_the_majority)
+{
+    struct pair *p = *state;
+    const uint32_t newcomer = 3;
+    p->nodes[A].config.forget_after_ms = 10000;
+    p->nodes[newcomer].config.join_timeout_ms = 3000;
+    for (uint32_t i = 0; i < p->size; i++)
+        p->nodes[i].peers = 1U << A;
+    for (uint32_t i = A; i <= C; i++)
+        pair_start(p, i);
+    pair_run(p, 3000);
+    log_in(p);
+    each(p, A, "PEXPIRE s%u 30000", "1");
+    pair_run(p, 1000);
+    cut_off(p, A);
+    pair_run(p, 25000);
+    pair_heal(p, A, newcomer);
+    pair_start(p, newcomer);
+    renew(p, B, 2 * AWAY_MS);
+    heal(p, A);
+    renew(p, B, 2 * AWAY_MS);
+    assert_sessions_live(p);
+}
+
 PAIR_TEST(3, renewals_a_majority_misses_no_member)
 {
     struct pair *p = *state;

@@ -5,6 +5,9 @@
 
 #include "kv/peer/members.h"
 
+/* In the contacts of MEMBERS, this age marks a missed member. */
+#define MISSED_AGO_MS UINT64_MAX
+
 struct mesh;
 
 struct missed_member {
@@ -20,14 +23,14 @@ struct missed {
 /* Adds a member that was just forgotten. */
 void missed_add(struct mesh *mesh, struct bytes name, uint64_t stamp);
 
-/* The same for one from the disk. The node then writes as a node with peers does. */
-void missed_restore(struct mesh *mesh, struct bytes name, uint64_t stamp);
+/* The same for one from the disk or from a peer. The node then writes as a node with peers does. */
+void missed_adopt(struct mesh *mesh, struct bytes name, uint64_t stamp);
 
 /* For FORGET, and for a member that is back. Returns false if it was not missed. */
 bool missed_remove(struct mesh *mesh, struct bytes name);
 
-/* Removes the members that are back or dismissed, and all once this node reaches a majority. */
-void missed_check(struct mesh *mesh);
+/* Removes the members that are back or dismissed, and all once this node and its linked peers are a majority. */
+void missed_check(struct mesh *mesh, uint32_t linked);
 
 /* Returns how many forgotten nodes may still run, besides the members: the missed ones of earlier runs, and the addresses
  * that only --forget-after has forgotten. */

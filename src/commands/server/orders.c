@@ -100,7 +100,7 @@ static void dismiss(struct command_call *call, struct member *m)
     if (member_counts(m))
         mesh_forget(call->clients->mesh, m, call->now.wall_ms);
     m->is_dismissed = true;
-    missed_check(call->clients->mesh);
+    missed_remove(call->clients->mesh, bytes_text(m->name));
 }
 
 /* m: NULL if the name is this node's, or if only the voters have it. */

@@ -474,8 +474,12 @@ static void hear_runs(struct members *members, struct frame_reader *list, uint16
 static void hear_contacts(struct mesh *mesh, struct moment now, struct frame_reader *payload)
 {
     while (payload->rest.size > 0 && !payload->failed) {
-        struct member *m = members_find(&mesh->members, frame_read_text(payload));
+        struct bytes name = frame_read_text(payload);
+        struct member *m = members_find(&mesh->members, name);
         uint64_t ago_ms = frame_read_u64(payload);
+        /* Only a new node adopts missed members. Otherwise a peer would undo each FORGET. */
+        if (ago_ms == MISSED_AGO_MS && m == NULL && mesh->is_new)
+            missed_adopt(mesh, name, stamp_of_wall(now.wall_ms + mesh->replica->clock.lead_ms));
         if (m != NULL && !payload->failed && ago_ms < now.mono_ms - mesh->replica->started.mono_ms)
             m->peer_contact_mono_ms = stamp_greater(m->peer_contact_mono_ms, now.mono_ms - ago_ms);
     }

@@ -49,7 +49,7 @@ static void parse_hashes(struct mesh *mesh, struct bytes text)
         if (!bytes_parse_u64(bytes_take_until(&line, ' '), &version))
             continue;
         if (bytes_equal(kind, bytes_text(LINE_MISSED)))
-            missed_restore(mesh, line, version);
+            missed_adopt(mesh, line, version);
         if (!bytes_parse_u64(line, &hash))
             continue;
         if (bytes_equal(kind, bytes_text(LINE_SELF)))

@@ -314,7 +314,7 @@ void mesh_forget_absent(struct mesh *mesh, struct moment now)
             m->still_counts = mesh_has_leader_ports(mesh);
         }
     }
-    missed_check(mesh);
+    missed_check(mesh, mesh_linked_count(mesh));
     if (limit_ms == 0)
         return;
     for (uint32_t i = 0; i < mesh->members.address_count; i++) {

@@ -113,6 +113,10 @@ void link_send_members(struct link *l, struct moment now)
             frame_put_u64(&l->out, now.mono_ms - m->reported_mono_ms);
         }
     }
+    for (uint32_t i = 0; i < l->mesh->missed.count; i++) {
+        frame_put_text(&l->out, bytes_text(l->mesh->missed.list[i].name));
+        frame_put_u64(&l->out, MISSED_AGO_MS);
+    }
     frame_end(&l->out, begun, FRAME_MEMBERS);
     l->members_told = members->generation;
 }

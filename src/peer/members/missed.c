@@ -27,15 +27,17 @@ void missed_add(struct mesh *mesh, struct bytes name, uint64_t stamp)
     mesh->notes_generation++;
 }
 
-void missed_restore(struct mesh *mesh, struct bytes name, uint64_t stamp)
+void missed_adopt(struct mesh *mesh, struct bytes name, uint64_t stamp)
 {
     struct replica *r = mesh->replica;
-    if (!roster_name_is_valid(name) || bytes_equal(name, bytes_text(r->config.name)))
+    if (!roster_name_is_valid(name) || bytes_equal(name, bytes_text(r->config.name)) ||
+        missed_find(&mesh->missed, name) < mesh->missed.count)
         return;
     missed_add(mesh, name, stamp);
     r->has_peers = true;
-    notice_add(&r->notices, NOTICE_INFO,
-               "%.*s was forgotten while this node reached no majority, and can still return; "
+    notice_add(&r->notices, NOTICE_WARN,
+               "%.*s was forgotten without a majority, so the expired keys that it may have "
+               "renewed stay in memory; "
                "if it is gone for good, send FORGET with its name",
                (int)name.size, (const char *)name.data);
 }
@@ -51,7 +53,7 @@ bool missed_remove(struct mesh *mesh, struct bytes name)
     return true;
 }
 
-void missed_check(struct mesh *mesh)
+void missed_check(struct mesh *mesh, uint32_t linked)
 {
     uint32_t nodes = 1;
     if (mesh->missed.count == 0)
@@ -62,7 +64,7 @@ void missed_check(struct mesh *mesh)
         if (member_counts(m) || m->is_dismissed)
             missed_remove(mesh, bytes_text(m->name));
     }
-    if ((mesh_linked_count(mesh) + 1) * 2 > nodes + mesh->missed.count) {
+    if ((linked + 1) * 2 > nodes + mesh->missed.count) {
         mesh->missed.count = 0;
         mesh->notes_generation++;
     }

@@ -296,7 +296,7 @@ def read_members(payload):
     while at < len(payload):  # contacts
         size = struct.unpack_from("<H", payload, at)[0]
         name, ago_ms = struct.unpack_from(f"<{size}sQ", payload, at + 2)
-        assert name in found and ago_ms < 3600_000
+        assert ago_ms == U64 or (name in found and ago_ms < 3600_000)
         at += 2 + size + 8
     return found
 
