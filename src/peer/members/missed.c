@@ -37,8 +37,8 @@ void missed_adopt(struct mesh *mesh, struct bytes name, uint64_t stamp)
     r->has_peers = true;
     notice_add(&r->notices, NOTICE_WARN,
                "%.*s was forgotten without a majority, so the expired keys that it may have "
-               "renewed stay in memory; "
-               "if it is gone for good, send FORGET with its name",
+               "renewed stay in memory; if it is gone for good, FORGET its name on each node, and "
+               "its address if --peers lists it",
                (int)name.size, (const char *)name.data);
 }
 
