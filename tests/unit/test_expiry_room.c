@@ -135,7 +135,7 @@ PAIR_TEST(2, expiry_room_only_forget_lets_a_node_confirm_its_own_jump)
     assert_in_range(store_live_count(replica_of(p, B)->store), 0, SESSIONS);
 }
 
-/* A node is in this state after a restart, because its files do not list forgotten members. */
+/* A node is in this state after a restart, if files of 0.5.0 do not list its forgotten members. */
 PAIR_TEST(2, expiry_room_a_node_that_has_never_reached_its_peer_confirms_no_jump)
 {
     struct pair *p = *state;

@@ -174,7 +174,7 @@ PAIR_TEST(3, renewals_a_link_in_one_direction_may_have_passed_the_key_on)
     assert_sessions_live(p);
 }
 
-/* After a restart, a node knows only the addresses of its forgotten peers. They may have what it has loaded. */
+/* With files of 0.5.0, a start knows only the addresses of forgotten peers. They may have what it has loaded. */
 PAIR_TEST(3, renewals_addresses_that_were_given_up_hold_the_keys_of_the_start)
 {
     struct pair *p = *state;
