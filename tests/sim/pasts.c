@@ -65,13 +65,19 @@ void pasts_read(struct replica *r, const struct vector *unshifted, struct past *
     }
 }
 
-uint64_t pasts_sum(const struct buffer *records, uint64_t expired_ms)
+static uint64_t pasts_sum(const struct buffer *records, uint64_t expired_ms)
 {
     const struct past_record *x = (const void *)records->data;
     uint64_t sum = 0;
     for (size_t i = 0; i < buffer_size(records) / sizeof *x; i++)
         sum += x[i].expires_ms == 0 || x[i].expires_ms > expired_ms ? x[i].hash : 0;
     return sum;
+}
+
+bool pasts_match(const struct past *p, const struct buffer *records)
+{
+    return p->sum == pasts_sum(records, p->expired_ms) ||
+           (p->walked_ms != 0 && p->walked_sum == pasts_sum(records, p->walked_ms));
 }
 
 /* The store has open requests, or half of a script. So the checker takes what a start would load: invariant 24. */
@@ -197,6 +203,25 @@ static void note_snapshot(struct sim_node *n)
         stamp_greater(all[count - 1].wall_ms, n->disk.storage->snapshot.begun.wall_ms);
 }
 
+/* Keys expire without a batch. So the walk of a snapshot can lack one that the last state still had. */
+static void note_end_of_walk(struct sim_node *n)
+{
+    struct replica *r = &n->node->replica;
+    struct past unused = {0};
+    struct buffer records;
+    size_t count;
+    struct past *all = pasts_of(n, &count);
+    while (count > 0 && !all[count - 1].is_owed)
+        count--;
+    if (count == 0 || r->outbox.records > 0) /* their batch follows at once */
+        return;
+    buffer_init(&records, &n->history.sim->plain);
+    pasts_read(r, &n->history.unshifted, &unused, &records, NULL);
+    all[count - 1].walked_ms = checker_latest_ms(n->history.sim);
+    all[count - 1].walked_sum = pasts_sum(&records, all[count - 1].walked_ms);
+    buffer_close(&records);
+}
+
 static bool is_end_mark(struct bytes bytes)
 {
     struct segment_entry e;
@@ -225,14 +250,17 @@ static int64_t write_and_note(struct disk *disk, struct disk_file *file, uint64_
 {
     struct sim_node *n = container_of(disk, struct sim_node, disk.memory.disk);
     const struct storage_segment *current = &n->disk.storage->current;
+    const struct dump_file *snapshot = &n->disk.storage->snapshot.dump;
     if (n->node != NULL)
         pasts_shifted(n->history.sim, n); /* the tick with the shift can go on to write */
     int64_t written = n->history.write(disk, file, offset, bytes);
     uint64_t position = current->start + current->bytes;
     if (file == current->file || file == n->disk.storage->next)
         note_room(n, written == -ENOSPC);
-    if (file == n->disk.storage->snapshot.dump.file && offset == 0)
+    if (file == snapshot->file && offset == 0)
         note_snapshot(n);
+    if (file == snapshot->file && snapshot->dump.ended)
+        note_end_of_walk(n);
     if (file != current->file)
         return written;
     undo_from(n, position);

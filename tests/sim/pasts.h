@@ -12,6 +12,7 @@ struct past {
     uint64_t wall_ms; /* by the clock of the node's stamps */
     uint64_t expired_ms; /* `sum` leaves out what expires by then */
     uint64_t sum; /* over the living records */
+    uint64_t walked_ms, walked_sum; /* the same at the end of a snapshot's walk; 0 ms = none */
     uint64_t written; /* the greatest stamp in the store */
     uint64_t seen; /* the greatest stamp that the node knew of */
     /* A shift can move the greatest stamp below one that stays. So sim_history.stamps has all that count for `seen`,
@@ -44,7 +45,7 @@ struct past *pasts_of(const struct sim_node *n, size_t *count);
 void pasts_read(struct replica *r, const struct vector *unshifted, struct past *p,
                 struct buffer *records, struct buffer *stamps);
 
-/* Returns past.sum for records from pasts_read(). */
-uint64_t pasts_sum(const struct buffer *records, uint64_t expired_ms);
+/* True if the records from pasts_read() are the data of this state. */
+bool pasts_match(const struct past *p, const struct buffer *records);
 
 #endif

@@ -157,7 +157,7 @@ static void find_state(struct trial *t, const struct buffer *records, const stru
     uint32_t best = 0;
     for (size_t i = t->count; i > 0 && best < 5; i--) {
         const struct past *p = &t->pasts[i - 1];
-        if (p->sum != pasts_sum(records, p->expired_ms))
+        if (!pasts_match(p, records))
             continue;
         bool has_time = p->is_owed && t->has_times;
         uint32_t met = !p->is_covered                               ? 1
