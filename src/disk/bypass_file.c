@@ -32,13 +32,6 @@ static void replace_bypass(struct storage *s, struct disk_file *f, struct oplog_
         s->bypass.state = STORAGE_BYPASS_EMPTY;
 }
 
-/* A start on a full disk may not have claimed the directory yet. */
-static bool may_change_bypass(const struct storage *s)
-{
-    return s->recovery.stage == RECOVERY_DONE && !s->fatal &&
-           (s->recovery.tidied || s->current.file != NULL);
-}
-
 static bool keep_bypass(void *owner, struct oplog_position at)
 {
     struct storage *s = owner;
@@ -47,10 +40,10 @@ static bool keep_bypass(void *owner, struct oplog_position at)
     uint64_t size;
     if (b->state == STORAGE_BYPASS_WRITTEN && oplog_is_same(b->written, at))
         return true;
-    if (b->state == STORAGE_BYPASS_EMPTY && (s->error != 0 || !may_change_bypass(s)))
+    if (b->state == STORAGE_BYPASS_EMPTY && (s->error != 0 || !storage_may_change_files(s)))
         return true;
     b->state = STORAGE_BYPASS_UNKNOWN;
-    if (!may_change_bypass(s))
+    if (!storage_may_change_files(s))
         return false;
     int error = s->disk->open(s->disk, STORAGE_BYPASS_NAME, &f, &size);
     if (error == -ENOENT) {

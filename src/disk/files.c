@@ -161,8 +161,8 @@ bool storage_is_own_name(const char *name)
 {
     return storage_is_data_name(name) || recovery_is_unfinished(name) || name[0] == '.' ||
            strcmp(name, "lock") == 0 || strcmp(name, STORAGE_MEMBERS_NAME) == 0 ||
-           ends_with(name, ".damaged") || set_aside_is_name(name, SET_ASIDE_PENDING) ||
-           set_aside_is_name(name, SET_ASIDE_DONE);
+           strcmp(name, STORAGE_UNWRITTEN_NAME) == 0 || ends_with(name, ".damaged") ||
+           set_aside_is_name(name, SET_ASIDE_PENDING) || set_aside_is_name(name, SET_ASIDE_DONE);
 }
 
 bool storage_is_kept_name(const char *name)
@@ -189,6 +189,8 @@ static int take_name(struct storage *s, const char *name)
 {
     uint64_t number;
     bool journal = parse_name(name, "journal-", &number);
+    if (strcmp(name, STORAGE_UNWRITTEN_NAME) == 0 && !s->config.read_only)
+        s->replica->members_unwritten = true;
     if (!journal && !parse_name(name, "snapshot-", &number))
         return 0;
     return storage_add_file(s, journal ? STORAGE_JOURNAL : STORAGE_SNAPSHOT, number, 0)

@@ -35,6 +35,24 @@ static int write_text(struct storage *s, struct disk_file *f)
     return error != 0 ? error : storage_write_all(s, f, lines.size, bytes_text(last));
 }
 
+/* Without --peers and the list, the next start would take the node for a lone one, and delete expired keys that its peers
+ * have renewed. An empty file fits on a full disk. */
+static void note_unwritten(struct storage *s)
+{
+    if (s->config.expects_peers || s->replica->members_unwritten || !storage_members_has_any(s) ||
+        s->disk->create_now == NULL || !storage_may_change_files(s))
+        return;
+    s->replica->members_unwritten = s->disk->create_now(s->disk, STORAGE_UNWRITTEN_NAME) == 0;
+}
+
+static void members_file_published(struct storage *s)
+{
+    s->members.failing = false;
+    if (s->replica->members_unwritten)
+        disk_begin(s->disk, &s->members.request, DISK_REMOVE, STORAGE_UNWRITTEN_NAME, NULL);
+    s->replica->members_unwritten = false;
+}
+
 static void members_file_fail(struct storage *s, int error, struct moment now)
 {
     struct storage_members *m = &s->members;
@@ -43,6 +61,7 @@ static void members_file_fail(struct storage *s, int error, struct moment now)
                    "disk: cannot write the list of members: %s; trying again every %u s. Until "
                    "then, a restart may not know which peers to wait for",
                    s->disk->error_text(s->disk, error), STORAGE_RETRY_MS / 1000);
+    note_unwritten(s);
     m->failing = true;
     m->generation = 0;
     m->retry_mono_ms = now.mono_ms + STORAGE_RETRY_MS;
@@ -66,7 +85,7 @@ bool storage_members_done(struct storage *s, struct disk_request *r, int status,
     if (status != 0)
         members_file_fail(s, status, now);
     else if (!r->busy)
-        m->failing = false;
+        members_file_published(s);
     if (s->replica->members_urgent) /* also while the node stops */
         storage_members_tick(s, now);
     return true;
@@ -95,8 +114,12 @@ void storage_members_tick(struct storage *s, struct moment now)
 {
     struct storage_members *m = &s->members;
     uint64_t generation = s->replica->members_generation;
-    if (generation == m->generation || m->request.busy || s->error != 0 ||
-        (s->stopping && !s->replica->members_urgent) || now.mono_ms < m->retry_mono_ms)
+    if (generation == m->generation || m->request.busy)
+        return;
+    if (s->error != 0)
+        note_unwritten(s);
+    if (s->error != 0 || (s->stopping && !s->replica->members_urgent) ||
+        now.mono_ms < m->retry_mono_ms)
         return;
     m->generation = generation;
     s->replica->members_urgent = false;

@@ -5,6 +5,13 @@
 #include "kv/data/replica.h"
 #include "kv/disk/storage.h"
 
+/* A start on a full disk may not have claimed the directory yet. */
+static inline bool storage_may_change_files(const struct storage *s)
+{
+    return s->recovery.stage == RECOVERY_DONE && !s->fatal &&
+           (s->recovery.tidied || s->current.file != NULL);
+}
+
 /* files.c */
 /* Closes *f and sets it to NULL. *f may be NULL already. */
 void storage_close_file(struct storage *s, struct disk_file **f);

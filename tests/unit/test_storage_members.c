@@ -124,6 +124,66 @@ FIXTURE_TEST(a_list_that_cannot_be_written_is_tried_again_and_told_once)
     assert_true(knows(t, "b", "10.0.0.2"));
 }
 
+static void start_without_peers(struct stored *t)
+{
+    t->config.expects_peers = false;
+    t->disk.disk.create_now = memory_disk_create_now;
+    start_again(t, MEMORY_KILL);
+    stored_settle(t);
+}
+
+static void assert_misses_a_peer(const struct stored *t)
+{
+    assert_true(t->node->replica.has_peers);
+    assert_int_equal(missed_nodes(&t->node->mesh), 1);
+}
+
+FIXTURE_TEST(unwritten_members_are_missed_by_later_starts)
+{
+    struct stored *t = *state;
+    start_without_peers(t);
+    t->disk.dials.capacity_bytes = memory_disk_used(&t->disk);
+    meet(t, "b", "10.0.0.2");
+    write_members(t);
+    assert_null(memory_disk_find(&t->disk, "members"));
+    t->disk.dials.capacity_bytes = 0;
+    start_again(t, MEMORY_KILL);
+    assert_misses_a_peer(t);
+    write_members(t);
+    assert_null(memory_disk_find(&t->disk, "members.unwritten"));
+    start_again(t, MEMORY_KILL);
+    assert_misses_a_peer(t);
+}
+
+FIXTURE_TEST(unwritten_members_are_noted_while_the_journal_fails)
+{
+    struct stored *t = *state;
+    start_without_peers(t);
+    t->disk.dials.write_error_one_in = 1;
+    stored_write(t, 1);
+    stored_turn(t);
+    assert_int_not_equal(t->node->storage->error, 0);
+    meet(t, "b", "10.0.0.2");
+    write_members(t);
+    t->disk.dials.write_error_one_in = 0;
+    start_again(t, MEMORY_KILL);
+    assert_misses_a_peer(t);
+}
+
+FIXTURE_TEST(unwritten_settings_leave_a_node_alone)
+{
+    struct stored *t = *state;
+    start_without_peers(t);
+    t->disk.dials.capacity_bytes = memory_disk_used(&t->disk);
+    buffer_append(&t->node->replica.members_text, bytes_text("=alone 1 0\n"));
+    t->node->replica.members_generation++;
+    write_members(t);
+    assert_int_equal(stored_told(t, "cannot write the list of members"), 1);
+    t->disk.dials.capacity_bytes = 0;
+    start_again(t, MEMORY_KILL);
+    assert_false(t->node->replica.has_peers);
+}
+
 /* 0 = the list is one of 0.1.0, or the member was never met. */
 FIXTURE_TEST(a_start_knows_which_format_an_absent_member_can_store)
 {

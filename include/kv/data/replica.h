@@ -167,6 +167,7 @@ struct replica {
     struct buffer members_text;
     uint64_t members_generation; /* changes with the text */
     bool members_urgent; /* after a new setting, or at a stop: the storage waits for no tick */
+    bool members_unwritten; /* an empty file says that the list on the disk lacks members */
 };
 
 /* Returns 0 or -ENOMEM; call replica_close() even then. r: zeroed. config: texts are borrowed. */

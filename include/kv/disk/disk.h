@@ -94,7 +94,7 @@ struct disk {
     const char *(*error_text)(struct disk *d, int error);
 
     /* The functions below block. Call them only before the node serves clients, or while the disk
-     * accepts no writes. Only the file of bypass_file.c is also written at other times, which is rare. */
+     * accepts no writes. Only bypass_file.c and members_file.c also call them at other times, which is rare. */
 
     /* Appends the names of all regular files, each padded with NUL to DISK_NAME_BYTES. Skips
      * longer names. */

@@ -66,8 +66,9 @@
 
 #define STORAGE_REASON_BYTES 384u
 
-#define STORAGE_MEMBERS_NAME "members"
-#define STORAGE_BYPASS_NAME  ".bypassed"
+#define STORAGE_MEMBERS_NAME   "members"
+#define STORAGE_UNWRITTEN_NAME "members.unwritten"
+#define STORAGE_BYPASS_NAME    ".bypassed"
 
 struct history_state;
 struct replica;

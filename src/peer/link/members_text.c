@@ -80,6 +80,8 @@ void mesh_restore_members(struct mesh *mesh)
     r->has_peers = r->has_peers || mesh->members.count > 0;
     mesh->members_noted = members_generations(mesh);
     r->marks_first = mesh->members.count > 0;
+    if (r->members_unwritten && !r->has_peers)
+        missed_adopt_unknown(mesh);
 }
 
 static void print_hash(struct buffer *out, const char *kind, uint64_t version, uint64_t hash)

@@ -6,6 +6,8 @@
 
 #include <string.h>
 
+#define UNKNOWN_PEER_NAME "unknown-peer"
+
 /* Returns all->count if the member is not missed. */
 static uint32_t missed_find(const struct missed *all, struct bytes name)
 {
@@ -40,6 +42,16 @@ void missed_adopt(struct mesh *mesh, struct bytes name, uint64_t stamp)
                "renewed stay in memory; if it is gone for good, FORGET its name on each node, and "
                "its address if --peers lists it",
                (int)name.size, (const char *)name.data);
+}
+
+void missed_adopt_unknown(struct mesh *mesh)
+{
+    struct replica *r = mesh->replica;
+    notice_add(&r->notices, NOTICE_WARN,
+               "disk: an earlier run could not write the list of members; until they dial this "
+               "node, the name " UNKNOWN_PEER_NAME " stands for them");
+    missed_adopt(mesh, bytes_text(UNKNOWN_PEER_NAME),
+                 stamp_of_wall(r->started.wall_ms + r->clock.lead_ms));
 }
 
 bool missed_remove(struct mesh *mesh, struct bytes name)

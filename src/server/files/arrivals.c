@@ -197,6 +197,8 @@ bool arrivals_has_come(const struct arrivals *a, const char *path)
 bool arrivals_has_members(int directory)
 {
     char line[ROSTER_NAME_BYTES + 2] = "";
+    if (faccessat(directory, STORAGE_UNWRITTEN_NAME, F_OK, 0) == 0)
+        return true;
     int fd = openat(directory, STORAGE_MEMBERS_NAME, O_RDONLY | O_CLOEXEC);
     if (fd < 0)
         return errno != ENOENT;
