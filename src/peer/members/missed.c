@@ -47,11 +47,13 @@ void missed_adopt(struct mesh *mesh, struct bytes name, uint64_t stamp)
 void missed_adopt_unknown(struct mesh *mesh)
 {
     struct replica *r = mesh->replica;
+    missed_add(mesh, bytes_text(UNKNOWN_PEER_NAME),
+               stamp_of_wall(r->started.wall_ms + r->clock.lead_ms));
+    r->has_peers = true;
     notice_add(&r->notices, NOTICE_WARN,
-               "disk: an earlier run could not write the list of members; until they dial this "
-               "node, the name " UNKNOWN_PEER_NAME " stands for them");
-    missed_adopt(mesh, bytes_text(UNKNOWN_PEER_NAME),
-                 stamp_of_wall(r->started.wall_ms + r->clock.lead_ms));
+               "disk: an earlier run could not write its list of members, so the expired keys "
+               "that they may have renewed stay in memory; if they are gone for good, send "
+               "FORGET " UNKNOWN_PEER_NAME);
 }
 
 bool missed_remove(struct mesh *mesh, struct bytes name)
