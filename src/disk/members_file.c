@@ -36,7 +36,7 @@ static int write_text(struct storage *s, struct disk_file *f)
 }
 
 /* Without --peers and the list, the next start would take the node for a lone one, and delete expired keys that its peers
- * have renewed. An empty file fits on a full disk. */
+ * have renewed. An empty file needs only a free inode. */
 static void note_unwritten(struct storage *s)
 {
     if (s->config.expects_peers || s->replica->members_unwritten || !storage_members_has_any(s) ||

@@ -26,7 +26,7 @@ void missed_add(struct mesh *mesh, struct bytes name, uint64_t stamp);
 /* The same for one from the disk or from a peer. The node then writes as a node with peers does. */
 void missed_adopt(struct mesh *mesh, struct bytes name, uint64_t stamp);
 
-/* The same for members whose names the disk could not keep. One name stands for all of them. */
+/* Adds one missed member that stands for all whose names an earlier run could not write. */
 void missed_adopt_unknown(struct mesh *mesh);
 
 /* For FORGET, and for a member that is back. Returns false if it was not missed. */
