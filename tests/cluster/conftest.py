@@ -22,7 +22,7 @@ LOG_LINES_SHOWN = 80
 
 
 def pytest_configure(config):
-    config.pluginmanager.register(Costs())
+    config.pluginmanager.register(Costs(config))
 
 
 def pytest_sessionstart(session):

@@ -20,9 +20,10 @@ import sys
 import pytest
 
 sys.path.insert(0, str(pathlib.Path(__file__).parent))
-sys.path.append(str(pathlib.Path(__file__).parents[1] / "cluster" / "harness"))  # for nodepackages and resp
+sys.path.append(str(pathlib.Path(__file__).parents[1] / "cluster" / "harness"))  # for costs, nodepackages and resp
 
 import compose_cluster as kv  # noqa: E402
+from costs import Costs  # noqa: E402
 
 
 def engine_script(command):
@@ -37,6 +38,10 @@ def leftovers():
     names += kv.docker("network", "ls", "--format", "{{.Name}}").split()
     ours = {*map(kv.container, kv.NODES), *kv.VOLUMES, kv.NETWORK}
     return sorted(ours.intersection(names))
+
+
+def pytest_configure(config):
+    config.pluginmanager.register(Costs(config))
 
 
 @pytest.hookimpl(tryfirst=True)  # xdist reads the groups in the same hook

@@ -166,11 +166,12 @@ def without_seed(options):
     return [word for pair in pairs if pair[0] not in ("--seed", "--seeds") for word in pair]
 
 
-def catch(simulator, mutant, known):
+def catch(simulator, mutant, name, known):
     for options in known:
         found = failure(mutant, options, LIMIT_S)
         if found:
             return found
+    print(f"{name}: no line of tests/sim/regressions shows it; searching, which can take minutes", flush=True)
     for options in (*map(without_seed, known[:1]), []):
         found = search(simulator, mutant, LIMIT_S, options)
         if found:
@@ -223,7 +224,7 @@ def main():
 
     def try_one(name):
         mutant = build(simulator, commands, name, mutations[name])
-        return line_for(simulator, mutant, name) if lines else catch(simulator, mutant, known.get(name, []))
+        return line_for(simulator, mutant, name) if lines else catch(simulator, mutant, name, known.get(name, []))
 
     jobs = int(os.environ.get("CMAKE_BUILD_PARALLEL_LEVEL", 0)) or os.cpu_count()
     with concurrent.futures.ThreadPoolExecutor(jobs) as pool:
