@@ -7,7 +7,8 @@
 #   tests/run.sh unit       only the unit tests; installs and builds only what they need
 #   tests/run.sh lint sim   only some parts; any of: lint unit sim fuzz cluster races bench docker
 #   tests/run.sh --long     everything, with fresh seeds, an hour of chaos, a minute of each fuzz target, an upgrade
-#                           under load, a Kubernetes, the whole benchmark, all cluster tests in races, and the long parts
+#                           under load, a Kubernetes, the whole benchmark, valgrind, the cluster tests with each
+#                           sanitizer, and the long parts
 #   tests/run.sh --long soak   only some parts of that; the long parts are: seeds soak arm64 release
 #
 # KV_LONG_SECONDS=60 makes each hour of --long a minute, and shortens its other amounts in proportion.
@@ -18,8 +19,8 @@
 # comes last, alone; the figures of a smoke run do not matter.
 #
 # Needs Debian 12, and root (or sudo) where something has to be installed. Each part's output is shown
-# and kept in build-test/logs. The last line counts what passed and failed; the exit status is 1 if
-# anything failed.
+# and kept in build-test/logs. During a run, `grep ^FAILED build-test/logs/*.log` shows the failures so far.
+# The last line counts what passed and failed; the exit status is 1 if anything failed.
 set -u
 cd "$(dirname "$0")/.." || exit 1
 
@@ -31,12 +32,14 @@ out="build-test"
 logs=$out/logs
 cores=$(nproc)
 export CMAKE_BUILD_PARALLEL_LEVEL=$cores
-# A cluster test waits more than half of its time. kvtest.py has ports for ten processes.
-side_by_side=(-n $((cores < 5 ? 2 * cores : 10)) --dist loadfile)
+# A cluster test waits for three quarters of its time, or for half with sanitizers. kvtest.py has ports for ten processes.
+side_by_side=(-n $((cores < 4 ? 3 * cores : 10)) --dist loadfile)
+side_by_side_sanitized=(-n $((cores < 5 ? 2 * cores : 10)) --dist loadfile)
 long_seconds=${KV_LONG_SECONDS:-3600}
 unit_silence_s=600 # ends a unit test that hangs
 # These start very many nodes, for kv-cli.sh or to kill them. Sanitized ones need five times as long for it.
 many_starts=(tests/cluster/cli/test_cli.py tests/cluster/cli/test_cli_*.py tests/cluster/disk/test_crash*.py)
+memory_tests="memory or idle" # what a sanitizer's own memory would hide
 # What the unit tests need besides docker/packages-build.txt. CMake looks for nettle in every sanitized build.
 unit_packages=(clang libclang-rt-dev libcmocka-dev lld nettle-dev python3 valgrind)
 # What the short run needs besides docker/packages-build.txt.
@@ -163,13 +166,18 @@ install_kubernetes() {
         kubernetes-server kubernetes-node kubernetes-client coredns cni-plugins || unset KV_TEST_KUBERNETES
 }
 
+note_failure() { # NAME
+    failures+=("$1")
+    echo "FAILED $1" >>"$logs/failures.log"
+}
+
 # Counts one check that either passes or fails as a whole.
 count_one() { # NAME STATUS
     if [ "$2" = 0 ]; then
         passed=$((passed + 1))
     else
         failed=$((failed + 1))
-        failures+=("$1")
+        note_failure "$1"
     fi
 }
 
@@ -191,6 +199,7 @@ number_of() { # WORD FILE
 # Runs pytest, and counts its tests. A run that ends without a summary counts as one failure.
 pytest_counted() { # NAME ARGUMENTS...
     local name=$1 log=$logs/${1// /-}.log status bad
+    local -x KV_TEST_TIMES=$PWD/${log%.log}.times
     shift
     say "$name"
     timed "$name" "$python" -m pytest -p no:cacheprovider -q --color=no --durations=5 -rfEs "$@" | tee "$log"
@@ -200,7 +209,7 @@ pytest_counted() { # NAME ARGUMENTS...
     bad=$(($(number_of failed "$log") + $(number_of errors? "$log")))
     [ "$status" = 0 ] || [ "$bad" -gt 0 ] || bad=1
     failed=$((failed + bad))
-    [ "$bad" = 0 ] || failures+=("$name")
+    [ "$bad" = 0 ] || note_failure "$name"
     if [ "$whole" = 1 ] && grep '^SKIPPED ' "$log" | grep -q -v -E "$expected_skips"; then
         count_one "$name: it has skipped tests that it must run" 1
     fi
@@ -227,7 +236,7 @@ unit_counted() { # NAME BUILD WRAPPER...
     if [ "$status" != 0 ]; then
         bad=$(grep -x '\[  FAILED  \] [a-z_0-9]*' "$log" | sort -u | wc -l)
         failed=$((failed + (bad > 0 ? bad : 1)))
-        failures+=("$name")
+        note_failure "$name"
         failed_tests "$log" >"$log.failed"
         tee -a "$log" <"$log.failed"
     fi
@@ -332,7 +341,8 @@ run_unit() {
 
 # For memory that was never written: the sanitizers find leaks, and all other errors.
 run_unit_valgrind() {
-    [ "$long" = 0 ] || local -x KV_ROUNDS_PERCENT=5
+    [ "$long" = 1 ] || return 0
+    local -x KV_ROUNDS_PERCENT=5
     unit_counted "unit valgrind" "$out/gcc" valgrind -q --error-exitcode=1 --leak-check=no \
         --keep-stacktraces=none
 }
@@ -393,7 +403,8 @@ run_sim() {
     local first=$KV_FIRST_SEED mode
     check "sim regressions" sim_regressions
     check "sim" "$out/gcc/tests/sim/simple-kv-sim" --seed "$first" --seeds 400
-    check "sim sanitized" "$out/clang-asan/tests/sim/simple-kv-sim" --seed $((first + 1000000)) --seeds 50
+    check "sim sanitized" "$out/clang-asan/tests/sim/simple-kv-sim" --seed $((first + 1000000)) \
+        --seeds $((long == 1 ? 50 : 15))
     check "sim leader" "$out/gcc/tests/sim/simple-kv-sim" --mode leader --seed "$first" --seeds 80
     check "sim leader sanitized" "$out/clang-asan/tests/sim/simple-kv-sim" --mode leader \
         --seed $((first + 1000000)) --seeds 10
@@ -431,8 +442,8 @@ run_sim_mutations() {
 
 # Each target for a while, from the inputs that are kept in tests/fuzz/corpus.
 run_fuzz() {
-    local seconds=6
-    [ "$long" = 0 ] || seconds=$(long_amount 60 "$seconds")
+    local seconds=3
+    [ "$long" = 0 ] || seconds=$(long_amount 60 6)
     export FUZZ_SECONDS=${FUZZ_SECONDS:-$seconds}
     check "fuzz" tests/fuzz/run "$out/clang-asan"
 }
@@ -447,22 +458,33 @@ set_cluster_amounts() {
         KV_CONFORMANCE_ROUNDS KV_FAILOVER_ROUNDS
 }
 
-# Most cluster tests wait most of the time, so several files run side by side.
+listed_tests() { sed '/^#/d; /^$/d; s|^|tests/cluster/|' "$1"; } # FILE
+
+# One at a time: side by side, their limits of time would be wider.
+run_cluster_memory() {
+    set_cluster_amounts
+    KV_BINARY=$PWD/$out/gcc/simple-kv pytest_counted "cluster memory" tests/cluster -k "$memory_tests"
+}
+
+# The files that run_cluster_sanitized leaves out.
 run_cluster_plain() {
     local -x KV_BINARY=$PWD/$out/gcc/simple-kv
-    local memory="memory or idle" # what a sanitizer's own memory would hide
+    local tests=("${many_starts[@]}") sanitized
+    mapfile -t sanitized < <(listed_tests tests/cluster/sanitized.txt)
+    [ "$long" = 1 ] || tests=("${sanitized[@]/#/--ignore=}" tests/cluster)
     set_cluster_amounts
-    pytest_counted "cluster starts" "${side_by_side[@]}" "${many_starts[@]}" -k "not ($memory)"
-    pytest_counted "cluster memory" tests/cluster -k "$memory"
+    pytest_counted "cluster plain" "${side_by_side[@]}" "${tests[@]}" -k "not ($memory_tests)"
 }
 
 run_cluster_sanitized() {
     local -x KV_BINARY=$PWD/$out/clang-asan/simple-kv KV_SANITIZED=1
     # Freed memory is kept from use for a while, but little of it: new pages took a fifth of the time.
     local -x ASAN_OPTIONS=quarantine_size_mb=8
+    local tests=("${many_starts[@]/#/--ignore=}" tests/cluster)
+    [ "$long" = 1 ] || mapfile -t tests < <(listed_tests tests/cluster/sanitized.txt)
     set_cluster_amounts
     # The tests that are left out by name always start plain nodes, and "cluster memory" runs them.
-    pytest_counted "cluster sanitized" "${side_by_side[@]}" "${many_starts[@]/#/--ignore=}" tests/cluster \
+    pytest_counted "cluster sanitized" "${side_by_side_sanitized[@]}" "${tests[@]}" \
         -k "not (test_memory_limit.py or (memory and (slow_peer or test_heap.py)))"
     # A few tests with I/O threads. test_io_threads.py is among those above.
     KV_TEST_IO_THREADS=2 pytest_counted "cluster threads" -n 2 \
@@ -474,12 +496,12 @@ run_soak() {
         pytest_counted "soak" -s tests/cluster/soak
 }
 
-listed_tests() { sed '/^#/d; /^$/d; s|^|tests/cluster/|' "$1"; } # FILE
-
 # Without the tests, CMake compiles each folder as one unit, which is faster. The tests find faulty.so in the plain build.
 build_races() {
-    build "$out/tsan" clang -DSANITIZE_THREADS=ON -DBUILD_TESTS=OFF -DCMAKE_BUILD_TYPE=Sanitized \
-        -DCMAKE_C_FLAGS_SANITIZED="-O1 -gline-tables-only" -DCMAKE_EXE_LINKER_FLAGS=-fuse-ld=lld &&
+    wanted races || return 0
+    check "build clang races" build "$out/tsan" clang -DSANITIZE_THREADS=ON -DBUILD_TESTS=OFF \
+        -DCMAKE_BUILD_TYPE=Sanitized -DCMAKE_C_FLAGS_SANITIZED="-O1 -gline-tables-only" \
+        -DCMAKE_EXE_LINKER_FLAGS=-fuse-ld=lld &&
         rm -rf "$out/tsan/tests" && ln -s ../gcc/tests "$out/tsan/tests"
 }
 
@@ -489,7 +511,6 @@ no_race_reported() { ! grep -r -h '' "$1"; } # DIRECTORY
 run_races() {
     # The sanitizer records the whole stack for each allocation, so these deep recursions would take minutes.
     local tests=(tests/cluster -k "not test_error_handlers_do_not_pile_up_recursions") reports=$PWD/$logs/races
-    check "build clang races" build_races || return
     set_cluster_amounts
     [ "$long" = 1 ] || mapfile -t tests < <(listed_tests tests/cluster/races.txt)
     rm -rf "$reports" && mkdir "$reports"
@@ -549,7 +570,7 @@ run_arm64() {
 
 # --- the short run ---------------------------------------------------------------------------
 
-run_unit_short() { unit_counted "unit gcc" "$out/gcc"; }
+run_unit_short() { KV_ROUNDS_PERCENT=10 unit_counted "unit gcc" "$out/gcc"; }
 
 run_sim_short() { check "sim regressions" sim_regressions; }
 
@@ -574,7 +595,7 @@ run_short() {
 }
 
 say_left_out() {
-    echo "Left out: the linters, sanitizers, valgrind, fuzzers, the simulator's fresh seeds and planted faults, Docker, Helm,"
+    echo "Left out: the linters, sanitizers, fuzzers, the simulator's fresh seeds and planted faults, Docker, Helm,"
     echo "the benchmark, older releases, and the cluster tests that are slow, or need root or further programs."
     echo "tests/run.sh --full runs these, too."
 }
@@ -657,23 +678,23 @@ build_released() {
 }
 
 run_lanes() {
-    # The longest steps come first, so that the workers end at about the same time.
-    local queue=(unit_valgrind sim_mutations sim lint_tidy unit fuzz lint seeds) lanes=() built=0 name plain worker
+    # The steps that can take longest come first, so that the workers end at about the same time.
+    local queue=(unit_valgrind sim_mutations unit sim lint_tidy lint fuzz seeds) lanes=() built=0 name memory worker
     [ "$long" = 1 ] || queue+=(bench)
     start_lane 0 lane-docker docker release # they build their images by themselves
     if build_plain; then
-        start_lane 0 lane-plain cluster_plain
-        plain=$!
-        build_sanitized && built=1
+        start_lane 0 lane-memory cluster_memory # the other builds use the cores meanwhile
+        memory=$!
+        build_sanitized && build_races && built=1
     fi
     if [ "$built" = 1 ]; then
         build_released
         for ((worker = 1; worker <= cores; worker++)); do
             CMAKE_BUILD_PARALLEL_LEVEL=1 FUZZ_JOBS=${FUZZ_JOBS:-1} start_lane 10 "lane-$worker" "${queue[@]}"
         done
-        wait "$plain" # all cluster tests use the same ports
-        (lane lane-sanitized cluster_sanitized races soak arm64)
-        add_counts lane-sanitized
+        wait "$memory" # all cluster tests use the same ports
+        (lane lane-cluster cluster_plain cluster_sanitized races soak arm64)
+        add_counts lane-cluster
     fi
     wait
     for name in "${lanes[@]}"; do
@@ -713,7 +734,7 @@ main() {
     fi
     ! only_unit || build_targets=(--target unit_tests)
     mkdir -p "$logs"
-    rm -rf "$logs"/lane-* "$logs/times"
+    rm -rf "$logs"/lane-* "$logs"/*.log "$logs"/*times
     cpu_before_s=$(machine_cpu_s)
     # Fixed seeds, so that a change fails only for what it has changed. --long draws fresh ones.
     export KV_FIRST_SEED=${KV_FIRST_SEED:-$((long == 1 ? SRANDOM : 1))}

@@ -40,3 +40,9 @@ def test_each_cluster_test_is_in_a_folder_of_the_readme():
     described = set(re.findall(r"^\| `(\w+)` \|", (CLUSTER / "README.md").read_text(), re.M))
     folders = {str(path.parent.relative_to(CLUSTER)) for path in CLUSTER.rglob("test_*.py")}
     assert folders == described - {"harness", "data"}
+
+
+@pytest.mark.parametrize("name", ["short.txt", "sanitized.txt", "races.txt"])
+def test_the_listed_cluster_tests_exist(name):
+    listed = re.findall(r"^[\w/.]+", (CLUSTER / name).read_text(), re.M)
+    assert listed and [path for path in listed if not (CLUSTER / path).exists()] == []
