@@ -385,7 +385,7 @@ static void tick(struct node *n, struct moment now)
         move_stamps(n, now);
     else
         take_back_sweep(n, now);
-    mesh_forget_absent(&n->mesh, now);
+    membership_check(&n->mesh, now, mesh_linked_count(&n->mesh));
     renewals_report_contacts(&n->mesh, now);
     if (n->mesh.settings_noted != n->mesh.settings.generation)
         follow_settings(n);

@@ -196,8 +196,8 @@ static bool is_agreed(const struct mesh *mesh, const struct record *rec)
 {
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct member *m = mesh->members.list[i];
-        if (m->forgotten_ms == 0 && !(vector_covers(&m->agreed, rec->origin, rec->stamp) &&
-                                      vector_covers(member_kept(m), rec->origin, rec->stamp)))
+        if (member_is_active(m) && !(vector_covers(&m->agreed, rec->origin, rec->stamp) &&
+                                     vector_covers(member_kept(m), rec->origin, rec->stamp)))
             return false;
     }
     return true;
@@ -216,7 +216,7 @@ static bool is_everywhere(const struct mesh *mesh, const struct record *rec)
 {
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct member *m = mesh->members.list[i];
-        if (m->forgotten_ms == 0 && !vector_covers(&m->confirmed, rec->origin, rec->stamp))
+        if (member_is_active(m) && !vector_covers(&m->confirmed, rec->origin, rec->stamp))
             return false;
     }
     return true;

@@ -150,7 +150,7 @@ static bool may_write_memos(const struct mesh *mesh)
         return true;
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct member *m = mesh->members.list[i];
-        if (m->forgotten_ms == 0 && m->format != 0 && m->format < OPLOG_MEMOS_FORMAT)
+        if (member_is_active(m) && m->format != 0 && m->format < OPLOG_MEMOS_FORMAT)
             return false;
     }
     return oplog_knows_voters(&mesh->replica->log);

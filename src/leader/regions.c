@@ -49,7 +49,7 @@ static uint32_t voters_in(const struct mesh *mesh, const char *region)
         const struct member *m = regions_node(mesh, i);
         if (strcmp(m->region, region) == 0)
             voters += health_is_voter(mesh, m);
-        else if (m->region[0] != 0 && m->forgotten_ms == 0)
+        else if (m->region[0] != 0 && member_is_active(m))
             has_others = true;
     }
     return has_others ? voters : 0;

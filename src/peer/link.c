@@ -195,7 +195,7 @@ static void dial_failed(struct mesh *mesh, struct address *a, struct moment now,
         a->awaited_mono_ms = 0; /* from now on, the node may be starting */
     a->was_unreachable = a->was_unreachable || !absent;
     a->absent = absent;
-    if (mesh->election.self.leader_port != 0 && a->member != NULL && a->member->forgotten_ms == 0 &&
+    if (mesh->election.self.leader_port != 0 && a->member != NULL && member_is_active(a->member) &&
         a->backoff_ms > DIAL_BACKOFF_CANDIDATE_MS / 2)
         a->backoff_ms = DIAL_BACKOFF_CANDIDATE_MS / 2; /* it is doubled next */
     address_failed(a, now.mono_ms, &mesh->replica->random, reason);
@@ -294,6 +294,7 @@ static void prove(struct link *l, enum frame_type type)
     distance_note_answer(&l->distance, l->now.mono_ms);
     if (l->member->receiver != NULL && l->member->receiver != l)
         link_fail(l->member->receiver, "%s", "");
+    membership_activate(&l->mesh->members, l->member); /* it may have had no link for a moment */
     l->member->receiver = l;
 }
 

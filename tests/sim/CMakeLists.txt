@@ -19,7 +19,8 @@ add_library(sim STATIC bank.c bank_audit.c evictions.c excuses.c lives.c trims.c
                        workload.c world.c)
 # Of the server, it takes only the heap.
 target_link_libraries(sim PUBLIC kv_server memory_disk)
-target_link_options(sim INTERFACE -Wl,--wrap=renewals_report_contacts,--wrap=missed_add) # for omissions.c
+target_link_options(sim INTERFACE -Wl,--wrap=renewals_report_contacts,--wrap=membership_check
+                                  -Wl,--wrap=membership_time_out) # for omissions.c
 
 add_executable(simple-kv-sim main.c)
 target_link_libraries(simple-kv-sim PRIVATE sim)

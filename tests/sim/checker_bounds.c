@@ -114,7 +114,7 @@ uint64_t checker_state(const struct sim_node *n)
     for (uint32_t i = 0; i < node->mesh.members.count; i++) {
         const struct member *m = node->mesh.members.list[i];
         sum = mix_vector(mix_vector(sum, &m->confirmed), &m->durable);
-        sum = hash_mix(hash_mix(sum, m->origin), m->forgotten_ms);
+        sum = hash_mix(hash_mix(sum, m->origin), member_is_active(m) ? 0 : m->membership.since_ms);
     }
     return sum | 1;
 }

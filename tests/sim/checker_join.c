@@ -46,7 +46,7 @@ static bool has_forgotten(const struct sim_node *n, const struct sim_node *m)
     for (uint32_t i = 0; i < members->address_count; i++) {
         const struct address *a = members->addresses[i];
         if (strcmp(a->host, m->host) == 0)
-            return a->forgotten || (a->member != NULL && a->member->forgotten_ms != 0);
+            return address_is_forgotten(a) || (a->member != NULL && !member_is_active(a->member));
     }
     return false;
 }

@@ -356,7 +356,7 @@ static bool leader_has_unmet_member(const struct sim *s)
             continue;
         const struct members *members = &n->node->mesh.members;
         for (uint32_t i = 0; i < members->count; i++) {
-            if (members->list[i]->forgotten_ms == 0 && members->list[i]->format == 0)
+            if (member_is_active(members->list[i]) && members->list[i]->format == 0)
                 return true;
         }
     }

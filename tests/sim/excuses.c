@@ -62,12 +62,12 @@ bool excuses_is_unawaited(const struct sim *s, const struct sim_node *n)
     for (uint32_t i = 0; i < s->size; i++) {
         const struct sim_node *other = &s->nodes[i];
         const struct member *m = members_find(members, bytes_text(other->name));
-        bool is_awaited = m != NULL ? m->forgotten_ms == 0 : (n->peers & (1u << i)) != 0;
+        bool is_awaited = m != NULL ? member_is_active(m) : (n->peers & (1u << i)) != 0;
         if (other != n && other->exists && !is_awaited)
             return true;
     }
     for (uint32_t i = 0; i < members->address_count; i++) {
-        if (members->addresses[i]->forgotten)
+        if (address_is_forgotten(members->addresses[i]))
             return true;
     }
     return false;

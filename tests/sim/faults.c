@@ -265,10 +265,14 @@ static void impersonate(struct sim *s, uint32_t of)
 void faults_forget(struct sim *s, struct sim_node *n, const struct sim_node *other)
 {
     struct member *m = members_find(&n->node->mesh.members, bytes_text(other->name));
-    if (m == NULL || m->sender != NULL || m->receiver != NULL || m->forgotten_ms != 0)
+    if (m == NULL || m->sender != NULL || m->receiver != NULL || !member_is_active(m))
         return;
     sim_tell(s, "%s is told to forget %s", n->name, other->name);
-    mesh_forget(&n->node->mesh, m, sim_now(s, n).wall_ms);
+    /* A removal gives up the member's renewals, which the checkers of other modes demand. */
+    if (s->plan.parts == PARTS_TRIMS)
+        membership_remove(&n->node->mesh, m, sim_now(s, n).wall_ms);
+    else
+        membership_time_out(&n->node->mesh, m, sim_now(s, n).wall_ms);
 }
 
 static void upset_network(struct sim *s, enum fault f, uint32_t a, uint32_t b)

@@ -509,7 +509,7 @@ static void note_end_by_all_clocks(const struct sim *s, const struct sim_node *n
 static bool knows_clock(const struct sim *s, const struct sim_node *n, const struct sim_node *of)
 {
     const struct member *m = members_find(&n->node->mesh.members, bytes_text(of->name));
-    return m != NULL && m->forgotten_ms == 0 &&
+    return m != NULL && member_is_active(m) &&
            sim_now(s, n).mono_ms - m->clock_told_mono_ms <= CLOCKS_TOLD_MS &&
            (uint64_t)llabs(m->clock_difference_ms) <= n->config.max_clock_drift_ms;
 }

@@ -56,7 +56,7 @@ static int usage(void)
           "      history         keep a history on a disk, which the checker rewinds\n"
           "  --without NAME,…  frames to leave out, so that an older seed keeps its story\n"
           "      contact-reports the contacts in MEMBERS\n"
-          "      missed-members  those of missed.h, in MEMBERS and on the disk\n"
+          "      missed-members  the missed names, in MEMBERS and on the disk\n"
           "  --events N        of the phase under faults [10000]\n"
           "  --nodes N, --keys N, --clients N, --min-acks N\n"
           "                    use these numbers instead of those that the seed draws\n"

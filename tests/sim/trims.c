@@ -132,6 +132,9 @@ static bool change(struct client *c, const char *command, const struct content *
                    struct content *after)
 {
     struct client reader = *c;
+    /* A cut does not wait for what a removed node writes on its local port. So with removals, all clients use the leader port. */
+    if (!c->of_leader && plan_has(&c->sim->plan, FAULT_FORGET))
+        return false;
     sim_tell(c->sim, "%s: %s port: %.60s", c->node->name, c->of_leader ? "leader" : "local",
              command);
     bool answered = run(c, command);

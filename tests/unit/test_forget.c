@@ -21,7 +21,7 @@ static struct member *member(struct pair *p, uint32_t node, const char *name)
 
 static bool forgotten(struct pair *p, uint32_t node, const char *name)
 {
-    return member(p, node, name)->forgotten_ms != 0;
+    return !member_is_active(member(p, node, name));
 }
 
 static bool peers_tell(struct pair *p, uint32_t node, const char *text)
@@ -79,11 +79,11 @@ PAIR_TEST(3, command_forget_forgets_who_is_gone_everywhere)
     assert_int_equal(tombstones(p, 0), 1);
     assert_true(peers_tell(p, 0, "name=c address=10.0.0.3:8080 state=down"));
     assert_string_equal(pair_command(p, 0, "FORGET c"), "OK");
-    uint64_t when = member(p, 0, "c")->forgotten_ms;
+    uint64_t when = member_gone_ms(member(p, 0, "c"));
     assert_true(when == p->now.wall_ms);
     pair_run(p, 2000);
     assert_true(forgotten(p, 0, "c") && forgotten(p, 1, "c"));
-    assert_true(member(p, 1, "c")->forgotten_ms == when); /* the time goes round with it */
+    assert_true(member_gone_ms(member(p, 1, "c")) == when); /* the time goes round with it */
     for (uint32_t i = 0; i < 2; i++) {
         assert_int_equal(tombstones(p, i), 0);
         assert_true(peers_tell(p, i, "name=c address=10.0.0.3:8080 state=forgotten"));
@@ -91,7 +91,7 @@ PAIR_TEST(3, command_forget_forgets_who_is_gone_everywhere)
         assert_int_equal(pair_info(p, i, "peers_expected"), 1);
     }
     assert_string_equal(pair_command(p, 0, "FORGET c"), "OK");
-    assert_true(member(p, 0, "c")->forgotten_ms == when);
+    assert_true(member_gone_ms(member(p, 0, "c")) == when);
 }
 
 PAIR_TEST(3, command_forget_takes_an_address_that_was_never_met)
@@ -251,7 +251,7 @@ PAIR_TEST(3, node_does_not_forget_its_own_address)
     struct address *own = mesh_add_peer(&p->nodes[0].node->mesh, bytes_text("own"), 1);
     own->own = true;
     pair_run(p, FORGET_AFTER_MS + 500);
-    assert_false(own->forgotten);
+    assert_false(address_is_forgotten(own));
 }
 
 /* The time counts from when DNS or etcd has listed it first. */
@@ -265,9 +265,9 @@ PAIR_TEST(3, node_forgets_a_listed_address_later)
     struct members *members = &p->nodes[0].node->mesh.members;
     members_list_address(members, 1, bytes_text("10.0.0.9"), 1, p->now.mono_ms);
     pair_run(p, FORGET_AFTER_MS - 500);
-    assert_false(members->addresses[0]->forgotten);
+    assert_false(address_is_forgotten(members->addresses[0]));
     pair_run(p, 1000);
-    assert_true(members->addresses[0]->forgotten);
+    assert_true(address_is_forgotten(members->addresses[0]));
 }
 
 PAIR_TEST(3, node_forgets_nobody_when_no_time_is_given)
@@ -305,7 +305,7 @@ PAIR_TEST(3, node_listens_to_who_has_forgotten_somebody_it_has_not_met_since)
     peer_members_forgotten(&x, "b", met + 1);
     peer_members_forgotten(&x, "b", met); /* from one that forgot it earlier */
     pair_run(p, 1000);
-    assert_true(member(p, 0, "b")->forgotten_ms == met + 1);
+    assert_true(member_gone_ms(member(p, 0, "b")) == met + 1);
     assert_true(n->mesh.members.generation > generation); /* it is passed on */
     peer_members_forgotten(&x, "a", met + 1); /* itself */
     peer_members_forgotten(&x, "nobody", met + 1);
@@ -383,4 +383,79 @@ PAIR_TEST(3, link_does_not_call_back_by_hearsay_who_was_forgotten)
     peer_members(&x, "c", "10.0.0.3", 8080);
     assert_true(forgotten(p, 0, "c"));
     peer_close(&x);
+}
+
+/* --- the majority -------------------------------------------------------------------------- */
+
+static uint32_t size_at(struct pair *p, uint32_t node)
+{
+    return membership_size(&p->nodes[node].node->mesh.members);
+}
+
+PAIR_TEST(4, forget_shrinks_the_cluster_on_every_node_and_time_on_none)
+{
+    struct pair *p = *state;
+    p->nodes[0].config.forget_after_ms = FORGET_AFTER_MS;
+    start_meshed(p);
+    pair_stop(p, 2);
+    pair_stop(p, 3);
+    pair_run(p, FORGET_AFTER_MS + 1000);
+    assert_true(forgotten(p, 1, "c") && forgotten(p, 1, "d"));
+    for (uint32_t i = 0; i < 2; i++)
+        assert_int_equal(pair_info(p, i, "reaches_majority"), 0);
+    assert_string_equal(pair_command(p, 0, "FORGET d"), "OK");
+    pair_run(p, 1000);
+    for (uint32_t i = 0; i < 2; i++)
+        assert_int_equal(pair_info(p, i, "reaches_majority"), 1);
+    pair_start(p, 3);
+    pair_run(p, 3000);
+    assert_true(size_at(p, 0) == 4 && size_at(p, 1) == 4);
+}
+
+PAIR_TEST(3, forget_as_0_6_reports_it_is_a_timeout)
+{
+    struct pair *p = *state;
+    struct peer x;
+    start_meshed(p);
+    pair_stop(p, 2);
+    peer_open(&x, p->nodes[0].node, p->now, LINK_RECEIVER);
+    peer_hello(&x, NULL, 0);
+    peer_members_forgotten(&x, "c", p->now.wall_ms);
+    pair_run(p, 1000);
+    for (uint32_t i = 0; i < 2; i++)
+        assert_true(forgotten(p, i, "c") && member_counts(member(p, i, "c")));
+    peer_close(&x);
+}
+
+static void restart_with_new_name(struct pair *p, uint32_t node, uint32_t number)
+{
+    struct buffer members;
+    buffer_init(&members, &p->wire_allocator);
+    buffer_append(&members, buffer_bytes(&p->nodes[node].node->replica.members_text));
+    pair_stop(p, node);
+    snprintf(p->nodes[node].name, sizeof p->nodes[node].name, "n%u", number);
+    pair_start(p, node);
+    buffer_append(&p->nodes[node].node->replica.members_text, buffer_bytes(&members));
+    mesh_restore_members(&p->nodes[node].node->mesh);
+    buffer_close(&members);
+    pair_run(p, 500);
+}
+
+/* Each deployment renames all nodes, so the old names time out without a majority. */
+PAIR_TEST(3, forget_after_keeps_a_cluster_working_whose_nodes_return_under_new_names)
+{
+    struct pair *p = *state;
+    for (uint32_t i = 0; i < 3; i++)
+        p->nodes[i].config.forget_after_ms = 2000;
+    start_meshed(p);
+    for (uint32_t names = 0; names < MEMBERS_MAX + 6; names += 3) {
+        for (uint32_t i = 0; i < 3; i++)
+            restart_with_new_name(p, i, names + i);
+        pair_run(p, 3000);
+        assert_int_equal(pair_info(p, 0, "peers_linked"), 2);
+        assert_true(p->nodes[0].node->replica.clock.is_confirmed);
+    }
+    restart_with_new_name(p, 0, 999);
+    pair_run(p, 1000);
+    assert_int_equal(pair_info(p, 0, "reaches_majority"), 1);
 }

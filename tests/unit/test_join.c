@@ -452,8 +452,8 @@ JOIN_TEST(new_nodes_wait_for_the_last_one_until_one_of_them_is_told_to_start)
     }
     pair_run(p, 5 * TIMEOUT_MS);
     assert_false(is_ready(p, 0) || is_ready(p, 1));
-    members_find_unmet(&p->nodes[0].node->mesh.members, bytes_text("10.0.0.3:8080"))->forgotten =
-        true;
+    membership_remove_address(
+        members_find_unmet(&p->nodes[0].node->mesh.members, bytes_text("10.0.0.3:8080")));
     assert_true(ready_after_ms(p, 0) <= SOON_MS);
     assert_string_equal(pair_command(p, 0, "SET k v"), "OK");
     assert_true(ready_after_ms(p, 1) <= LINK_HEARTBEAT_MS + LINK_AHEAD_MS + TIMEOUT_MS + SOON_MS);

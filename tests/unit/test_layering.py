@@ -135,6 +135,13 @@ def door_faults(root):
     return faults
 
 
+def membership_faults(root):
+    """The files besides membership.c and its header that touch the state of a member or an address."""
+    files = [*(root / "include/kv").rglob("*.h"), *(root / "src").rglob("*.[ch]")]
+    return [str(path.relative_to(root)) for path in sorted(files)
+            if path.stem != "membership" and re.search(r"(\.|->)membership\b", path.read_text())]
+
+
 def symbols_of(*paths):
     """Of each file: [(symbol, its kind as nm has it)]. A constant table of pointers counts as constant."""
     output = subprocess.run(["nm", "--format=sysv", *paths], cwd=BUILD, check=True, capture_output=True, text=True)
@@ -245,6 +252,12 @@ def test_an_include_that_points_the_wrong_way_is_found(tmp_path, path, line, fau
 def test_a_way_past_the_door_is_found(tmp_path, header, reached):
     path = "src/commands/string/lcs.c"
     assert door_faults(plant(tmp_path, path, f'#include "{header}"')) == [f"{path} includes {header}{reached}"]
+
+
+def test_only_membership_touches_the_states_of_members(tmp_path):
+    assert membership_faults(ROOT) == []
+    path, line = "src/peer/sync/barrier.c", "int a(struct member *m) { return m->membership.state; }"
+    assert membership_faults(plant(tmp_path, path, line)) == [path]
 
 
 def test_a_look_inside_what_the_door_returns_is_found(tmp_path):

@@ -2,7 +2,7 @@
 #include "failing_allocator.h"
 #include "unit.h"
 
-#include "kv/peer/members.h"
+#include "kv/peer/membership.h"
 
 struct fixture {
     struct failing_allocator allocator;

@@ -234,7 +234,7 @@ PAIR_TEST(3, renewals_a_restart_does_not_make_a_node_that_was_cut_off_the_majori
     heal(p, A);
     renew(p, B, 2 * AWAY_MS);
     assert_sessions_live(p);
-    assert_int_equal(p->nodes[A].node->mesh.missed.count, 0);
+    assert_int_equal(p->nodes[A].node->mesh.members.missed_count, 0);
 }
 ALSO_WITH_FIELDS(3, renewals_a_restart_does_not_make_a_node_that_was_cut_off_the_majority)
 
@@ -243,7 +243,9 @@ PAIR_TEST(3, renewals_missed_members_hold_their_keys_until_forget)
     struct pair *p = *state;
     forget_all_and_restart(p);
     assert_true(store_expired_bytes(replica_of(p, A)->store) > SESSIONS * 1000);
+    assert_int_equal(pair_info(p, A, "reaches_majority"), 0);
     assert_string_equal(pair_command(p, A, "FORGET b\nFORGET c"), "OK\nOK");
+    assert_int_equal(pair_info(p, A, "reaches_majority"), 1);
     pair_run(p, AWAY_MS);
     assert_int_equal(store_expired_bytes(replica_of(p, A)->store), 0);
 }
@@ -280,7 +282,7 @@ PAIR_TEST(3, renewals_a_majority_misses_no_member)
     cut_off(p, C);
     pair_run(p, 25000);
     assert_int_equal(members_expected(&p->nodes[A].node->mesh.members), 1);
-    assert_int_equal(p->nodes[A].node->mesh.missed.count, 0);
+    assert_int_equal(p->nodes[A].node->mesh.members.missed_count, 0);
 }
 
 PAIR_TEST(3, renewals_a_key_that_the_absent_node_cannot_have_is_dropped)

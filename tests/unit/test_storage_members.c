@@ -78,8 +78,8 @@ FIXTURE_TEST(a_member_that_moved_or_was_forgotten_is_written_anew)
     meet(t, "c", "10.0.0.3");
     write_members(t);
     meet(t, "b", "10.0.0.9");
-    mesh_forget(&t->node->mesh, members_find(&t->node->mesh.members, bytes_text("c")),
-                t->now.wall_ms);
+    membership_remove(&t->node->mesh, members_find(&t->node->mesh.members, bytes_text("c")),
+                      t->now.wall_ms);
     write_members(t);
     start_again(t, MEMORY_KILL);
     assert_int_equal(t->node->mesh.members.count, 1);
@@ -135,7 +135,7 @@ static void start_without_peers(struct stored *t)
 static void assert_misses_a_peer(const struct stored *t)
 {
     assert_true(t->node->replica.has_peers);
-    assert_int_equal(missed_nodes(&t->node->mesh), 1);
+    assert_int_equal(membership_size(&t->node->mesh.members), 2);
 }
 
 FIXTURE_TEST(unwritten_members_are_missed_by_later_starts)

@@ -235,6 +235,79 @@ PAIR_TEST(3, trim_makes_no_cut_while_a_node_is_away)
     assert_int_equal(trim(p, "LTRIM l 1 0"), COUNT);
 }
 
+static void cut_off_the_third(struct pair *p)
+{
+    pair_cut(p, 0, 2);
+    pair_cut(p, 1, 2);
+    pair_run(p, 2 * (uint64_t)CONFIRM_MS);
+}
+
+PAIR_TEST(3, trim_makes_no_cut_while_a_node_has_timed_out)
+{
+    struct pair *p = start(state, true);
+    replica_of(p, 0)->config.forget_after_ms = 1000;
+    cut_off_the_third(p);
+    assert_int_equal(pair_info(p, 0, "members_forgotten"), 1);
+    assert_int_equal(trim(p, "LTRIM l 1 0"), COUNT);
+}
+
+static bool has_warned(struct pair *p, uint32_t node)
+{
+    struct notice notice;
+    bool found = false;
+    while (notice_take(&replica_of(p, node)->notices, &notice))
+        found = found || strstr(notice.text, "that the leader never had") != NULL;
+    return found;
+}
+
+/* The third node runs the line while it is away, and returns after its removal and a trim. */
+static struct pair *trim_without_the_third(void **state, const char *line)
+{
+    struct pair *p = start(state, true);
+    cut_off_the_third(p);
+    pair_command(p, 2, line);
+    trim(p, "FORGET c");
+    pair_run(p, CONFIRM_MS);
+    add(p, COUNT);
+    pair_run(p, CONFIRM_MS);
+    assert_int_equal(trim(p, "LTRIM l -2 -1"), 1);
+    pair_heal(p, 0, 2);
+    pair_heal(p, 1, 2);
+    pair_run(p, CONFIRM_MS);
+    assert_everywhere(p, "LRANGE l 0 -1", "2 3998 3999");
+    return p;
+}
+
+PAIR_TEST(3, trim_does_not_wait_for_a_removed_node)
+{
+    struct pair *p = trim_without_the_third(state, "RPUSH other x");
+    assert_everywhere(p, "LLEN other", "1");
+    assert_false(has_warned(p, 0) || has_warned(p, 1) || has_warned(p, 2));
+}
+
+PAIR_TEST(3, trim_warns_if_it_deletes_what_a_removed_node_has_added)
+{
+    struct pair *p = trim_without_the_third(state, "RPUSH l x");
+    assert_true(has_warned(p, 0) || has_warned(p, 1) || has_warned(p, 2));
+}
+
+PAIR_TEST(2, trim_warns_if_it_deletes_the_elements_of_a_joined_cluster)
+{
+    struct pair *p = *state;
+    p->nodes[0].peers = p->nodes[1].peers = 0;
+    p->nodes[0].config.leader_port = 6379;
+    p->nodes[0].config.leader_timeout_ms = 1000;
+    pair_start_all(p);
+    pair_run(p, 1000);
+    assert_string_equal(pair_command(p, 1, "RPUSH l x"), "1");
+    pair_run(p, CONFIRM_MS);
+    add(p, 0);
+    assert_int_equal(trim(p, "LTRIM l -2 -1"), 1);
+    mesh_add_peer(&p->nodes[1].node->mesh, bytes_text("10.0.0.1"), 8080);
+    assert_everywhere(p, "LLEN l", "2");
+    assert_true(has_warned(p, 0) || has_warned(p, 1));
+}
+
 PAIR_TEST(1, trim_keeps_the_rest_whichever_allocation_fails)
 {
     struct pair *p = start(state, true);

@@ -67,6 +67,10 @@
       "--bootstrap-expect is {limit}, but the cluster has shrunk: lower it to {n}",                \
       "If this node loses its disk, an election can wait for {limit} nodes. Set "                  \
       "`--bootstrap-expect {n}`, and restart the node.")                                           \
+    X(TIMED_OUT, WARNING, BOTH, "remove-a-node-for-good", "Nodes have timed out",                  \
+      "timed out, but not removed:{detail}. If they are gone for good, forget them",               \
+      "These nodes have been away for longer than `--forget-after`, and can still count for a "    \
+      "majority:{detail}. Start them. If they are gone for good, run `./kv-cli.sh forget NAME`.")  \
     X(FEW_ACKS, ERRORS, BOTH, "writes-fail-with-noreplicas",                                       \
       "Clients get an error for each write", "",                                                   \
       "{limit} peers must confirm a write (`--min-acks`), but only {n} are connected. Bring the"   \

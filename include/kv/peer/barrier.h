@@ -47,12 +47,6 @@ void barrier_begin(struct barrier *b, struct barrier_goal goal, struct moment no
 /* Call it in every turn, outside of requests. */
 enum barrier_outcome barrier_step(struct barrier *b, struct moment now);
 
-/* True unless the member is away, and an operator has forgotten it. After --forget-after, it may still serve clients. */
-bool barrier_counts(const struct mesh *mesh, const struct member *m);
-
-/* Returns the number of nodes of which a barrier needs a majority, with this one. */
-uint32_t barrier_nodes(const struct mesh *mesh);
-
 /* True if the cluster has leader ports, or may have some. */
 bool barrier_may_elect(const struct mesh *mesh);
 

@@ -7,6 +7,7 @@
 
 #include "kv/base/moment.h"
 
+#include <stdbool.h>
 #include <stdint.h>
 
 /* After so many new parts, a node sends its heartbeats at the next tick. So the leader can soon trim these parts. */
@@ -14,10 +15,17 @@
 
 struct mesh;
 struct record;
+struct replica;
+struct vector;
 
 /* Returns an even stamp. Every part of the key that has not arrived yet has a greater `since`, and so has every tombstone of
  * a part. Returns 0 if there is no such stamp, or if it is older than LINK_SILENCE_MS.
  * key: only its key and database are used. The result is valid for the request that runs. */
 uint64_t horizon_of_key(struct mesh *mesh, struct moment now, const struct record *key);
+
+/* No horizon knows the writes of a removed node, or of a cluster that joins later. Returns true if a trim deletes such an element
+ * when this record of a peer is merged. The record can be the element, or the tombstone of the trim. */
+bool horizon_is_broken(const struct replica *r, const struct record *rec,
+                       const struct vector *of_sender);
 
 #endif

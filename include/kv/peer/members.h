@@ -50,6 +50,24 @@
 struct link;
 struct address;
 
+/* Only for membership.h, which explains the states. */
+enum membership_state { MEMBERSHIP_ACTIVE, MEMBERSHIP_TIMED_OUT, MEMBERSHIP_REMOVED };
+
+/* All times are Unix times; 0 = never. */
+struct membership {
+    enum membership_state state;
+    bool is_gone; /* peers learn that it is forgotten, and the disk no longer lists it */
+    bool is_removed_here; /* not only by a peer's report */
+    uint64_t since_ms; /* when it was last forgotten */
+    uint64_t peer_gone_ms, peer_removed_ms; /* the latest reports of peers: any, and of a removal */
+    uint64_t returned_after_ms; /* the latest of these times that was known when it came back */
+};
+
+struct missed_name {
+    char name[MEMBER_NAME_BYTES + 1];
+    uint64_t stamp; /* the node has got no later record from this one */
+};
+
 struct member {
     char name[MEMBER_NAME_BYTES + 1];
     char host[ADDRESS_HOST_BYTES + 1]; /* as advertised, or as seen; "" = unknown */
@@ -84,12 +102,7 @@ struct member {
     bool had_data; /* when it was last linked; if it was not, a peer with data has named it */
     bool sent_data; /* in a delta. Even a new node does, if it has a part of what a third one has */
     uint64_t absent_mono_ms; /* since when it has no link; 0 = it has one, or not checked yet */
-    uint64_t forgotten_ms; /* Unix time at which it was forgotten; 0 = it is not */
-    bool
-        still_counts; /* it was forgotten only by --forget-after, so the majority stays as it was */
-    uint64_t returned_after_ms; /* the latest forgetting that was known when it came back */
-    bool is_dismissed; /* it was forgotten by a FORGET to this node, so it holds no expired keys */
-    uint64_t forgotten_by_peer_ms; /* when a peer forgot it, the latest such time; 0 = never */
+    struct membership membership;
     unsigned refusals; /* why it refuses writes, as it last said: enum replica_refusal */
     unsigned crowding; /* MEMBER_IS_CROWDED, MEMBER_IS_OVERFULL or 0, as it last said */
     uint64_t clock_refused_mono_ms; /* when a link last ended over the clocks; 0 = never */
@@ -127,8 +140,7 @@ struct address {
     bool dial_anew; /* cancel the current attempt: it began before the member was there */
     uint64_t awaited_mono_ms; /* since when a joining node waits for it; 0 = not yet */
     uint32_t ended; /* how often its node has gone away while this one was joining */
-    bool forgotten; /* no node was ever identified there, and none is expected any more */
-    bool still_counts, is_dismissed; /* like the member's */
+    enum membership_state membership; /* changes only while `member` is NULL */
     uint64_t clock_refused_mono_ms; /* like the member's, while `member` is NULL */
     char reason[MEMBER_REASON_BYTES]; /* why the last attempt failed; "" = it did not */
 };
@@ -144,6 +156,8 @@ struct members {
     uint64_t familiar[FAMILIAR_MAX]; /* hashes of "host:port", oldest first */
     uint32_t familiar_count;
     uint64_t familiar_generation;
+    struct missed_name missed[MEMBERS_MAX]; /* membership.h */
+    uint32_t missed_count;
 };
 
 /* m must stay where it is. */
@@ -162,12 +176,6 @@ void members_set_address(struct members *m, struct member *member, struct bytes 
 /* Notes the run from which this node has just heard. It replaces what peers have said about the member. */
 void members_meet_run(struct members *m, struct member *member, uint64_t origin, uint64_t stamp);
 
-/* True if no operator has forgotten the member. Under the rules of 0.3.0, it then counts for the majority. */
-static inline bool member_counts(const struct member *m)
-{
-    return m->forgotten_ms == 0 || m->still_counts;
-}
-
 /* Returns what a crash of the member cannot undo. Only this allows tombstones to be dropped. */
 const struct vector *member_kept(const struct member *m);
 
@@ -178,6 +186,10 @@ bool address_host_is_valid(struct bytes host);
 bool members_is_familiar(const struct members *m, const struct address *a);
 void members_note_familiar(struct members *m, const char *host, uint16_t port);
 void members_restore_familiar(struct members *m, uint64_t hash);
+
+/* Keeps the name of a forgotten member among the familiar addresses, so that it is no stranger after a restart. */
+void members_keep_name(struct members *m, struct bytes name);
+bool members_has_kept_name(const struct members *m, struct bytes name);
 
 /* Lets any node answer at the address "host:port". Returns false if the address was not familiar. */
 bool members_release_address(struct members *m, struct bytes text);
@@ -221,19 +233,7 @@ void address_failed(struct address *a, uint64_t mono_ms, struct random *random, 
  * it, and calls link_open or link_dial_failed. */
 struct address *members_next_dial(struct members *m, uint64_t mono_ms);
 
-/* Returns the number of expected peers: members, and addresses whose member is unknown. */
-uint32_t members_expected(const struct members *m);
-
-/* Returns the number of addresses that only --forget-after has forgotten. After a restart, they stand for forgotten members. */
-uint32_t members_given_up(const struct members *m);
-
-/* Returns how many peers there are at least. An address whose member is unknown may belong to a member that is down. */
-uint32_t members_known_nodes(const struct members *m);
-
-/* Returns how many peers --peers, DNS and etcd list. */
-uint32_t members_listed_nodes(const struct members *m);
-
-/* Prints a line "name host port" for each member that counts. */
+/* Prints a line "name host port" for each member that the next run must know. */
 void members_print(const struct members *m, struct buffer *out);
 
 /* Adds the members in such lines, except this node. Returns false at a malformed line. */

@@ -7,8 +7,7 @@
 #include "kv/data/store.h"
 #include "kv/peer/absent_subscribers.h"
 #include "kv/peer/expect.h"
-#include "kv/peer/members.h"
-#include "kv/peer/missed.h"
+#include "kv/peer/membership.h"
 #include "kv/peer/script_copies.h"
 #include "kv/peer/settings.h"
 #include "kv/peer/topics.h"
@@ -64,8 +63,7 @@ struct mesh {
     uint32_t earlier_partition; /* where restored.h has last found an earlier write */
     struct wiped wiped;
     struct expect expect;
-    struct missed missed;
-    uint64_t notes_generation; /* rises if these three have news for replica.members_text */
+    uint64_t notes_generation; /* rises if these two or the missed names have news for the disk */
     struct forced_removals forced_removals;
     uint64_t forced_removals_noted;
     struct settings settings;
@@ -143,13 +141,5 @@ enum roster_exit mesh_exit_of(const struct mesh *mesh, const char *name);
 
 /* True if the leader still has to make this node a voter. Until then, one node less may fail. */
 bool mesh_awaits_seat(const struct mesh *mesh);
-
-/* Forgets a member, which must not be linked: tombstones are no longer kept for it. Peers learn of
- * this. The member counts again as soon as it links again. */
-void mesh_forget(struct mesh *mesh, struct member *m, uint64_t wall_ms);
-
-/* Forgets members that a peer or the voters have forgotten. After --forget-after, forgets members that are absent, and
- * addresses never reached. Neither can turn a minority into a majority. */
-void mesh_forget_absent(struct mesh *mesh, struct moment now);
 
 #endif

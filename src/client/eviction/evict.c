@@ -55,7 +55,7 @@ static uint64_t heard_from_all(const struct mesh *mesh)
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct member *m = mesh->members.list[i];
         uint64_t stamp = m->origin == 0 ? 0 : vector_get(&mesh->replica->vector, m->origin);
-        if (m->forgotten_ms == 0 && stamp < least)
+        if (member_is_active(m) && stamp < least)
             least = stamp;
     }
     return least;

@@ -43,7 +43,7 @@ static uint64_t large_lowest_process_limit(const struct mesh *mesh)
     uint64_t lowest = mesh->settings.process_bytes;
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct member *m = mesh->members.list[i];
-        if (m->forgotten_ms == 0 && m->process_bytes != 0 && m->process_bytes < lowest)
+        if (member_is_active(m) && m->process_bytes != 0 && m->process_bytes < lowest)
             lowest = m->process_bytes;
     }
     return lowest;

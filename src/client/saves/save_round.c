@@ -128,7 +128,7 @@ static void round_end(struct clients *clients)
             notice_add(&clients->replica->notices, NOTICE_WARN,
                        "the save has failed, because %s does not finish its dump; check its disk",
                        m->name);
-        else if (clients->rdb_saves.name != NULL && m->forgotten_ms == 0 &&
+        else if (clients->rdb_saves.name != NULL && member_is_active(m) &&
                  !has_answered(r, m->origin))
             notice_add(&clients->replica->notices, NOTICE_WARN,
                        "%s has missed the save, so its dump is old; copy that of another node",

@@ -97,7 +97,7 @@ static bool has_run_older_version(const struct mesh *mesh)
 {
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct member *peer = mesh->members.list[i];
-        if (peer->forgotten_ms == 0 && peer->format != 0 && peer->format < SHARD_CONSENT_FORMAT)
+        if (member_is_active(peer) && peer->format != 0 && peer->format < SHARD_CONSENT_FORMAT)
             return true;
     }
     return mesh->replica->has_old_journal;

@@ -27,7 +27,7 @@ static void cluster_print_peer(struct command_call *call, const char *name, cons
     const char *reason = a != NULL && sender == NULL && a->reason[0] != 0 ? a->reason : "-";
     if (sender == NULL && a != NULL && a->state == ADDRESS_LINKED)
         state = "hello";
-    else if (sender == NULL && (m != NULL ? m->forgotten_ms != 0 : a->forgotten))
+    else if (sender == NULL && (m != NULL ? !member_is_active(m) : address_is_forgotten(a)))
         state = "forgotten";
     else if (sender == NULL && a != NULL && a->refusal != REFUSED_NOT)
         state = "refused";

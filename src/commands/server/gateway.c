@@ -51,7 +51,7 @@ static void greet_gateway(const struct session *s, struct buffer *out)
     greeting_add_marks(&g, mesh);
     for (uint32_t i = 0; i <= mesh->members.count && g.place_count < GREETING_PLACES_MAX; i++) {
         const struct member *m = i == 0 ? &mesh->election.self : mesh->members.list[i - 1];
-        if (i > 0 && (m->leader_port == 0 || m->forgotten_ms != 0))
+        if (i > 0 && (m->leader_port == 0 || !member_is_active(m)))
             continue;
         struct place *p = &places[g.place_count];
         *p = place_of(s, m);

@@ -390,7 +390,7 @@ static uint32_t forgotten_count(const struct clients *clients)
 {
     uint32_t count = 0;
     for (uint32_t i = 0; i < clients->mesh->members.count; i++)
-        count += clients->mesh->members.list[i]->forgotten_ms != 0;
+        count += !member_is_active(clients->mesh->members.list[i]);
     return count;
 }
 

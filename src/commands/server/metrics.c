@@ -185,7 +185,7 @@ static void print_unmet(const struct facts *f, const char *metric)
     char text[ADDRESS_TEXT_BYTES];
     for (uint32_t i = 0; i < members->address_count; i++) {
         const struct address *a = members->addresses[i];
-        if (a->member != NULL || a->own || a->forgotten)
+        if (!address_is_active(a))
             continue;
         address_text(a->host, a->port, text);
         metrics_print_peer(f->out, metric, text, 0);
@@ -200,7 +200,7 @@ static void print_peers(const struct facts *f)
         metric_begin(f->out, metric->name, metric->help, NULL);
         for (uint32_t j = 0; j < members->count; j++) {
             const struct member *m = members->list[j];
-            if (m->forgotten_ms == 0 && (mesh_hears(m) || !metric->needs_link))
+            if (member_is_active(m) && (mesh_hears(m) || !metric->needs_link))
                 metrics_print_peer(f->out, metric->name, m->name, metric->value(f, m));
         }
         if (metric->value == metrics_is_linked)

@@ -87,20 +87,9 @@ static bool may_wait(struct command_call *call)
 static bool forget_address(struct members *members, struct bytes text)
 {
     struct address *unmet = members_find_unmet(members, text);
-    if (unmet != NULL) {
-        unmet->forgotten = unmet->is_dismissed = true;
-        unmet->still_counts = false;
-    }
+    if (unmet != NULL)
+        membership_remove_address(unmet);
     return members_release_address(members, text) || unmet != NULL;
-}
-
-/* The node no longer keeps tombstones for the member, and does not wait for it while it joins. */
-static void dismiss(struct command_call *call, struct member *m)
-{
-    if (member_counts(m))
-        mesh_forget(call->clients->mesh, m, call->now.wall_ms);
-    m->is_dismissed = true;
-    missed_remove(call->clients->mesh, bytes_text(m->name));
 }
 
 /* m: NULL if the name is this node's, or if only the voters have it. */
@@ -118,7 +107,7 @@ static void forget_voter(struct command_call *call, const char *name, struct mem
     }
     const char *refusal = orders_forget(call->clients->mesh, call->now, name);
     if (refusal == NULL && m != NULL && !mesh_hears(m))
-        dismiss(call, m);
+        membership_remove(call->clients->mesh, m, call->now.wall_ms);
     await_order(
         call, refusal,
         "the voters have not changed in time. This node must reach the leader, most voters "
@@ -153,7 +142,7 @@ static void cmd_forget(struct command_call *call)
                    roster_find(&mesh->election.quorum.voters.roster, name) != NULL;
     /* A default name has the form of an address. */
     bool is_address = m == NULL && forget_address(&mesh->members, word);
-    bool was_missed = m == NULL && missed_remove(mesh, word);
+    bool was_missed = m == NULL && membership_remove_missed(mesh, word);
     if (!is_node)
         m = missing_at(mesh, word);
     if (is_node && orders_are_needed(mesh) && !call->replica->loading) {
@@ -163,7 +152,7 @@ static void cmd_forget(struct command_call *call)
                     name);
     } else if (m != NULL || is_address || was_missed) {
         if (m != NULL)
-            dismiss(call, m);
+            membership_remove(call->clients->mesh, m, call->now.wall_ms);
         reply_ok(call->reply);
     } else {
         reply_error(call->reply, "no member '%.*s'; PEERS lists them",

@@ -34,7 +34,7 @@ static void roles_list(const struct command_call *call, struct roles *roles)
     roles->count = 1;
     for (uint32_t i = 0; call->session->of_leader_port && i < members->count; i++) {
         const struct member *m = members->list[i];
-        if (m->leader_port == 0 || m->forgotten_ms != 0 || !mesh_hears(m))
+        if (m->leader_port == 0 || !member_is_active(m) || !mesh_hears(m))
             continue;
         roles->members[roles->count] = m;
         roles->places[roles->count++] = place_of(call->session, m);

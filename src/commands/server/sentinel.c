@@ -24,7 +24,7 @@ static const struct member *other_sentinel(const struct session *s, uint32_t i)
 {
     const struct mesh *mesh = s->clients->mesh;
     const struct member *m = i == 0 ? &mesh->election.self : mesh->members.list[i - 1];
-    return m != place_entrance(s) && m->leader_port != 0 && m->forgotten_ms == 0 ? m : NULL;
+    return m != place_entrance(s) && m->leader_port != 0 && member_is_active(m) ? m : NULL;
 }
 
 static uint32_t count_others(const struct session *s)

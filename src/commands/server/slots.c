@@ -89,7 +89,7 @@ static void list_members(const struct command_call *call, struct listing *l)
     list_member(call, &mesh->election.self, l);
     for (uint32_t i = 0; i < mesh->members.count && l->count < SHARD_NODES_MAX; i++) {
         const struct member *m = mesh->members.list[i];
-        if (call->session->of_leader_port && m->leader_port != 0 && m->forgotten_ms == 0)
+        if (call->session->of_leader_port && m->leader_port != 0 && member_is_active(m))
             list_member(call, m, l);
     }
 }

@@ -31,7 +31,7 @@ static bool majority_is_linked(const struct mesh *mesh)
     uint32_t able = 1;
     for (uint32_t i = 0; i < mesh->members.count; i++)
         able += majority_can_confirm(mesh->members.list[i]);
-    return 2 * able > barrier_nodes(mesh);
+    return membership_is_majority(&mesh->members, able);
 }
 
 /* A linked node that is late has clients, too. It may also have a flush with a later stamp, or evict keys. */
@@ -93,21 +93,23 @@ const char *majority_explain(const struct majority *m, char text[MAJORITY_TEXT_B
     const struct mesh *mesh = m->barrier.mesh;
     const struct members *members = &mesh->members;
     char names[MAJORITY_NAMES_BYTES] = "", address[ADDRESS_TEXT_BYTES];
-    uint32_t nodes = barrier_nodes(mesh), confirmed = 1;
+    uint32_t nodes = membership_size(&mesh->members), confirmed = 1;
     for (uint32_t i = 0; i < members->count; i++) {
         const struct member *peer = members->list[i];
         if (barrier_awaits(&m->barrier, peer))
             majority_add_name(names, peer->name);
         else
-            confirmed += barrier_counts(mesh, peer) && mesh_hears(peer);
+            confirmed += mesh_hears(peer);
     }
     for (uint32_t i = 0; i < members->address_count; i++) {
         const struct address *a = members->addresses[i];
         address_text(a->host, a->port, address);
-        if (a->member == NULL && !a->own && (!a->forgotten || a->still_counts))
+        if (address_counts(a))
             majority_add_name(names, address);
     }
-    if (2 * confirmed > nodes)
+    if (names[0] == 0)
+        membership_name_timed_out(members, names, sizeof names);
+    if (membership_is_majority(members, confirmed))
         (void)snprintf(text, MAJORITY_TEXT_BYTES,
                        "the leader does not confirm the writes of this node; repair the network, "
                        "or use another node");

@@ -23,7 +23,7 @@ static uint32_t count_possible_leaders(const struct mesh *mesh)
     uint32_t count = 1;
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct member *m = mesh->members.list[i];
-        count += m->forgotten_ms == 0 && (m->leader_port != 0 || !mesh_hears(m));
+        count += member_is_active(m) && (m->leader_port != 0 || !mesh_hears(m));
     }
     return count;
 }

@@ -474,7 +474,7 @@ static void transfer_list(struct buffer *text, const char *field, const struct m
     buffer_printf(text, "%s:", field);
     size_t begin = buffer_size(text);
     for (uint32_t i = 0; i < members->count; i++) {
-        if (barrier_counts(mesh, members->list[i]) && belongs(members->list[i]))
+        if (member_counts(members->list[i]) && belongs(members->list[i]))
             transfer_add_name(text, begin, members->list[i]);
     }
     buffer_append_text(text, "\n");

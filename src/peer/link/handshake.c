@@ -301,12 +301,7 @@ static bool handshake_admit(struct link *l, struct moment now, const struct hell
         mesh->members.generation++;
     }
     handshake_note_flags(m, h);
-    if (m->forgotten_ms != 0) {
-        m->returned_after_ms =
-            m->forgotten_ms > m->forgotten_by_peer_ms ? m->forgotten_ms : m->forgotten_by_peer_ms;
-        m->forgotten_ms = 0;
-        mesh->members.generation++;
-    }
+    membership_activate(&mesh->members, m);
     set_address(l, m, h);
     if (h->lead_ms != 0)
         clocks_adopt_lead(mesh, now, m, h->lead_ms);
@@ -443,14 +438,6 @@ void link_on_refused(struct link *l, struct moment now, struct frame_reader *pay
                    DIAL_BACKOFF_MAX_MS / 1000);
 }
 
-/* Only notes it: this node may still have a link to the member. mesh_forget_absent() decides. */
-static void hear_forgotten(struct members *members, struct bytes name, uint64_t forgotten_ms)
-{
-    struct member *m = members_find(members, name);
-    if (m != NULL && forgotten_ms > m->forgotten_by_peer_ms)
-        m->forgotten_by_peer_ms = forgotten_ms;
-}
-
 /* Reads the runs of the members, which follow their list. Older versions do not send them. So this node
  * learns that a member has started again, even if only the peer can reach it. */
 static void hear_runs(struct members *members, struct frame_reader *list, uint16_t count,
@@ -479,7 +466,8 @@ static void hear_contacts(struct mesh *mesh, struct moment now, struct frame_rea
         uint64_t ago_ms = frame_read_u64(payload);
         /* Only a new node adopts missed members. Otherwise a peer would undo each FORGET. */
         if (ago_ms == MISSED_AGO_MS && m == NULL && mesh->is_new)
-            missed_adopt(mesh, name, stamp_of_wall(now.wall_ms + mesh->replica->clock.lead_ms));
+            membership_adopt_missed(mesh, name,
+                                    stamp_of_wall(now.wall_ms + mesh->replica->clock.lead_ms));
         if (m != NULL && !payload->failed && ago_ms < now.mono_ms - mesh->replica->started.mono_ms)
             m->peer_contact_mono_ms = stamp_greater(m->peer_contact_mono_ms, now.mono_ms - ago_ms);
     }
@@ -503,7 +491,7 @@ void link_on_members(struct link *l, struct moment now, struct frame_reader *pay
         if (bytes_equal(name, bytes_text(l->replica->config.name)))
             continue;
         if (forgotten_ms != 0) {
-            hear_forgotten(members, name, forgotten_ms);
+            membership_hear(l->mesh, name, forgotten_ms, host.size > 0 && port == 0);
             continue;
         }
         struct member *m = members_add(members, name);

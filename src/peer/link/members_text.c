@@ -4,7 +4,7 @@
  *     =familiar 1 HASH           of each familiar address, and of forgotten names: strangers.h
  *     =write-off VERSION HASH    see forced_removals.h
  *     =of-0.6 1 HASH             of the name of each member that has 0.6.0 or later
- *     =missed STAMP NAME         see missed.h
+ *     =missed STAMP NAME         see membership.h
  *     =alone PAST 0              see wiped.h
  *     =forgotten COUNT HASH      see expect.h; with the hash of this node's name, because a copy has not seen them go
  *
@@ -49,7 +49,7 @@ static void parse_hashes(struct mesh *mesh, struct bytes text)
         if (!bytes_parse_u64(bytes_take_until(&line, ' '), &version))
             continue;
         if (bytes_equal(kind, bytes_text(LINE_MISSED)))
-            missed_adopt(mesh, line, version);
+            membership_adopt_missed(mesh, line, version);
         if (!bytes_parse_u64(line, &hash))
             continue;
         if (bytes_equal(kind, bytes_text(LINE_SELF)))
@@ -81,7 +81,7 @@ void mesh_restore_members(struct mesh *mesh)
     mesh->members_noted = members_generations(mesh);
     r->marks_first = mesh->members.count > 0;
     if (r->members_unwritten && !r->has_peers)
-        missed_adopt_unknown(mesh);
+        membership_adopt_unknown(mesh);
 }
 
 static void print_hash(struct buffer *out, const char *kind, uint64_t version, uint64_t hash)
@@ -101,12 +101,12 @@ static void print_hashes(const struct mesh *mesh, struct buffer *out)
     }
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct member *m = mesh->members.list[i];
-        if (m->is_of_0_6 && m->forgotten_ms == 0)
+        if (m->is_of_0_6 && member_is_active(m))
             print_hash(out, LINE_OF_0_6, 1, hash_key(bytes_text(m->name)));
     }
-    for (uint32_t i = 0; i < mesh->missed.count; i++)
-        buffer_printf(out, LINE_MISSED " %" PRIu64 " %s\n", mesh->missed.list[i].stamp,
-                      mesh->missed.list[i].name);
+    for (uint32_t i = 0; i < mesh->members.missed_count; i++)
+        buffer_printf(out, LINE_MISSED " %" PRIu64 " %s\n", mesh->members.missed[i].stamp,
+                      mesh->members.missed[i].name);
     if (mesh->wiped.past != WIPED_IN_CLUSTER)
         print_hash(out, LINE_ALONE, mesh->wiped.past, 0);
     if (mesh->expect.forgotten != 0)

@@ -5,7 +5,6 @@
 #include "kv/base/hash.h"
 #include "kv/data/replica.h"
 #include "kv/peer/link.h"
-#include "strangers.h"
 
 #include <stdio.h>
 
@@ -245,85 +244,8 @@ const struct address *mesh_refused_by(const struct mesh *mesh)
     return NULL;
 }
 
-void mesh_forget(struct mesh *mesh, struct member *m, uint64_t wall_ms)
-{
-    CHECK(!mesh_hears(m));
-    m->forgotten_ms = wall_ms;
-    strangers_keep_name(mesh, m);
-    missed_add(mesh, bytes_text(m->name), mesh->replica->clock.stamps.last);
-    m->still_counts = m->is_dismissed = false;
-    mesh->members.generation++;
-    notice_add(&mesh->replica->notices, NOTICE_WARN,
-               "forgot member %s: deletes are no longer kept for it; it can still return", m->name);
-}
-
-/* Returns true if a peer has forgotten the member and this node has not heard from it since. What
- * counts is when the member has spoken: a node that hangs hears it later. What the member has
- * returned from never counts again: that would shrink the majority without an operator. */
-static bool is_forgotten_by_peer(const struct mesh *mesh, const struct member *m)
-{
-    return m->forgotten_by_peer_ms > m->returned_after_ms &&
-           m->forgotten_by_peer_ms + mesh->replica->config.max_clock_drift_ms > m->clock_ms;
-}
-
 uint64_t mesh_unsettled_stamp(const struct mesh *mesh)
 {
     const struct oplog *log = &mesh->replica->log;
     return oplog_has_tail(log) && mesh_has_leader_ports(mesh) ? oplog_tail_stamp(log) : UINT64_MAX;
-}
-
-/* The files of 0.3.0 do not have the node's name. If an upgrade renames the node, as a new container can, the old name
- * would count for the majority. Only peers list that name, and it has this node's last run or its address. */
-static bool is_name_before_upgrade(const struct mesh *mesh, const struct member *m)
-{
-    const struct replica *r = mesh->replica;
-    if (!oplog_is_legacy(&r->log) || !r->log.is_intact || r->last_origin == 0 || m->format != 0)
-        return false;
-    const struct address *a = members_address_of(&mesh->members, m);
-    return m->run == r->last_origin || (a != NULL && a->own);
-}
-
-/* With leader ports, the passing of time must not change the majority. Otherwise nodes that were cut off for long could make
- * one among themselves, while the others have another. */
-void mesh_forget_absent(struct mesh *mesh, struct moment now)
-{
-    /* A new node waits for its peers however long they are away: see join.h. */
-    uint64_t limit_ms = mesh->is_new ? 0 : mesh->replica->config.forget_after_ms;
-    if (mesh->replica->eviction.is_suspended)
-        limit_ms = 0; /* a closed node must still know after a restart who may have switched */
-    const struct election *e = &mesh->election;
-    bool in_minority = e->self.leader_port != 0 && e->reached <= e->voters / 2;
-    for (uint32_t i = 0; i < mesh->members.count; i++) {
-        struct member *m = mesh->members.list[i];
-        if (mesh_hears(m))
-            m->absent_mono_ms = 0;
-        else if (m->absent_mono_ms == 0)
-            m->absent_mono_ms = now.mono_ms;
-        if (m->absent_mono_ms == 0 || !member_counts(m))
-            continue;
-        /* A peer may have forgotten a member that only this node can reach, and has to wait for. */
-        if (is_name_before_upgrade(mesh, m) ||
-            (!mesh->replica->joining && mesh_exit_of(mesh, m->name) != ROSTER_STAYS)) {
-            mesh_forget(mesh, m, now.wall_ms);
-            m->is_dismissed = true;
-        } else if (!mesh->replica->joining && !in_minority && is_forgotten_by_peer(mesh, m)) {
-            mesh_forget(mesh, m, m->forgotten_by_peer_ms);
-        } else if (m->forgotten_ms == 0 && limit_ms != 0 &&
-                   now.mono_ms - m->absent_mono_ms >= limit_ms) {
-            mesh_forget(mesh, m, now.wall_ms);
-            m->still_counts = mesh_has_leader_ports(mesh);
-        }
-    }
-    missed_check(mesh, mesh_linked_count(mesh));
-    if (limit_ms == 0)
-        return;
-    for (uint32_t i = 0; i < mesh->members.address_count; i++) {
-        struct address *a = mesh->members.addresses[i];
-        uint64_t since_ms =
-            a->listed_mono_ms != 0 ? a->listed_mono_ms : mesh->replica->started.mono_ms;
-        if (a->member != NULL || a->own || a->forgotten || now.mono_ms - since_ms < limit_ms)
-            continue;
-        a->forgotten = true;
-        a->still_counts = mesh_has_leader_ports(mesh);
-    }
 }

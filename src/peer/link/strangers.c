@@ -30,27 +30,6 @@ void strangers_put_names(struct link *l)
         frame_put_u64(&l->out, known_name(l->mesh, i));
 }
 
-/* No address has this hash, so FORGET of an address never removes it. */
-static uint64_t familiar_of_name(uint64_t name_hash)
-{
-    return hash_mix(name_hash, 1);
-}
-
-void strangers_keep_name(struct mesh *mesh, const struct member *m)
-{
-    members_restore_familiar(&mesh->members, familiar_of_name(hash_key(bytes_text(m->name))));
-}
-
-static bool has_kept_name(const struct members *members, struct bytes name)
-{
-    uint64_t wanted = familiar_of_name(hash_key(name));
-    for (uint32_t i = 0; i < members->familiar_count; i++) {
-        if (members->familiar[i] == wanted)
-            return true;
-    }
-    return false;
-}
-
 static bool lists_name(struct bytes names, uint64_t hash)
 {
     for (size_t at = 0; at + sizeof hash <= names.size; at += sizeof hash) {
@@ -79,14 +58,14 @@ bool strangers_has_misdialled(const struct mesh *mesh, struct bytes name, struct
         if (lists_name(names, known_name(mesh, i)))
             return false;
     }
-    return names.size > 0 && !has_kept_name(&mesh->members, name);
+    return names.size > 0 && !members_has_kept_name(&mesh->members, name);
 }
 
 bool strangers_recognize(struct link *l, struct bytes name)
 {
     char address[ADDRESS_TEXT_BYTES];
     address_text(l->address->host, l->address->port, address);
-    return has_kept_name(&l->mesh->members, name) &&
+    return members_has_kept_name(&l->mesh->members, name) &&
            members_release_address(&l->mesh->members, bytes_text(address));
 }
 

@@ -9,9 +9,6 @@
 /* Appends the names for a HELLO, as hashes of 8 bytes. Appends nothing if any node may answer. */
 void strangers_put_names(struct link *l);
 
-/* A restart drops a forgotten member. This keeps its name among the familiar addresses, so that the member can still return. */
-void strangers_keep_name(struct mesh *mesh, const struct member *m);
-
 /* True if the HELLO of a node that has dialled lists names, and this node knows none of them. name: of that node. */
 bool strangers_has_misdialled(const struct mesh *mesh, struct bytes name, struct bytes names);
 

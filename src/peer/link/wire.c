@@ -98,9 +98,10 @@ void link_send_members(struct link *l, struct moment now)
     for (uint32_t i = 0; i < members->count; i++) {
         const struct member *m = members->list[i];
         frame_put_text(&l->out, bytes_text(m->name));
-        frame_put_text(&l->out, bytes_text(m->host));
-        frame_put_u16(&l->out, m->port);
-        frame_put_u64(&l->out, member_counts(m) ? 0 : m->forgotten_ms);
+        /* A host without a port marks a removal. 0.6.0 ignores the address of a forgotten member. */
+        frame_put_text(&l->out, bytes_text(member_counts(m) || m->host[0] != 0 ? m->host : "?"));
+        frame_put_u16(&l->out, member_counts(m) ? m->port : 0);
+        frame_put_u64(&l->out, member_gone_ms(m));
     }
     for (uint32_t i = 0; i < members->count; i++) {
         frame_put_u64(&l->out, members->list[i]->run);
@@ -113,8 +114,8 @@ void link_send_members(struct link *l, struct moment now)
             frame_put_u64(&l->out, now.mono_ms - m->reported_mono_ms);
         }
     }
-    for (uint32_t i = 0; i < l->mesh->missed.count; i++) {
-        frame_put_text(&l->out, bytes_text(l->mesh->missed.list[i].name));
+    for (uint32_t i = 0; i < members->missed_count; i++) {
+        frame_put_text(&l->out, bytes_text(members->missed[i].name));
         frame_put_u64(&l->out, MISSED_AGO_MS);
     }
     frame_end(&l->out, begun, FRAME_MEMBERS);

@@ -72,7 +72,7 @@ bool clocks_offers_lead(struct mesh *mesh, struct moment now)
     if (c->lead_ms == 0)
         return false;
     note_holders(mesh, now);
-    return c->holders > 0 && (c->holders + 1) * 2 > members_expected(&mesh->members) + 1;
+    return c->holders > 0 && membership_is_active_majority(&mesh->members, c->holders + 1);
 }
 
 /* Returns true if this node has merged a record since it has parted from the peer's side. Only a shift lets such a record
@@ -136,7 +136,7 @@ static struct opinions clocks_ask(const struct mesh *mesh, struct moment now)
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct member *m = mesh->members.list[i];
         int64_t ahead_ms = -m->clock_difference_ms;
-        if (m->forgotten_ms != 0 || !has_told_of_late(mesh, m, now))
+        if (!member_is_active(m) || !has_told_of_late(mesh, m, now))
             continue;
         if (ahead_ms <= limit_ms && ahead_ms >= -limit_ms) {
             o.agree++;
@@ -150,18 +150,7 @@ static struct opinions clocks_ask(const struct mesh *mesh, struct moment now)
 /* Returns true if this node and the peers that agree are more than half of the cluster. */
 static bool is_majority(const struct mesh *mesh, const struct opinions *o)
 {
-    return (o->agree + 1) * 2 > members_expected(&mesh->members) + 1;
-}
-
-/* A node that is cut off forgets all its peers after --forget-after. That says nothing about its clock. */
-static bool may_be_cut_off(const struct mesh *mesh, const struct opinions *o)
-{
-    for (uint32_t i = 0; i < mesh->members.count && o->agree == 0; i++) {
-        const struct member *m = mesh->members.list[i];
-        if (m->contact_mono_ms != 0 && !m->is_dismissed)
-            return true;
-    }
-    return o->agree == 0 && missed_nodes(mesh) > 0;
+    return membership_is_active_majority(&mesh->members, o->agree + 1);
 }
 
 /* A node that has joined has heard all peers that it can reach. After a jump, they have to agree anew. */
@@ -194,7 +183,7 @@ uint64_t clocks_expiry_ms(const struct mesh *mesh, struct moment now, bool needs
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct member *m = mesh->members.list[i];
         uint64_t behind_ms = (uint64_t)-m->clock_difference_ms;
-        if (m->forgotten_ms == 0 && behind_ms <= r->config.max_clock_drift_ms &&
+        if (member_is_active(m) && behind_ms <= r->config.max_clock_drift_ms &&
             behind_ms > lag_ms && now.mono_ms - m->clock_told_mono_ms <= CLOCKS_TOLD_MS)
             lag_ms = behind_ms;
     }
@@ -269,15 +258,14 @@ static bool compare(struct mesh *mesh, struct moment now)
     uint32_t disagree = 0, explained = 0, peers = members_expected(&mesh->members);
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct member *m = mesh->members.list[i];
-        if (m->forgotten_ms != 0 || !refused_of_late(m->clock_refused_mono_ms, m->sender, now))
+        if (!member_is_active(m) || !refused_of_late(m->clock_refused_mono_ms, m->sender, now))
             continue;
         disagree++;
         explained += !refuses_lead(mesh, m, now);
     }
     for (uint32_t i = 0; i < mesh->members.address_count; i++) {
         const struct address *a = mesh->members.addresses[i];
-        disagree += a->member == NULL && !a->forgotten && !a->own &&
-                    refused_of_late(a->clock_refused_mono_ms, NULL, now);
+        disagree += address_is_active(a) && refused_of_late(a->clock_refused_mono_ms, NULL, now);
     }
     bool disagrees = disagree >= 2 && disagree * 2 > peers;
     if (disagrees && !mesh->clock_disagrees)
@@ -298,7 +286,7 @@ static bool awaits_holder(struct mesh *mesh, struct moment now)
 {
     for (uint32_t i = 0; i < mesh->members.count && mesh->replica->clock.due.by == 0; i++) {
         const struct member *m = mesh->members.list[i];
-        if (m->forgotten_ms != 0 || m->sender != NULL ||
+        if (!member_is_active(m) || m->sender != NULL ||
             refused_of_late(m->clock_refused_mono_ms, NULL, now))
             continue;
         notice_warn_once(&mesh->replica->notices, now.mono_ms, NULL,
@@ -319,7 +307,7 @@ bool clocks_check(struct mesh *mesh, struct moment now)
     struct opinions o = clocks_ask(mesh, now);
     c->agreed = o.agree > 0;
     c->doubted = o.doubted;
-    if (is_majority(mesh, &o) && !may_be_cut_off(mesh, &o)) {
+    if (is_majority(mesh, &o)) {
         c->agreed_lead_ms = c->lead_ms;
         c->agreed_offset_ms = c->offset_ms;
         c->is_confirmed = true;

@@ -35,24 +35,10 @@ static uint32_t expect_known_nodes(const struct mesh *mesh)
     return nodes;
 }
 
-/* Counts what a FORGET to this node has removed, and the voters do not list. */
-static uint32_t expect_dismissed_nodes(const struct mesh *mesh)
-{
-    const struct members *members = &mesh->members;
-    uint32_t nodes = 0;
-    for (uint32_t i = 0; i < members->count; i++) {
-        const struct member *m = members->list[i];
-        nodes += m->is_dismissed && !member_counts(m) &&
-                 roster_find(&mesh->replica->log.voters.roster, m->name) == NULL;
-    }
-    for (uint32_t i = 0; i < members->address_count; i++)
-        nodes += members->addresses[i]->member == NULL && members->addresses[i]->is_dismissed;
-    return nodes;
-}
-
 uint32_t expect_lowered(const struct mesh *mesh, uint32_t wanted)
 {
-    uint32_t gone = mesh->expect.forgotten + expect_dismissed_nodes(mesh);
+    uint32_t removed = membership_removed_here(&mesh->members, &mesh->replica->log.voters.roster);
+    uint32_t gone = mesh->expect.forgotten + removed;
     uint32_t known = gone == 0 ? wanted : expect_known_nodes(mesh);
     if (wanted <= known)
         return wanted;

@@ -149,12 +149,7 @@ static bool is_late(const struct mesh *mesh, const struct member *m, struct mome
 /* Returns true if somebody has sent FORGET to this new node, so that it starts without a peer. */
 static bool is_told_to_start(const struct mesh *mesh)
 {
-    bool told = false;
-    for (uint32_t i = 0; i < mesh->members.count; i++)
-        told = told || mesh->members.list[i]->forgotten_ms != 0;
-    for (uint32_t i = 0; i < mesh->members.address_count; i++)
-        told = told || mesh->members.addresses[i]->forgotten;
-    return told;
+    return membership_has_forgotten(&mesh->members);
 }
 
 /* Returns true if the peer may still find a node that has data, of which this node has not heard. */
@@ -278,7 +273,8 @@ static uint64_t patience_ms(const struct mesh *mesh, const struct address *a)
 static bool is_missing(const struct address *a)
 {
     const struct member *m = a->member;
-    return !a->own && !a->forgotten && (m == NULL || (m->forgotten_ms == 0 && !join_is_linked(m)));
+    return !a->own && !address_is_forgotten(a) &&
+           (m == NULL || (member_is_active(m) && !join_is_linked(m)));
 }
 
 static bool awaits_address(const struct mesh *mesh, struct address *a, struct moment now)

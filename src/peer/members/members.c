@@ -3,6 +3,7 @@
 
 #include "kv/base/check.h"
 #include "kv/base/hash.h"
+#include "kv/peer/membership.h"
 
 #include <stdio.h>
 
@@ -242,6 +243,22 @@ void members_note_familiar(struct members *m, const char *host, uint16_t port)
     members_restore_familiar(m, address_hash(host, port));
 }
 
+/* No address has this hash, so FORGET of an address never removes it. */
+static uint64_t familiar_of_name(struct bytes name)
+{
+    return hash_mix(hash_key(name), 1);
+}
+
+void members_keep_name(struct members *m, struct bytes name)
+{
+    members_restore_familiar(m, familiar_of_name(name));
+}
+
+bool members_has_kept_name(const struct members *m, struct bytes name)
+{
+    return find_familiar(m, familiar_of_name(name)) < m->familiar_count;
+}
+
 bool members_release_address(struct members *m, struct bytes text)
 {
     uint32_t at = find_familiar(m, hash_key(text));
@@ -323,7 +340,7 @@ bool address_is_refused(const struct address *a)
     case REFUSED_FULL:
     case REFUSED_PASSWORD:
     case REFUSED_STRANGER:
-        return !a->own && !a->forgotten;
+        return !a->own && !address_is_forgotten(a);
     default:
         return false;
     }
@@ -369,78 +386,13 @@ struct address *members_next_dial(struct members *m, uint64_t mono_ms)
     return NULL;
 }
 
-uint32_t members_expected(const struct members *m)
-{
-    uint32_t count = 0;
-    for (uint32_t i = 0; i < m->count; i++)
-        count += m->list[i]->forgotten_ms == 0;
-    for (uint32_t i = 0; i < m->address_count; i++) {
-        const struct address *a = m->addresses[i];
-        count += a->member == NULL && !a->own && !a->forgotten;
-    }
-    return count;
-}
-
-uint32_t members_given_up(const struct members *m)
-{
-    uint32_t count = 0;
-    for (uint32_t i = 0; i < m->address_count; i++) {
-        const struct address *a = m->addresses[i];
-        count += a->forgotten && !a->is_dismissed && a->member == NULL && !a->own;
-    }
-    return count;
-}
-
-static bool is_listed(const struct address *a)
-{
-    return a->configured || a->look_up != 0;
-}
-
-static bool lists_member(const struct members *m, const struct member *member)
-{
-    for (uint32_t i = 0; i < m->address_count; i++) {
-        const struct address *a = m->addresses[i];
-        if (a->member == member && is_listed(a))
-            return true;
-    }
-    return false;
-}
-
-static uint32_t count_unmet(const struct members *m)
-{
-    uint32_t unmet = 0;
-    for (uint32_t i = 0; i < m->address_count; i++) {
-        const struct address *a = m->addresses[i];
-        unmet += a->member == NULL && !a->own && (!a->forgotten || a->still_counts);
-    }
-    return unmet;
-}
-
-uint32_t members_listed_nodes(const struct members *m)
-{
-    uint32_t listed = count_unmet(m);
-    for (uint32_t i = 0; i < m->count; i++)
-        listed += member_counts(m->list[i]) && lists_member(m, m->list[i]);
-    return listed;
-}
-
-uint32_t members_known_nodes(const struct members *m)
-{
-    uint32_t members = 0, unmet = count_unmet(m), unlisted = 0;
-    for (uint32_t i = 0; i < m->count; i++) {
-        members += member_counts(m->list[i]);
-        unlisted += unmet > 0 && !lists_member(m, m->list[i]);
-    }
-    return members + (unmet > unlisted ? unmet - unlisted : 0);
-}
-
 /* --- as text ------------------------------------------------------------------------------- */
 
 void members_print(const struct members *m, struct buffer *out)
 {
     for (uint32_t i = 0; i < m->count; i++) {
         const struct member *one = m->list[i];
-        if (member_counts(one) && one->host[0] != 0)
+        if (member_gone_ms(one) == 0 && one->host[0] != 0)
             buffer_printf(out, "%s %s %u %u\n", one->name, one->host, (unsigned)one->port,
                           one->format);
     }

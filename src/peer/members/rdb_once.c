@@ -215,7 +215,7 @@ static bool has_met_all_peers(const struct members *members)
 {
     uint32_t met = 0;
     for (uint32_t i = 0; i < members->count; i++)
-        met += members->list[i]->forgotten_ms == 0 && members->list[i]->origin != 0;
+        met += member_is_active(members->list[i]) && members->list[i]->origin != 0;
     return met > 0 && met >= members_expected(members);
 }
 

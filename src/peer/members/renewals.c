@@ -94,7 +94,7 @@ static uint64_t newest_run(const struct members *members)
     const struct member *newest = NULL;
     for (uint32_t i = 0; i < members->count; i++) {
         const struct member *m = members->list[i];
-        if (m->forgotten_ms == 0 && m->run_stamp > (newest != NULL ? newest->run_stamp : 0))
+        if (member_is_active(m) && m->run_stamp > (newest != NULL ? newest->run_stamp : 0))
             newest = m;
     }
     return newest != NULL ? newest->run : 0;
@@ -105,20 +105,19 @@ enum renewal renewals_unheard(const struct mesh *mesh, struct moment now,
 {
     const struct replica *r = mesh->replica;
     uint64_t after = last_renewal(r, expired);
-    uint32_t unknown = members_expected(&mesh->members), heard = 1, unheard = 0;
+    uint32_t unknown = members_expected(&mesh->members), heard = 1;
     uint64_t last = 0, last_of_forgotten = 0, last_relay = 0, last_start = 0;
     uint64_t restarted = newest_run(&mesh->members);
     bool awaits_third = false;
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct member *m = mesh->members.list[i];
         uint64_t until = vector_get(&r->vector, m->run);
-        unknown -= m->forgotten_ms == 0;
-        if (m->forgotten_ms != 0 && m->is_dismissed)
+        unknown -= member_is_active(m);
+        if (!member_counts(m))
             continue;
         /* The member's own stream does not bring the renewals that it has got from other nodes. */
         bool has_told_all = vector_covers(&m->agreed, m->origin, after);
         heard += has_told_all;
-        unheard += !has_told_all;
         uint64_t contact =
             last_contact(r, now, stamp_greater(m->contact_mono_ms, m->peer_contact_mono_ms));
         /* The member can have passed the key on to an absent one, and not have reported this contact, also if its own
@@ -129,13 +128,13 @@ enum renewal renewals_unheard(const struct mesh *mesh, struct moment now,
         if (m->receiver != NULL && !has_told_all)
             awaits_third = true;
         /* A renewal of the run before a restart can have reached the member long after the expiry. */
-        if (has_told_all && m->forgotten_ms == 0 && restarted != 0 &&
+        if (has_told_all && member_is_active(m) && restarted != 0 &&
             vector_get(&m->agreed, restarted) == 0)
             awaits_third = true;
         /* A member whose link has ended since the expiry can have such a renewal, too. */
-        if (!has_told_all && m->forgotten_ms == 0 && until >= after)
+        if (!has_told_all && member_is_active(m) && until >= after)
             awaits_third = true;
-        uint64_t *latest = m->forgotten_ms == 0 ? &last : &last_of_forgotten;
+        uint64_t *latest = member_is_active(m) ? &last : &last_of_forgotten;
         /* A member's stream passes the tail of its log, but its confirmation does not. */
         if (until < after || (!has_told_all && may_adopt_absent_tail(mesh)))
             *latest = stamp_greater(*latest, stamp_greater(until, contact));
@@ -149,11 +148,10 @@ enum renewal renewals_unheard(const struct mesh *mesh, struct moment now,
         last = stamp_greater(last, last_start);
     if (unknown > 0)
         last = stamp_greater(last, last_contact(r, now, 0));
-    uint32_t given_up = missed_nodes(mesh);
-    if (given_up > 0)
-        last_of_forgotten =
-            stamp_greater(last_of_forgotten, missed_since(mesh, last_contact(r, now, 0)));
-    bool is_majority = heard > unheard + unknown + given_up && !may_adopt_absent_tail(mesh);
+    uint64_t missed = membership_missed_since(&mesh->members, last_contact(r, now, 0));
+    last_of_forgotten = stamp_greater(last_of_forgotten, missed);
+    bool is_majority =
+        membership_is_sure_majority(&mesh->members, heard) && !may_adopt_absent_tail(mesh);
     /* A node that is cut off forgets all its peers after --forget-after. */
     if (!is_majority)
         last = stamp_greater(last, last_of_forgotten);

@@ -18,7 +18,7 @@ static const struct member *versions_find_older(const struct mesh *mesh, unsigne
         return NULL;
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct member *m = mesh->members.list[i];
-        if (m->forgotten_ms == 0 && m->format < format && (m->format != 0 || !only_met))
+        if (member_is_active(m) && m->format < format && (m->format != 0 || !only_met))
             return m;
     }
     return NULL;
@@ -28,7 +28,7 @@ const struct member *versions_find_before_0_6(const struct mesh *mesh, bool only
 {
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct member *m = mesh->members.list[i];
-        if (m->forgotten_ms == 0 && !m->is_of_0_6 && (m->format != 0 || !only_met))
+        if (member_is_active(m) && !m->is_of_0_6 && (m->format != 0 || !only_met))
             return m;
     }
     return NULL;

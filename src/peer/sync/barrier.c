@@ -29,34 +29,20 @@ void barrier_begin(struct barrier *b, struct barrier_goal goal, struct moment no
     b->begun_mono_ms = now.mono_ms;
 }
 
-bool barrier_counts(const struct mesh *mesh, const struct member *m)
-{
-    return member_counts(m) || mesh_hears(m) || (!m->is_dismissed && !mesh_has_leader_ports(mesh));
-}
-
-uint32_t barrier_nodes(const struct mesh *mesh)
-{
-    uint32_t peers = 0;
-    uint32_t listed = members_known_nodes(&mesh->members); /* also those that it has never met */
-    for (uint32_t i = 0; i < mesh->members.count; i++)
-        peers += barrier_counts(mesh, mesh->members.list[i]);
-    return 1 + (listed > peers ? listed : peers);
-}
-
 /* The ports of a member are unknown until it has linked to this run. */
 bool barrier_may_elect(const struct mesh *mesh)
 {
     bool has_unknown = false;
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct member *m = mesh->members.list[i];
-        has_unknown = has_unknown || (m->origin == 0 && barrier_counts(mesh, m));
+        has_unknown = has_unknown || (m->origin == 0 && member_counts(m));
     }
     return mesh_has_leader_ports(mesh) || (has_unknown && oplog_knows_voters(&mesh->replica->log));
 }
 
 bool barrier_reaches_majority(const struct mesh *mesh)
 {
-    return 2 * (1 + mesh_linked_count(mesh)) > barrier_nodes(mesh);
+    return membership_is_majority(&mesh->members, 1 + mesh_linked_count(mesh));
 }
 
 /* Some nodes, with this one. */
@@ -91,7 +77,7 @@ static void barrier_add_member(struct barrier_group *g, const struct member *m)
 static bool barrier_can_vouch(const struct mesh *mesh, const struct barrier_group *g)
 {
     const struct quorum_config *c = &mesh->election.quorum;
-    uint32_t all = barrier_nodes(mesh);
+    uint32_t all = membership_size(&mesh->members);
     if (g->nodes >= all)
         return true;
     if (c->rules != QUORUM_ROSTER || !barrier_may_elect(mesh))
@@ -113,7 +99,7 @@ bool barrier_majority_lost_data(const struct mesh *mesh)
 bool barrier_awaits(const struct barrier *b, const struct member *m)
 {
     const struct replica *r = b->mesh->replica;
-    if (!barrier_counts(b->mesh, m))
+    if (!member_counts(m))
         return false;
     if ((m->refusals & REPLICA_DISK_FAILS) != 0 ||
         !vector_covers(&m->confirmed, b->goal.record.origin, b->goal.record.stamp))
@@ -134,7 +120,7 @@ static bool barrier_has_enough(const struct barrier *b, struct moment now)
     struct barrier_group done = barrier_group_of_one(b->mesh);
     for (uint32_t i = 0; i < members->count; i++) {
         const struct member *m = members->list[i];
-        if (!barrier_counts(b->mesh, m))
+        if (!member_counts(m))
             continue;
         if (!barrier_awaits(b, m))
             barrier_add_member(&done, m);
@@ -144,7 +130,7 @@ static bool barrier_has_enough(const struct barrier *b, struct moment now)
             expects_more |= mesh_is_linked(m) && (m->refusals & REPLICA_DISK_FAILS) == 0;
     }
     return b->goal.need == BARRIER_NEEDS_NONE ||
-           (2 * done.nodes > barrier_nodes(b->mesh) &&
+           (membership_is_majority(&b->mesh->members, done.nodes) &&
             (!expects_more || barrier_can_vouch(b->mesh, &done)));
 }
 
@@ -164,7 +150,7 @@ static bool barrier_note_vectors(struct barrier *b)
     const struct members *members = &b->mesh->members;
     for (uint32_t i = 0; i < members->count; i++) {
         const struct member *m = members->list[i];
-        if (barrier_counts(b->mesh, m) && !barrier_awaits(b, m) &&
+        if (member_counts(m) && !barrier_awaits(b, m) &&
             vector_merge(&b->theirs, &m->confirmed) != 0)
             return false;
     }

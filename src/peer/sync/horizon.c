@@ -6,15 +6,21 @@
 #include "kv/peer/link.h"
 #include "verdict.h"
 
+/* A search for unseen elements looks at no more parts of a key, because clients wait meanwhile. */
+#define UNSEEN_PARTS_MAX 4096U
+
 static uint64_t earlier(uint64_t a, uint64_t b)
 {
     return a < b ? a : b;
 }
 
 /* A member's own entry covers its earlier writes. Its clock is the limit for later ones, also for those of a run that has lost
- * its stamps in a crash. A member that lacks a dropped tombstone may still write under a deleted expiry. */
+ * its stamps in a crash. A member that lacks a dropped tombstone may still write under a deleted expiry.
+ * The operator has given up the writes of a removed member. */
 static uint64_t horizon_of_member(const struct replica *r, const struct member *m)
 {
+    if (!member_counts(m))
+        return STAMP_MAX;
     bool knows_log = vector_get(&m->agreed, r->log.term) != 0;
     if (!mesh_is_linked(m) || !knows_log || !vector_covers_vector(&m->agreed, &r->dropped))
         return 0;
@@ -47,7 +53,8 @@ static uint64_t horizon_alone(const struct replica *r, struct moment now)
 static bool all_have_expiry(const struct members *members, const struct expiry *x)
 {
     for (uint32_t i = 0; i < members->count; i++) {
-        if (!vector_covers(&members->list[i]->agreed, x->origin, x->stamp))
+        const struct member *m = members->list[i];
+        if (member_counts(m) && !vector_covers(&m->agreed, x->origin, x->stamp))
             return false;
     }
     return true;
@@ -72,4 +79,49 @@ uint64_t horizon_of_key(struct mesh *mesh, struct moment now, const struct recor
     uint64_t horizon = r->has_peers ? horizon_of_cluster(mesh, now) : horizon_alone(r, now);
     horizon = earlier(horizon, horizon_of_expiry(mesh, key));
     return horizon - horizon % 2;
+}
+
+/* --- elements from beyond the horizon ---------------------------------------------------------- */
+
+/* The origin need not be a term: a lone node writes without a log. */
+static bool may_be_cut(const struct record *rec)
+{
+    return rec->kind == RECORD_KEY && rec->tombstone && !rec->flush && !rec->evicted &&
+           rec->expires_ms == 0 && record_since(rec) < rec->stamp;
+}
+
+static bool is_unseen_element(const struct record *rec, const struct vector *seen)
+{
+    return (rec->kind == RECORD_ITEM || rec->kind == RECORD_SCORE) && !rec->tombstone &&
+           !vector_covers(seen, rec->origin, rec->stamp);
+}
+
+/* A vector that covers a cut also covers all that the leader had. */
+static bool cuts_unseen(const struct record *cut, const struct record *part,
+                        const struct vector *seen)
+{
+    return vector_covers(seen, cut->origin, cut->stamp) && is_unseen_element(part, seen) &&
+           part->stamp < record_since(cut);
+}
+
+bool horizon_is_broken(const struct replica *r, const struct record *rec,
+                       const struct vector *of_sender)
+{
+    struct store_cursor c;
+    struct record here;
+    uint32_t work = 0;
+    bool found = false;
+    /* New writes arrive before the vector that covers them, and so cost no look-up. */
+    if (!vector_covers(of_sender, rec->origin, rec->stamp))
+        return false;
+    if (is_unseen_element(rec, &r->vector))
+        return store_find_in(r->store, rec->database, rec->key, &here) && may_be_cut(&here) &&
+               cuts_unseen(&here, rec, &r->vector);
+    if (!may_be_cut(rec) || store_parts_newest(r->store, rec) == 0)
+        return false;
+    store_cursor_open_parts(&c, r->store, rec->database, rec->key, 0);
+    while (!found && store_pass_next(&c, &work, UNSEEN_PARTS_MAX, &here))
+        found = cuts_unseen(rec, &here, of_sender);
+    store_cursor_close(&c);
+    return found;
 }

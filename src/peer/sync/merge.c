@@ -7,6 +7,7 @@
 #include "kv/data/deadlines.h"
 #include "kv/data/rdb_origin.h"
 #include "kv/data/replica_log.h"
+#include "kv/peer/horizon.h"
 #include "orphans.h"
 
 #include <errno.h>
@@ -47,6 +48,16 @@ static int merge_record(struct mesh *mesh, struct moment now, struct record *rec
     return replica_receive(mesh->replica, rec);
 }
 
+static void warn_of_trim(const struct link *l, struct moment now, const struct record *rec)
+{
+    if (horizon_is_broken(l->replica, rec, &l->vector) && mesh_has_leader_ports(l->mesh))
+        notice_warn_once(&l->replica->notices, now.mono_ms, NULL,
+                         "while merging the data of %s, an earlier trim or expiry deletes elements "
+                         "that the leader never had; check the lists and sorted sets that both "
+                         "sides have written, and take lost elements from a backup",
+                         l->member->name);
+}
+
 int merge_committed(struct mesh *mesh, struct moment now, struct bytes *records)
 {
     struct bytes keys[STORE_PREFETCH_MAX];
@@ -58,6 +69,8 @@ int merge_committed(struct mesh *mesh, struct moment now, struct bytes *records)
             store_prefetch(mesh->replica->store, 0, keys, NULL, ahead);
         }
         size_t size = (size_t)record_read(&rec, *records);
+        if (rec.tombstone && mesh->election.leader_link != NULL)
+            warn_of_trim(mesh->election.leader_link, now, &rec);
         error = merge_record(mesh, now, &rec, NULL);
         if (error == 0)
             *records = bytes_after(*records, size);
@@ -166,6 +179,8 @@ bool link_merge_records(struct link *l, struct moment now, struct bytes from,
         }
         if (!link_stamp_fits(l, now, rec.stamp))
             return false;
+        if (rec.tombstone || rec.kind != RECORD_KEY)
+            warn_of_trim(l, now, &rec);
         error = run == NULL ? merge_of_delta(l, now, &rec) : merge_record(l->mesh, now, &rec, NULL);
         from = bytes_after(from, (size_t)size);
     }

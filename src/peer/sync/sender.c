@@ -76,7 +76,7 @@ static uint64_t kept_by_all(const struct mesh *mesh)
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct member *m = mesh->members.list[i];
         uint64_t stamp = vector_get(member_kept(m), mesh->replica->origin);
-        if (m->forgotten_ms == 0 && stamp < least)
+        if (member_is_active(m) && stamp < least)
             least = stamp;
     }
     return least;

@@ -29,20 +29,6 @@
  * partition. So the search waits until the tombstones of this much time are due. */
 #define ROUND_MS 2500u
 
-/* Returns true if a member was forgotten: tombstones are then dropped without its confirmation. */
-static bool somebody_is_forgotten(const struct mesh *mesh)
-{
-    for (uint32_t i = 0; i < mesh->members.count; i++) {
-        if (mesh->members.list[i]->forgotten_ms != 0)
-            return true;
-    }
-    for (uint32_t i = 0; i < mesh->members.address_count; i++) {
-        if (mesh->members.addresses[i]->forgotten)
-            return true;
-    }
-    return false;
-}
-
 /* Returns false if the tombstone stays: by the verdict, or because memory has run out. */
 static bool drop(struct mesh *mesh, const struct record *rec, enum verdict verdict)
 {
@@ -54,7 +40,8 @@ static bool drop(struct mesh *mesh, const struct record *rec, enum verdict verdi
     /* No vector will ever cover a stranded one, so every later delta would compare lists. */
     if (verdict != GOES_STRANDED && vector_advance(&r->dropped, rec->origin, rec->stamp) != 0)
         return false;
-    if ((verdict != GOES || somebody_is_forgotten(mesh)) && r->unconfirmed_stamp < rec->stamp)
+    if ((verdict != GOES || membership_has_forgotten(&mesh->members)) &&
+        r->unconfirmed_stamp < rec->stamp)
         r->unconfirmed_stamp = rec->stamp;
     uint64_t price = verdict == GOES_FOR_ROOM ? verdict_price(mesh, rec) : 0;
     if (replica_drop(r, rec) != 0)

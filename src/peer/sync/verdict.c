@@ -67,7 +67,7 @@ static bool confirmed_by_all(const struct mesh *mesh, const struct record *tombs
         return false;
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct member *m = mesh->members.list[i];
-        if (m->forgotten_ms == 0 && !confirmed_by(mesh->replica, m, tombstone))
+        if (member_is_active(m) && !confirmed_by(mesh->replica, m, tombstone))
             return false;
     }
     return true;
@@ -210,7 +210,7 @@ static bool somebody_is_unknown(const struct mesh *mesh)
 {
     uint32_t known = 0;
     for (uint32_t i = 0; i < mesh->members.count; i++)
-        known += mesh->members.list[i]->forgotten_ms == 0;
+        known += member_is_active(mesh->members.list[i]);
     return members_expected(&mesh->members) > known;
 }
 
@@ -220,9 +220,9 @@ static bool runs_are_known(const struct members *members)
 {
     for (uint32_t i = 0; i < members->count; i++) {
         const struct member *m = members->list[i];
-        for (uint32_t k = 0; k < members->count && m->forgotten_ms == 0; k++) {
+        for (uint32_t k = 0; k < members->count && member_is_active(m); k++) {
             const struct member *of = members->list[k];
-            if (of != m && of->forgotten_ms == 0 && vector_get(&m->agreed, of->origin) == 0)
+            if (of != m && member_is_active(of) && vector_get(&m->agreed, of->origin) == 0)
                 return false;
         }
     }
@@ -260,7 +260,7 @@ struct collection verdict_plan(struct mesh *mesh, struct moment now)
 static bool is_alone(const struct mesh *mesh, const struct collection *c)
 {
     const struct replica *r = mesh->replica;
-    return mesh->members.count == 0 && missed_nodes(mesh) == 0 && c->confirmed != 0 &&
+    return mesh->members.count == 0 && membership_size(&mesh->members) == 1 && c->confirmed != 0 &&
            c->now.mono_ms - r->started.mono_ms >= r->config.max_clock_drift_ms &&
            mesh_unsettled_stamp(mesh) >
                stamp_of_wall(c->now.wall_ms + r->config.max_clock_drift_ms);
@@ -285,11 +285,11 @@ static uint64_t shared_stamp(const struct mesh *mesh)
     uint64_t least = STAMP_MAX;
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct member *m = mesh->members.list[i];
-        for (uint32_t k = 0; k <= mesh->members.count && m->forgotten_ms == 0; k++) {
+        for (uint32_t k = 0; k <= mesh->members.count && member_is_active(m); k++) {
             const struct member *of = k < mesh->members.count ? mesh->members.list[k] : NULL;
             uint64_t stamp =
                 vector_get(&m->agreed, of != NULL ? of->origin : mesh->replica->origin);
-            if ((of == NULL || of->forgotten_ms == 0) && stamp < least)
+            if ((of == NULL || member_is_active(of)) && stamp < least)
                 least = stamp;
         }
     }

@@ -95,6 +95,13 @@ static void check_node(struct diagnosis *g, const struct view_node *n)
         report(g, n->links_to ? PROBLEM_NO_LINK_FROM : PROBLEM_NO_LINK_TO, &d);
 }
 
+static void check_timed_out(struct diagnosis *g, const struct members *members)
+{
+    char names[PROBLEM_TEXT_BYTES / 2];
+    if (membership_name_timed_out(members, names, sizeof names))
+        report(g, PROBLEM_TIMED_OUT, &(struct problem_details){.detail = names});
+}
+
 /* check_leader() reports this node's own shard. */
 static void check_shard_map(struct diagnosis *g, const struct shard_map *map)
 {
@@ -330,6 +337,7 @@ void diagnosis_run(struct loop *l, enum problem_places place, problem_fn *take, 
     check_leader(&g, &n->mesh);
     for (uint32_t i = 0; i < g.view.count; i++)
         check_node(&g, &g.view.nodes[i]);
+    check_timed_out(&g, &n->mesh.members);
     if (n->clients.shards != NULL)
         check_shard_map(&g, n->clients.shards);
     if (n->clients.migration.has_foreign)

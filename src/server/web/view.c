@@ -59,12 +59,12 @@ void view_take(struct view *v, const struct node *n, const struct view_past *pas
     v->count = 0;
     add_self(v);
     for (uint32_t i = 0; i < members->count; i++) {
-        if (members->list[i]->forgotten_ms == 0)
+        if (member_is_active(members->list[i]))
             add_member(v, i);
     }
     for (uint32_t i = 0; i < members->address_count; i++) {
         const struct address *a = members->addresses[i];
-        if (a->member == NULL && !a->own && !a->forgotten)
+        if (address_is_active(a))
             v->nodes[v->count++] = (struct view_node){.address = a};
     }
     qsort(v->nodes, v->count, sizeof v->nodes[0], view_compare_names);

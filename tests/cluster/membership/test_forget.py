@@ -109,3 +109,14 @@ def test_nodes_that_have_forgotten_each_other_link_again_after_both_have_restart
     b.stop()
     a.start(), b.start()
     assert cluster.wait_linked().wait_equal() == 2
+
+
+def test_the_status_names_a_timed_out_member_until_any_node_forgets_it(kv):
+    a, b, c = kv.cluster(3, forget_after="1s")
+    c.stop()
+
+    def is_named():
+        return any(f"timed out, but not removed: {c.name}." in value for value in b.info().values())
+    eventually(is_named, 10, "the status names the node")
+    assert a.cmd("FORGET", c.name) == "OK"
+    eventually(lambda: not is_named(), 5, "the other node has removed it, too")
