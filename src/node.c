@@ -281,8 +281,8 @@ void node_end_turn(struct node *n, struct moment now)
 static void move_stamps(struct node *n, struct moment now)
 {
     struct replica *r = &n->replica;
-    uint64_t lead_ms = r->clock.lead_ms;
-    CHECK(lead_ms != 0 && !r->loading);
+    uint64_t skew_ms = r->clock.skew_ms;
+    CHECK(skew_ms != 0 && !r->loading);
     /* A running snapshot or backup already has some records with their old stamps. */
     if (!list_is_empty(&r->walks) || (n->storage != NULL && !storage_may_shift(n->storage)))
         return;
@@ -311,7 +311,7 @@ static void move_stamps(struct node *n, struct moment now)
     notice_add(&r->notices, NOTICE_INFO,
                "the clock had been ahead by %" PRIu64 " s and is right now: moved back %" PRIu64
                " records that were written meanwhile; linking again",
-               (lead_ms + 500) / 1000, moved);
+               (skew_ms + 500) / 1000, moved);
 }
 
 /* If the stamps of all nodes lead alike, none move. The node must still show what its wrong clock has hidden. */

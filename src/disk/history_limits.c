@@ -252,7 +252,7 @@ void history_take_doomed(struct history_state *h, char path[DISK_NAME_BYTES])
 uint64_t history_stamp_ms(const struct storage *s, struct moment now)
 {
     const struct replica *r = s->replica;
-    uint64_t ms = now.wall_ms + r->clock.lead_ms, last_ms = stamp_wall_ms(r->clock.stamps.last);
+    uint64_t ms = now.wall_ms + r->clock.skew_ms, last_ms = stamp_wall_ms(r->clock.stamps.last);
     return ms > last_ms ? ms : last_ms;
 }
 

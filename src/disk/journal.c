@@ -189,15 +189,15 @@ static int shift_changes(const struct storage *s, struct changes *c)
                                        stamp_shifted(shift, s->replica->clock.stamps.last));
 }
 
-/* A rewind needs each lead to tell the times of the stamps. */
-static void put_lead(struct mark *m, const struct clock *c)
+/* A rewind needs each skew to tell the times of the stamps. */
+static void put_skew(struct mark *m, const struct clock *c)
 {
     m->shift = c->due;
-    m->lead = MARK_LEAD_ALLEGED;
-    if (c->lead_ms == 0)
+    m->skew = MARK_SKEW_ALLEGED;
+    if (c->skew_ms == 0)
         return;
-    m->shift.by = stamp_of_wall(c->lead_ms);
-    m->lead = c->due.by != 0 ? MARK_LEAD_MEASURED : MARK_LEAD_FOUND;
+    m->shift.by = stamp_of_wall(c->skew_ms);
+    m->skew = c->due.by != 0 ? MARK_SKEW_MEASURED : MARK_SKEW_FOUND;
 }
 
 /* Makes a mark with the changes since the last one. Also reserves the memory for batch_written():
@@ -212,7 +212,7 @@ static int make_mark(struct storage *s, struct changes *c)
                         .doubts_expiries = replica->clock.doubts_expiries,
                         .records = s->records + s->outbox->records};
     if (s->shift.by == 0)
-        put_lead(&mark, &replica->clock);
+        put_skew(&mark, &replica->clock);
     mark.type = mark.shift.by != 0 ? MARK_SHIFT : MARK_VECTOR;
     /* The next start would take any other mark for damage. */
     CHECK(mark.shift.floor <= mark.shift.after && mark.unconfirmed_stamp <= STAMP_MAX);
@@ -251,7 +251,7 @@ static void batch_written(struct storage *s, const struct changes *c, struct mom
     s->stamp_written = s->replica->last_write;
     s->mark_mono_ms = now.mono_ms;
     s->marked_due = s->replica->clock.due.by != 0;
-    s->marked_lead = s->replica->clock.lead_ms != 0;
+    s->marked_skew = s->replica->clock.skew_ms != 0;
 }
 
 /* For lost.c. mark: was just written, and ends the segment. */
@@ -501,7 +501,7 @@ int storage_mark_due_shift(struct storage *s, struct moment now)
 }
 
 /* True if a mark is needed without new records: the vector has come to cover records on the disk,
- * tombstones were dropped, a lead began or ended, a restore has a new state, or the last records were synced.
+ * tombstones were dropped, a skew began or ended, a restore has a new state, or the last records were synced.
  * Without this mark, damage to synced records would look like a torn tail. */
 static bool mark_is_due(const struct storage *s, struct moment now)
 {
@@ -511,7 +511,7 @@ static bool mark_is_due(const struct storage *s, struct moment now)
         return false;
     if (s->records_end != 0 && s->synced >= s->records_end)
         return true;
-    if (!journal_agrees_on_shift(s) || s->marked_lead != (replica->clock.lead_ms != 0))
+    if (!journal_agrees_on_shift(s) || s->marked_skew != (replica->clock.skew_ms != 0))
         return true;
     if (!vector_covers_vector(&s->marked_dropped, &replica->dropped))
         return true;

@@ -267,11 +267,11 @@ static uint64_t greatest_restored_stamp(const struct storage *s)
     return oplog_has_tail(log) ? stamp_greater(merged, log->now.end.stamp) : merged;
 }
 
-/* Estimates how many peers have stamps of this node's lead. No file says which member an origin belongs to. */
+/* Estimates how many peers have stamps of this node's skew. No file says which member an origin belongs to. */
 static uint32_t count_holders(struct storage *s)
 {
     const struct replica *replica = s->replica;
-    if (replica->clock.lead_ms == 0)
+    if (replica->clock.skew_ms == 0)
         return 0;
     size_t count;
     const struct storage_file *files = storage_files(s, &count);

@@ -174,7 +174,7 @@ static void scan_shift_pending(const struct scan *c, struct vector *records,
 
 static int scan_take_shift(struct scan *c, const struct mark *m)
 {
-    leads_take_mark(&c->leads, m, vector_greatest(&c->mark_vector, UINT64_MAX));
+    skews_take_mark(&c->skews, m, vector_greatest(&c->mark_vector, UINT64_MAX));
     if (m->shift.origin == 0)
         return 0;
     c->s.shifted_origin = m->shift.origin;

@@ -13,8 +13,8 @@
 /* Older segments may lack the flag is_unsharded. */
 #define UNSHARDED_FLAG_FORMAT 7u
 
-/* The lead of a running node can change with each pass. */
-#define LEAD_PASSES_MAX 6u
+/* The skew of a running node can change with each pass. */
+#define SKEW_PASSES_MAX 6u
 
 /* --- files --------------------------------------------------------------------------------- */
 
@@ -49,9 +49,9 @@ static int scan_begin_segment(struct scan *c, uint32_t index)
     }
     c->s.position = f->header.position + SEGMENT_HEADER_BYTES;
     c->has_old_record = false;
-    leads_take_segment(&c->leads, &f->header);
+    skews_take_segment(&c->skews, &f->header);
     if (scan_start_is_behind_stamps(c, &f->header))
-        leads_take_standstill(&c->leads);
+        skews_take_standstill(&c->skews);
     c->s.was_down |= c->s.origin != 0 && c->s.origin != f->header.origin &&
                      c->s.stamp <= c->target &&
                      c->target < scan_corrected(c, stamp_of_wall(f->header.created_ms));
@@ -149,7 +149,7 @@ static int scan_base(struct scan *c, uint32_t index)
     c->base_ms = scan_take_time(c, f);
     if (s->first != index)
         return 0;
-    leads_take_mark(&c->leads, &c->base_mark, vector_greatest(&c->base_vector, UINT64_MAX));
+    skews_take_mark(&c->skews, &c->base_mark, vector_greatest(&c->base_vector, UINT64_MAX));
     memcpy(c->in_database, in_database, sizeof in_database);
     memcpy(s->flushed, c->base_flushed, sizeof s->flushed);
     s->written = c->base_stamp;
@@ -226,64 +226,64 @@ static int scan_pass(struct scan *c, uint32_t count)
     if (error == 0 &&
         (buffer_failed(&r->spans) || buffer_failed(&r->flushes) || buffer_failed(&r->faults) ||
          buffer_failed(&r->at_sources) || buffer_failed(&r->flush_sources) ||
-         buffer_failed(&c->shifts) || buffer_failed(&c->sources) || buffer_failed(&c->leads.open)))
+         buffer_failed(&c->shifts) || buffer_failed(&c->sources) || buffer_failed(&c->skews.open)))
         error = rewind_fail(r, -ENOMEM, "the history");
     return error;
 }
 
 static uint64_t scan_target(const struct scan *c, uint64_t target_ms)
 {
-    return target_ms == REWIND_LATEST ? UINT64_MAX : leads_last_stamp(&c->leads, target_ms);
+    return target_ms == REWIND_LATEST ? UINT64_MAX : skews_last_stamp(&c->skews, target_ms);
 }
 
 static int scan_for_time(struct scan *c, uint32_t count, uint64_t target_ms)
 {
     int error = 0;
     bool is_settled = false;
-    for (uint32_t i = 0; error == 0 && (c->again || (!is_settled && i < LEAD_PASSES_MAX)); i++) {
+    for (uint32_t i = 0; error == 0 && (c->again || (!is_settled && i < SKEW_PASSES_MAX)); i++) {
         c->r->target = c->target = scan_target(c, target_ms);
-        leads_begin(&c->leads);
+        skews_begin(&c->skews);
         error = scan_pass(c, count);
-        is_settled = leads_end(&c->leads) && scan_target(c, target_ms) == c->target;
+        is_settled = skews_end(&c->skews) && scan_target(c, target_ms) == c->target;
     }
-    c->r->target_is_guess = !is_settled || c->target < c->leads.doubted;
+    c->r->target_is_guess = !is_settled || c->target < c->skews.doubted;
     return error;
 }
 
 /* --- the times of the results -------------------------------------------------------------- */
 
-static void date_ms(const struct leads *l, uint64_t *ms)
+static void date_ms(const struct skews *l, uint64_t *ms)
 {
     if (*ms != REWIND_LATEST)
-        *ms = leads_time_ms(l, stamp_of_wall(*ms));
+        *ms = skews_time_ms(l, stamp_of_wall(*ms));
 }
 
 /* The first stamps of a wrong clock can all have the time at which it jumped. A span that ends before them lacks that time. */
-static void date_span(const struct leads *l, struct rewind_span *span)
+static void date_span(const struct skews *l, struct rewind_span *span)
 {
     uint64_t end_ms = span->newest_ms;
     date_ms(l, &span->oldest_ms);
     date_ms(l, &span->newest_ms);
     if (end_ms != REWIND_LATEST && span->newest_ms > span->oldest_ms &&
-        stamp_wall_ms(leads_last_stamp(l, span->newest_ms)) > end_ms)
+        stamp_wall_ms(skews_last_stamp(l, span->newest_ms)) > end_ms)
         span->newest_ms--;
 }
 
-static void date_cut(const struct leads *l, struct rewind_cut *cut)
+static void date_cut(const struct skews *l, struct rewind_cut *cut)
 {
-    cut->stamp_ms = leads_time_ms(l, cut->stamp);
-    cut->written_ms = leads_time_ms(l, cut->written);
-    cut->lacked_ms = leads_time_ms(l, cut->lacked);
+    cut->stamp_ms = skews_time_ms(l, cut->stamp);
+    cut->written_ms = skews_time_ms(l, cut->written);
+    cut->lacked_ms = skews_time_ms(l, cut->lacked);
 }
 
-static void date_sources(const struct leads *l, struct buffer *sources)
+static void date_sources(const struct skews *l, struct buffer *sources)
 {
     struct rewind_source *all = (void *)sources->data;
     for (size_t i = 0; i < buffer_size(sources) / sizeof *all; i++)
         date_ms(l, &all[i].run_ms);
 }
 
-static void date_results(const struct leads *l, struct rewind *r)
+static void date_results(const struct skews *l, struct rewind *r)
 {
     struct rewind_span *spans = (void *)r->spans.data;
     struct rewind_flush *flushes = (void *)r->flushes.data;
@@ -291,7 +291,7 @@ static void date_results(const struct leads *l, struct rewind *r)
         date_span(l, &spans[i]);
     }
     for (size_t i = 0; i < buffer_size(&r->flushes) / sizeof *flushes; i++) {
-        flushes[i].ms = leads_time_ms(l, flushes[i].stamp);
+        flushes[i].ms = skews_time_ms(l, flushes[i].stamp);
         date_cut(l, &flushes[i].before);
     }
     date_cut(l, &r->at);
@@ -320,13 +320,13 @@ int rewind_scan(struct rewind *r, uint64_t target_ms)
     buffer_init(&c.reader.in, r->allocator);
     buffer_init(&c.shifts, r->allocator);
     buffer_init(&c.entry, r->allocator);
-    leads_init(&c.leads, r->allocator);
+    skews_init(&c.skews, r->allocator);
     buffer_init(&c.sources, r->allocator);
     for (size_t i = 0; i < sizeof vectors / sizeof(struct vector *); i++)
         vector_init(vectors[i], r->allocator);
     error = scan_for_time(&c, count, target_ms);
-    date_results(&c.leads, r);
-    leads_close(&c.leads);
+    date_results(&c.skews, r);
+    skews_close(&c.skews);
     for (size_t i = 0; i < sizeof vectors / sizeof(struct vector *); i++)
         vector_close(vectors[i]);
     buffer_close(&c.sources);

@@ -2,8 +2,8 @@
 #ifndef KV_DISK_REWIND_SCAN_H
 #define KV_DISK_REWIND_SCAN_H
 
-#include "rewind_leads.h"
 #include "rewind_reader.h"
+#include "rewind_skews.h"
 
 #include "kv/data/replica.h"
 
@@ -45,7 +45,7 @@ struct scan {
     struct rewind_reader reader;
     uint64_t target; /* a stamp */
     struct buffer shifts; /* of struct known_shift */
-    struct leads leads; /* until the last pass has ended, all "ms" are those of stamps */
+    struct skews skews; /* until the last pass has ended, all "ms" are those of stamps */
     bool again; /* the pass has found a shift, which changes its earlier results */
 
     struct stretch s;

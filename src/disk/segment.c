@@ -82,13 +82,13 @@ int segment_header_decode(struct segment_header *h, struct bytes from)
 
 /* A flag in `by`, which is in whole milliseconds. To 0.5.0, it is a part of the amount, so it is even like a stamp. */
 #define SHIFT_KEEPS_EXPIRIES UINT64_C(2)
-#define SHIFT_LEAD_UNIT      UINT64_C(4) /* times enum mark_lead */
-#define SHIFT_LEAD_BITS      (3 * SHIFT_LEAD_UNIT)
+#define SHIFT_SKEW_UNIT      UINT64_C(4) /* times enum mark_skew */
+#define SHIFT_SKEW_BITS      (3 * SHIFT_SKEW_UNIT)
 
 static void put_shift(const struct mark *m, struct buffer *out)
 {
     const struct stamp_shift *shift = &m->shift;
-    uint64_t flags = (shift->keeps_expiries ? SHIFT_KEEPS_EXPIRIES : 0) | m->lead * SHIFT_LEAD_UNIT;
+    uint64_t flags = (shift->keeps_expiries ? SHIFT_KEEPS_EXPIRIES : 0) | m->skew * SHIFT_SKEW_UNIT;
     uint8_t *at = buffer_reserve(out, MARK_SHIFT_BYTES);
     if (at == NULL)
         return;
@@ -179,11 +179,11 @@ static bool segment_take_shift(struct mark *m)
         return false;
     m->shift =
         (struct stamp_shift){.after = get_u64(at),
-                             .by = get_u64(at + 8) & ~(SHIFT_KEEPS_EXPIRIES | SHIFT_LEAD_BITS),
+                             .by = get_u64(at + 8) & ~(SHIFT_KEEPS_EXPIRIES | SHIFT_SKEW_BITS),
                              .floor = get_u64(at + 16),
                              .origin = get_u64(at + 24),
                              .keeps_expiries = (get_u64(at + 8) & SHIFT_KEEPS_EXPIRIES) != 0};
-    m->lead = (enum mark_lead)((get_u64(at + 8) & SHIFT_LEAD_BITS) / SHIFT_LEAD_UNIT);
+    m->skew = (enum mark_skew)((get_u64(at + 8) & SHIFT_SKEW_BITS) / SHIFT_SKEW_UNIT);
     m->vectors = bytes_after(m->vectors, MARK_SHIFT_BYTES);
     return m->shift.after <= STAMP_MAX && m->shift.floor <= m->shift.after && m->shift.by != 0 &&
            m->shift.by <= STAMP_MAX;

@@ -309,7 +309,7 @@ static void check_growth(struct sim *s, const struct sim_node *n, uint32_t key,
 {
     struct node_view *v = &s->checker->views[n->index];
     const struct seen *was = &v->now[key], *greatest = &v->greatest[key];
-    uint64_t stamp_ms = sim_now(s, n).wall_ms + n->node->replica.clock.lead_ms;
+    uint64_t stamp_ms = sim_now(s, n).wall_ms + n->node->replica.clock.skew_ms;
     /* A value comes back if a clock that was ahead has ended it. */
     if (was->swept && was->stamp == is->stamp && was->origin == is->origin) {
         v->greatest[key] = seen_compare(greatest, was) == 0 ? *is : *greatest;
@@ -394,7 +394,7 @@ static void check_drop(struct sim *s, const struct sim_node *n, uint32_t key)
 {
     struct checker *c = s->checker;
     const struct seen *was = &c->views[n->index].now[key];
-    uint64_t stamp_ms = sim_now(s, n).wall_ms + n->node->replica.clock.lead_ms;
+    uint64_t stamp_ms = sim_now(s, n).wall_ms + n->node->replica.clock.skew_ms;
     const struct issued *x = issued_find(c, key, was->stamp, was->origin);
     /* An expired record may become a tombstone and be dropped in one go. */
     if (!was->tombstone && (x == NULL || !has_expired(s, x))) {

@@ -59,11 +59,11 @@ void check_digests_of_keys(struct sim *s, const struct sim_node *n)
 void check_vectors(struct sim *s, const struct sim_node *n)
 {
     const struct replica *r = &n->node->replica;
-    uint64_t own_ms = sim_now(s, n).wall_ms + r->clock.lead_ms, *latest_ms = &s->checker->stamp_ms;
+    uint64_t own_ms = sim_now(s, n).wall_ms + r->clock.skew_ms, *latest_ms = &s->checker->stamp_ms;
     for (uint32_t i = 0; i < SIM_NODES_MAX; i++) {
         const struct sim_node *m = &s->nodes[i];
         uint64_t ms =
-            m->node == NULL ? own_ms : sim_now(s, m).wall_ms + m->node->replica.clock.lead_ms;
+            m->node == NULL ? own_ms : sim_now(s, m).wall_ms + m->node->replica.clock.skew_ms;
         *latest_ms = ms > *latest_ms ? ms : *latest_ms;
     }
     const struct vector *vectors[] = {&r->vector, &r->durable, &r->dropped};

@@ -320,7 +320,7 @@ static void check_patience(struct sim *s, const struct sim_node *n)
     struct node_view *v = &s->checker->views[n->index];
     /* Peers refuse it while its stamps lead its clock; that may take longer, but not for ever. */
     bool refused =
-        n->node->replica.clock.lead_ms != 0 &&
+        n->node->replica.clock.skew_ms != 0 &&
         s->now_ms < later(v->started_ms, v->upset_ms) + CLOCK_SETTLED_UNSURE_MS + JOINING_MS_MAX;
     if (refused || is_fed(&n->node->mesh) || may_wait(s, n) || join_awaits_founders(&n->node->mesh))
         v->fed_ms = s->now_ms;

@@ -79,6 +79,6 @@ bool excuses_clock_is_wrong(const struct sim *s, const struct sim_node *n)
     uint64_t right_ms = SIM_START_WALL_MS + s->now_ms, own_ms = sim_now(s, n).wall_ms;
     uint64_t most_ms =
         n->config.max_clock_drift_ms < SKEW_MS ? n->config.max_clock_drift_ms : SKEW_MS;
-    return own_ms > right_ms + most_ms || own_ms + most_ms < right_ms || clock->lead_ms != 0 ||
+    return own_ms > right_ms + most_ms || own_ms + most_ms < right_ms || clock->skew_ms != 0 ||
            stamp_wall_ms(clock->stamps.last) > right_ms + most_ms;
 }

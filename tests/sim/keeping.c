@@ -59,7 +59,7 @@ void keeping_started(struct sim *s, struct sim_node *n)
     kept_flushes_started(s, n);
     n->history.excess_ms = s->now_ms;
     n->history.synced = 0;
-    n->history.earlier_lead_ms = n->history.lead_ms;
+    n->history.earlier_skew_ms = n->history.skew_ms;
     n->history.chain_has_ended |= n->disk.storage->recovery.pass == RECOVERY_SALVAGE;
     pasts_started(s, n);
 }
@@ -228,7 +228,7 @@ static uint64_t reported_oldest_ms(const struct sim_node *n)
         if (first.chain != other.chain || n->history.chain_has_ended)
             return 0;
     }
-    return oldest_ms == 0 ? 0 : oldest_ms + n->history.earlier_lead_ms;
+    return oldest_ms == 0 ? 0 : oldest_ms + n->history.earlier_skew_ms;
 }
 
 /* Returns the oldest time that a rewind must reach: what the node reports, and --history if nothing stood in its way. */

@@ -141,7 +141,7 @@ static void note_state(struct sim *s, struct sim_node *n, struct past p)
         const struct vector_entry *e = &r->outbox.appended.entries[i];
         CHECK(e->origin == REPLICA_NOTE_ORIGIN || vector_advance(merged, e->origin, e->stamp) == 0);
     }
-    p.wall_ms = sim_now(s, n).wall_ms + r->clock.lead_ms;
+    p.wall_ms = sim_now(s, n).wall_ms + r->clock.skew_ms;
     p.expired_ms = checker_latest_ms(s);
     p.sum = pasts_sum(&records, p.expired_ms);
     p.seen = stamp_greater(r->clock.stamps.last, p.written);
@@ -151,8 +151,8 @@ static void note_state(struct sim *s, struct sim_node *n, struct past p)
     p.is_settled = p.is_settled && !r->refilling && vector_covers_vector(&r->vector, merged);
     p.is_ahead = r->clock.due.by != 0;
     p.is_owed = true;
-    if (stamp_wall_ms(p.seen) > sim_now(s, n).wall_ms + n->history.lead_ms)
-        n->history.lead_ms = stamp_wall_ms(p.seen) - sim_now(s, n).wall_ms;
+    if (stamp_wall_ms(p.seen) > sim_now(s, n).wall_ms + n->history.skew_ms)
+        n->history.skew_ms = stamp_wall_ms(p.seen) - sim_now(s, n).wall_ms;
     buffer_append(&n->history.pasts, bytes_of(&p, sizeof p));
     buffer_close(&records);
 }

@@ -214,8 +214,8 @@ struct sim_history {
     struct vector unshifted;
     uint64_t shift_origin; /* of the last shift that `pasts` has */
     struct buffer files; /* of struct kept_file */
-    uint64_t lead_ms,
-        earlier_lead_ms; /* of stamps over the clock: the greatest, and of earlier runs */
+    uint64_t skew_ms,
+        earlier_skew_ms; /* of stamps over the clock: the greatest, and of earlier runs */
     uint64_t looked_ms; /* the last check of the bounds */
     uint32_t links; /* how many files the history had then */
     uint64_t synced; /* position of the journal after the last turn */

@@ -304,7 +304,7 @@ TEST(stamps_of_others_do_not_move_though_they_came_after_the_leap)
     struct replica *r = &p.nodes[0].node->replica;
     uint64_t leapt_ms = p.now.wall_ms - 600000;
     r->clock.due.after = stamp_of_wall(leapt_ms);
-    r->clock.lead_ms = HOUR_MS;
+    r->clock.skew_ms = HOUR_MS;
     struct stamp_shift shift = shift_plan(r, p.now);
     uint64_t right = stamp_of_wall(p.now.wall_ms - 1000);
     assert_true(stamp_shifted(&shift, right) == right);
@@ -320,7 +320,7 @@ TEST(shift_begins_no_run_whose_origin_is_a_term)
     pair_open(&p, 1);
     pair_start_all(&p);
     struct replica *r = &p.nodes[0].node->replica;
-    r->clock.lead_ms = HOUR_MS;
+    r->clock.skew_ms = HOUR_MS;
     for (unsigned i = 0; i < 500000; i++)
         assert_false(oplog_is_term(shift_plan(r, p.now).origin));
     pair_close(&p);
@@ -358,7 +358,7 @@ TEST(writes_after_a_shift_beat_all_that_is_there)
     assert_int_equal(replica_receive(r, &rec), 0);
     stamp_observe(&r->clock.stamps, stamp_of_wall(p.now.wall_ms + HOUR_MS / 2));
     r->clock.due.after = stamp_of_wall(p.now.wall_ms - 600000);
-    r->clock.lead_ms = HOUR_MS;
+    r->clock.skew_ms = HOUR_MS;
     struct stamp_shift shift = shift_plan(r, p.now);
     assert_true(shift_reserve(r, &shift));
     assert_int_equal(shift_apply(r, p.now, &shift), 0);
@@ -377,7 +377,7 @@ TEST(node_moves_nothing_while_most_clocks_say_otherwise)
     p.nodes[0].clock_ahead_ms = p.nodes[1].clock_ahead_ms = -HOUR_MS;
     pair_run(&p, 2 * CLOCK_SETTLED_UNSURE_MS);
     assert_true(p.nodes[1].node->replica.origin == origin);
-    assert_int_equal(p.nodes[1].node->replica.clock.lead_ms, HOUR_MS);
+    assert_int_equal(p.nodes[1].node->replica.clock.skew_ms, HOUR_MS);
     p.nodes[0].clock_ahead_ms = p.nodes[1].clock_ahead_ms = 0;
     pair_run(&p, 10000);
     assert_true(pair_is_meshed(&p));
@@ -444,8 +444,8 @@ TEST(node_shows_again_what_its_wrong_clock_has_hidden_though_no_stamps_move)
     pair_close(&p);
 }
 
-/* The lead of a node after it has met a peer whose stamps lead a minute more. */
-static uint64_t lead_after_meeting(bool is_measured, bool has_shared_stamp, int64_t peer_ahead_ms)
+/* The skew of a node after it has met a peer whose stamps lead a minute more. */
+static uint64_t skew_after_meeting(bool is_measured, bool has_shared_stamp, int64_t peer_ahead_ms)
 {
     struct pair p;
     pair_open(&p, 2);
@@ -454,27 +454,27 @@ static uint64_t lead_after_meeting(bool is_measured, bool has_shared_stamp, int6
     for (uint32_t i = 0; i < 2; i++) {
         struct replica *r = &p.nodes[i].node->replica;
         uint64_t stamp = stamp_of_wall(p.now.wall_ms + HOUR_MS);
-        r->clock.lead_ms = HOUR_MS + i * 60000;
-        r->clock.due.by = is_measured ? stamp_of_wall(r->clock.lead_ms) : 0;
+        r->clock.skew_ms = HOUR_MS + i * 60000;
+        r->clock.due.by = is_measured ? stamp_of_wall(r->clock.skew_ms) : 0;
         assert_int_equal(vector_advance(&r->vector, has_shared_stamp ? 1000 : 1000 + i, stamp), 0);
     }
     pair_run(&p, 2000);
-    uint64_t lead_ms = p.nodes[0].node->replica.clock.lead_ms;
+    uint64_t skew_ms = p.nodes[0].node->replica.clock.skew_ms;
     pair_close(&p);
-    return lead_ms;
+    return skew_ms;
 }
 
-TEST(node_takes_a_greater_lead_only_for_an_estimate_and_from_a_peer_that_was_ahead_with_it)
+TEST(node_takes_a_greater_skew_only_for_an_estimate_and_from_a_peer_that_was_ahead_with_it)
 {
-    assert_int_equal(lead_after_meeting(false, true, 0), HOUR_MS + 60000);
-    assert_int_equal(lead_after_meeting(true, true, 0), HOUR_MS);
-    assert_int_equal(lead_after_meeting(false, false, 0), HOUR_MS);
-    assert_int_equal(lead_after_meeting(false, true, 60000), HOUR_MS);
-    assert_int_equal(lead_after_meeting(false, true, -30000), HOUR_MS);
+    assert_int_equal(skew_after_meeting(false, true, 0), HOUR_MS + 60000);
+    assert_int_equal(skew_after_meeting(true, true, 0), HOUR_MS);
+    assert_int_equal(skew_after_meeting(false, false, 0), HOUR_MS);
+    assert_int_equal(skew_after_meeting(false, true, 60000), HOUR_MS);
+    assert_int_equal(skew_after_meeting(false, true, -30000), HOUR_MS);
 }
 
 /* a and b were ahead together and are right now. c is down. */
-static void lead_without_c(struct pair *p)
+static void skew_without_c(struct pair *p)
 {
     pair_open(p, 3);
     for (uint32_t n = 0; n < 2; n++) {
@@ -487,11 +487,11 @@ static void lead_without_c(struct pair *p)
     pair_run(p, 10000);
 }
 
-/* b is away for longer than the lead. At last, only c can pass the lead on. */
-TEST(new_node_adopts_a_lead_that_most_nodes_have)
+/* b is away for longer than the skew. At last, only c can pass the skew on. */
+TEST(new_node_adopts_a_skew_that_most_nodes_have)
 {
     struct pair p;
-    lead_without_c(&p);
+    skew_without_c(&p);
     pair_stop(&p, 1);
     p.now.wall_ms += 2 * HOUR_MS;
     p.now.mono_ms += 2 * HOUR_MS;
@@ -503,13 +503,13 @@ TEST(new_node_adopts_a_lead_that_most_nodes_have)
     pair_run(&p, 2 * CLOCK_SETTLED_UNSURE_MS);
     for (uint32_t n = 0; n < 3; n++) {
         assert_int_equal(p.nodes[n].node->replica.clock.done.by, 0);
-        assert_int_equal(p.nodes[n].node->replica.clock.lead_ms, HOUR_MS);
+        assert_int_equal(p.nodes[n].node->replica.clock.skew_ms, HOUR_MS);
         assert_string_equal(pair_command(&p, n, "GET text"), "new");
     }
     pair_close(&p);
 }
 
-TEST(new_node_adopts_no_lead_that_one_node_has)
+TEST(new_node_adopts_no_skew_that_one_node_has)
 {
     struct pair p;
     pair_open(&p, 3);
@@ -520,7 +520,7 @@ TEST(new_node_adopts_no_lead_that_one_node_has)
     pair_start(&p, 2);
     pair_run(&p, 2 * CLOCK_SETTLED_UNSURE_MS);
     assert_true(p.nodes[1].node->replica.clock.done.by != 0);
-    assert_int_equal(p.nodes[2].node->replica.clock.lead_ms, 0);
+    assert_int_equal(p.nodes[2].node->replica.clock.skew_ms, 0);
     pair_close(&p);
 }
 
@@ -536,10 +536,10 @@ static void start_c_apart(struct pair *p)
     assert_int_equal(vector_advance(&p->nodes[2].node->replica.vector, rec.origin, rec.stamp), 0);
 }
 
-TEST(estimated_shift_waits_for_an_absent_member_if_a_peer_cannot_adopt_the_lead)
+TEST(estimated_shift_waits_for_an_absent_member_if_a_peer_cannot_adopt_the_skew)
 {
     struct pair p;
-    lead_without_c(&p);
+    skew_without_c(&p);
     struct replica *a = &p.nodes[0].node->replica;
     a->clock.due.by = 0; /* as after a start */
     pair_cut(&p, 0, 1);
@@ -558,7 +558,7 @@ TEST(estimated_shift_waits_for_an_absent_member_if_a_peer_cannot_adopt_the_lead)
 }
 
 /* Stamps that lead the clocks do not say how late it is. */
-TEST(one_wrong_clock_deletes_nothing_where_all_stamps_lead)
+TEST(one_wrong_clock_deletes_nothing_where_all_stamps_are_skewed)
 {
     struct pair p;
     pair_open(&p, 3);
@@ -589,7 +589,7 @@ TEST(shift_keeps_expiries_that_the_corrected_clock_has_made)
                                          "HINCRBY k f 1\nHEXPIRE k 600 FIELDS 1 f"};
     for (size_t i = 0; i < sizeof writes / sizeof writes[0]; i++) {
         struct pair p;
-        lead_without_c(&p);
+        skew_without_c(&p);
         pair_command(&p, 0, writes[i]);
         pair_run(&p, 1000);
         start_c_apart(&p);

@@ -636,7 +636,7 @@ JOIN_TEST(a_peer_that_refuses_the_stamps_is_awaited_until_they_have_moved)
     pair_stop(p, 1);
     pair_command(p, 0, "SET k new");
     pair_start(p, 1);
-    p->nodes[1].node->replica.clock.lead_ms = 3600000;
+    p->nodes[1].node->replica.clock.skew_ms = 3600000;
     uint64_t ms = ready_after_ms(p, 1);
     assert_true(ms >= CLOCK_SETTLED_MS && ms <= CLOCK_SETTLED_UNSURE_MS + TIMEOUT_MS);
     assert_string_equal(pair_command(p, 1, "GET k"), "new");

@@ -295,10 +295,10 @@ TEST(mark_of_a_shift_is_read_back_with_it)
     struct mark m = some_mark();
     m.type = MARK_SHIFT;
     m.shift = shift;
-    m.lead = MARK_LEAD_FOUND;
+    m.skew = MARK_SKEW_FOUND;
     mark_encode(&m, &f.vector, &f.dropped, &f.out);
     assert_int_equal(segment_entry_decode(&e, buffer_bytes(&f.out)), buffer_size(&f.out));
-    assert_int_equal(e.mark.lead, MARK_LEAD_FOUND);
+    assert_int_equal(e.mark.skew, MARK_SKEW_FOUND);
     assert_memory_equal(&e.mark.shift, &shift, offsetof(struct stamp_shift, keeps_expiries));
     assert_true(e.mark.shift.keeps_expiries);
     vector_lower(&f.vector, 0, 0);

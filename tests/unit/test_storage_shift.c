@@ -167,7 +167,7 @@ TEST(storage_remembers_that_stamps_are_ahead_of_time)
         f.t.now.wall_ms += 60000;
         assert_int_equal(stored_start(&f.t), 0);
         assert_true(f.t.node->replica.clock.due.after == f.shift.after);
-        assert_int_equal(f.t.node->replica.clock.lead_ms, AHEAD_MS);
+        assert_int_equal(f.t.node->replica.clock.skew_ms, AHEAD_MS);
         stored_crash(&f.t, MEMORY_KILL);
         stored_close(&f.t);
     }
@@ -236,7 +236,7 @@ TEST(storage_finds_a_lead_that_only_the_tail_of_the_log_has)
     assert_int_equal(stored_start(&t), 0);
     struct replica *r = &t.node->replica;
     assert_true(oplog_has_tail(&r->log));
-    assert_in_range(r->clock.lead_ms, AHEAD_MS - 1000, AHEAD_MS);
+    assert_in_range(r->clock.skew_ms, AHEAD_MS - 1000, AHEAD_MS);
 
     struct stamp_shift shift = shift_plan(r, t.now);
     assert_int_equal(replica_shift_log(r, &shift), 0);
@@ -244,7 +244,7 @@ TEST(storage_finds_a_lead_that_only_the_tail_of_the_log_has)
     stored_crash(&t, MEMORY_KILL);
     assert_int_equal(stored_start(&t), 0);
     assert_false(oplog_has_tail(&t.node->replica.log));
-    assert_int_equal(t.node->replica.clock.lead_ms, 0);
+    assert_int_equal(t.node->replica.clock.skew_ms, 0);
     stored_crash(&t, MEMORY_KILL);
     stored_close(&t);
 }

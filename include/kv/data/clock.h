@@ -3,9 +3,9 @@
  * Stamps order writes, so they must never go back. If the wall clock is set back, stamps continue
  * from where they were: they *lead* the clock, and peers whose stamps do not lead refuse them.
  *
- * If the clock was ahead and is now right, the stamps made meanwhile are wrong by the lead. Once
+ * If the clock was ahead and is now right, the stamps made meanwhile are wrong by the skew. Once
  * enough peers confirm the clock, the node moves these stamps back and continues as a new run.
- * If most nodes have these stamps, a peer without a lead adopts this one instead, if it can. */
+ * If most nodes have these stamps, a peer without a skew adopts this one instead, if it can. */
 #ifndef KV_DATA_CLOCK_H
 #define KV_DATA_CLOCK_H
 
@@ -39,8 +39,8 @@ struct clock {
     int64_t agreed_offset_ms; /* the same at the start, or when a majority last agreed */
     uint64_t steady_mono_ms; /* when the wall clock was last changed, or the node started */
     uint64_t doubt_mono_ms; /* until then, expired records are only hidden */
-    uint64_t lead_ms; /* by how much stamps lead the wall clock; 0 = they do not */
-    uint64_t agreed_lead_ms; /* the lead when a majority last agreed with this clock */
+    uint64_t skew_ms; /* by how much stamps lead the wall clock; 0 = they do not */
+    uint64_t agreed_skew_ms; /* the skew when a majority last agreed with this clock */
     uint64_t leaps; /* how often the clock was set ahead; the mesh reconnects each time */
     bool agreed; /* at the last tick, a peer's clock agreed with this one */
     bool doubted; /* at the last tick, this clock was ahead of one that may be right */
@@ -49,7 +49,7 @@ struct clock {
     bool doubts_expiries;
     uint64_t timed_ms; /* the last time of expiry that a command has computed from this clock */
     bool continues; /* set for one write: see clock_stamp() */
-    uint32_t holders; /* how many peers have got stamps of this lead; a start estimates it */
+    uint32_t holders; /* how many peers have got stamps of this skew; a start estimates it */
     struct stamp_shift due; /* stamps ahead of time; if by = 0, none up to `after` are */
     /* If the clock jumped ahead while peers disagreed with it: the last stamp before, and how far
      * it jumped. 0 = it did not. */
@@ -68,13 +68,13 @@ void clock_restored(struct clock *c, uint64_t greatest, const struct stamp_shift
 /* Notes that peers confirm the clock: only later stamps can be ahead of time. */
 void clock_settle(struct clock *c);
 
-/* Lets the stamps lead from now on, as those of so many peers do. They must have no lead yet. */
-void clock_adopt(struct clock *c, struct moment now, uint64_t lead_ms, uint32_t holders);
+/* Lets the stamps lead from now on, as those of so many peers do. They must have no skew yet. */
+void clock_adopt(struct clock *c, struct moment now, uint64_t skew_ms, uint32_t holders);
 
 /* Smaller changes of the clock are ignored: the stamps soon agree with it again. */
 int64_t clock_tolerance_ms(const struct clock *c);
 
-/* Returns the time for this node's stamps, in Unix ms: the wall clock plus the lead. */
+/* Returns the time for this node's stamps, in Unix ms: the wall clock plus the skew. */
 uint64_t clock_stamp_ms(struct clock *c, struct moment now);
 
 /* Returns the next stamp of this node. If the clock `continues`, the stamp follows right after the last one, unless that

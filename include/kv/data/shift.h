@@ -13,7 +13,7 @@
 
 struct replica;
 
-/* Returns the greatest stamp that a shift would not move. The stamps must have a lead. */
+/* Returns the greatest stamp that a shift would not move. The stamps must have a skew. */
 uint64_t shift_last_kept(const struct replica *r, struct moment now);
 
 /* Decides which stamps must move, and by how much. */

@@ -91,16 +91,16 @@ static inline bool mark_ends(enum mark_type type)
 }
 
 /* What the node knows of a shift that has no origin. */
-enum mark_lead {
-    MARK_LEAD_UNSTATED, /* 0.5.0, or no journal: one of the next two */
-    MARK_LEAD_MEASURED, /* its clock was set back */
-    MARK_LEAD_ALLEGED, /* its stamps do not lead its clock, but that was ahead of a peer's */
-    MARK_LEAD_FOUND /* its stamps led at its start. Only rewinds use this: no shift is due */
+enum mark_skew {
+    MARK_SKEW_UNSTATED, /* 0.5.0, or no journal: one of the next two */
+    MARK_SKEW_MEASURED, /* its clock was set back */
+    MARK_SKEW_ALLEGED, /* its stamps do not lead its clock, but that was ahead of a peer's */
+    MARK_SKEW_FOUND /* its stamps led at its start. Only rewinds use this: no shift is due */
 };
 
 struct mark {
     enum mark_type type;
-    enum mark_lead lead; /* only for MARK_SHIFT */
+    enum mark_skew skew; /* only for MARK_SHIFT */
     bool doubts_expiries; /* as in struct clock */
     uint64_t position;
     uint64_t synced;

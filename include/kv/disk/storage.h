@@ -284,7 +284,7 @@ struct storage {
     uint64_t flushed_number;
     uint32_t flushes; /* store_deleting_flushes() when the current segment began */
     bool marked_due; /* the last mark contains a shift that is due */
-    bool marked_lead; /* the last mark of this run says that the stamps lead the clock */
+    bool marked_skew; /* the last mark of this run says that the stamps lead the clock */
     uint64_t records_end; /* end of the last records; 0 = a mark says that they are synced */
     uint64_t creation_mono_ms; /* no segment is created before this time */
     int creation_error; /* of the last creation; 0 = it succeeded */

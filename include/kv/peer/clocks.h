@@ -22,20 +22,20 @@ void clocks_told(struct mesh *mesh, struct member *m, struct moment now, uint64_
                  uint64_t stamp);
 
 /* Call it before this run judges a peer that it has not met, with the peer's wall clock and vector. If both were ahead
- * together, and this node has only estimated its lead at its start, it raises the lead to that of the peer. */
-void clocks_share_lead(struct mesh *mesh, struct moment now, uint64_t wall_ms,
+ * together, and this node has only estimated its skew at its start, it raises the skew to that of the peer. */
+void clocks_share_skew(struct mesh *mesh, struct moment now, uint64_t wall_ms,
                        const struct vector *theirs);
 
-/* Returns true if this node's stamps lead, and most nodes have got such stamps. The node then offers its lead to its peers. */
-bool clocks_offers_lead(struct mesh *mesh, struct moment now);
+/* Returns true if this node's stamps lead, and most nodes have got such stamps. The node then offers its skew to its peers. */
+bool clocks_offers_skew(struct mesh *mesh, struct moment now);
 
-/* Call it if a peer that this run has not met offers its lead. Returns the lead that this node may adopt, or 0. */
+/* Call it if a peer that this run has not met offers its skew. Returns the skew that this node may adopt, or 0. */
 uint64_t clocks_judge_offer(struct mesh *mesh, struct moment now, uint64_t wall_ms,
                             const struct vector *theirs);
 
 /* Adopts the result of clocks_judge_offer(). Call it only if nothing else speaks against a link to the member. */
-void clocks_adopt_lead(struct mesh *mesh, struct moment now, const struct member *m,
-                       uint64_t lead_ms);
+void clocks_adopt_skew(struct mesh *mesh, struct moment now, const struct member *m,
+                       uint64_t skew_ms);
 
 /* Call it when the clocks end a link: notes how far this node's clock is ahead, if it is. */
 void clocks_refused(struct mesh *mesh, const struct member *m);

@@ -24,16 +24,16 @@ void clock_begin(struct clock *c, struct notices *notices, uint64_t drift_max_ms
 
 void clock_settle(struct clock *c)
 {
-    CHECK(c->lead_ms == 0); /* otherwise, some stamps are surely ahead of time */
+    CHECK(c->skew_ms == 0); /* otherwise, some stamps are surely ahead of time */
     c->due = (struct stamp_shift){.after = c->stamps.last, .keeps_expiries = c->due.keeps_expiries};
     c->leap_ms = 0;
 }
 
-/* The result is that of a start that finds a lead: this clock was not ahead, so no shift is due. */
-void clock_adopt(struct clock *c, struct moment now, uint64_t lead_ms, uint32_t holders)
+/* The result is that of a start that finds a skew: this clock was not ahead, so no shift is due. */
+void clock_adopt(struct clock *c, struct moment now, uint64_t skew_ms, uint32_t holders)
 {
     clock_settle(c);
-    c->lead_ms = lead_ms;
+    c->skew_ms = skew_ms;
     c->holders = holders;
     c->due.keeps_expiries = true;
     c->steady_mono_ms = now.mono_ms; /* other peers need time to adopt it, too */
@@ -70,38 +70,38 @@ int64_t clock_tolerance_ms(const struct clock *c)
     return 2 * (int64_t)(drift_ms > CLOCK_STEP_MS ? drift_ms : CLOCK_STEP_MS);
 }
 
-/* If the wall clock was changed, adjusts lead_ms, so that stamps continue steadily. */
+/* If the wall clock was changed, adjusts skew_ms, so that stamps continue steadily. */
 __attribute__((noinline)) static void follow(struct clock *c, struct moment now)
 {
     int64_t step_ms = offset_of(now) - c->offset_ms;
-    int64_t lead_ms = (int64_t)c->lead_ms - step_ms;
-    bool led = c->lead_ms != 0;
+    int64_t skew_ms = (int64_t)c->skew_ms - step_ms;
+    bool led = c->skew_ms != 0;
     c->offset_ms = offset_of(now);
-    c->lead_ms = lead_ms > clock_tolerance_ms(c) ? (uint64_t)lead_ms : 0;
-    /* If a start found this lead, it is unknown whether this clock was ever ahead. */
+    c->skew_ms = skew_ms > clock_tolerance_ms(c) ? (uint64_t)skew_ms : 0;
+    /* If a start found this skew, it is unknown whether this clock was ever ahead. */
     bool known = !led || c->due.by != 0;
-    if (known && (led || c->lead_ms != 0))
-        c->due.by = stamp_of_wall(c->lead_ms);
+    if (known && (led || c->skew_ms != 0))
+        c->due.by = stamp_of_wall(c->skew_ms);
     if (step_ms > (int64_t)CLOCK_STEP_MS || step_ms < -(int64_t)CLOCK_STEP_MS)
         c->steady_mono_ms = now.mono_ms;
     if (!led || step_ms > (int64_t)CLOCK_STEP_MS)
-        c->holders = 0; /* they were counted for another lead */
-    if (!led && c->lead_ms != 0) {
-        tell_set(c, "back", c->lead_ms);
+        c->holders = 0; /* they were counted for another skew */
+    if (!led && c->skew_ms != 0) {
+        tell_set(c, "back", c->skew_ms);
         c->due.keeps_expiries |= c->doubts_expiries;
         /* If the clock goes back by no more than it had jumped, it was right before that. */
-        if (c->leap_ms != 0 && lead_ms <= (int64_t)c->leap_ms + clock_tolerance_ms(c))
+        if (c->leap_ms != 0 && skew_ms <= (int64_t)c->leap_ms + clock_tolerance_ms(c))
             c->due.after = c->leap_after;
     }
-    if (lead_ms < -clock_tolerance_ms(c))
-        set_ahead(c, now, (uint64_t)-lead_ms);
+    if (skew_ms < -clock_tolerance_ms(c))
+        set_ahead(c, now, (uint64_t)-skew_ms);
 }
 
 uint64_t clock_stamp_ms(struct clock *c, struct moment now)
 {
     if (offset_of(now) != c->offset_ms)
         follow(c, now);
-    return now.wall_ms + c->lead_ms;
+    return now.wall_ms + c->skew_ms;
 }
 
 uint64_t clock_stamp(struct clock *c, struct moment now)
@@ -127,15 +127,15 @@ void clock_restored(struct clock *c, uint64_t greatest, const struct stamp_shift
     if (greatest_ms <= wall_ms + (uint64_t)clock_tolerance_ms(c))
         return;
     c->due.keeps_expiries |= doubts_expiries;
-    /* The lead shrinks while a node is down. The journal may know how large it was. */
-    c->lead_ms = greatest_ms - wall_ms;
-    if (c->lead_ms < stamp_wall_ms(due->by))
-        c->lead_ms = stamp_wall_ms(due->by);
+    /* The skew shrinks while a node is down. The journal may know how large it was. */
+    c->skew_ms = greatest_ms - wall_ms;
+    if (c->skew_ms < stamp_wall_ms(due->by))
+        c->skew_ms = stamp_wall_ms(due->by);
 }
 
 uint64_t clock_expiry_ms(const struct clock *c, struct moment now, bool has_peers)
 {
-    uint64_t ahead_ms = c->lead_ms == 0 && c->doubted ? stamp_wall_ms(c->due.by) : 0;
+    uint64_t ahead_ms = c->skew_ms == 0 && c->doubted ? stamp_wall_ms(c->due.by) : 0;
     if (has_peers && now.mono_ms < c->doubt_mono_ms)
         return 0;
     return now.wall_ms > ahead_ms ? now.wall_ms - ahead_ms : 0;

@@ -253,7 +253,7 @@ __attribute__((always_inline)) static inline int merge_into_store(struct replica
     if (may_grow && !r->log.repeats && store_entries_bytes(r->store) > before)
         eviction_note_growth(r, rec->origin, store_entries_bytes(r->store) - before);
     /* Only the stamps lead. Expiries follow the corrected clock, so a shift must not move them. */
-    if (r->clock.lead_ms != 0 && outcome == STORE_MERGED && sets_expiry(rec))
+    if (r->clock.skew_ms != 0 && outcome == STORE_MERGED && sets_expiry(rec))
         r->clock.due.keeps_expiries = true;
     return outcome;
 }

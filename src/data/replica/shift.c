@@ -19,15 +19,15 @@ uint64_t shift_last_kept(const struct replica *r, struct moment now)
     const struct clock *c = &r->clock;
     uint64_t latest = shift_latest_stamp(r, now);
     uint64_t tolerance_ms = (uint64_t)clock_tolerance_ms(c);
-    CHECK(c->lead_ms > tolerance_ms); /* a smaller lead counts as none */
-    uint64_t jump = stamp_of_wall(c->lead_ms - tolerance_ms);
+    CHECK(c->skew_ms > tolerance_ms); /* a smaller skew counts as none */
+    uint64_t jump = stamp_of_wall(c->skew_ms - tolerance_ms);
     uint64_t start_ms = c->suspect_ms > tolerance_ms ? c->suspect_ms - tolerance_ms : 0;
     uint64_t last = stamp_greater(c->due.after + jump, stamp_of_wall(start_ms));
     return last < latest ? last : latest;
 }
 
 /* Returns true if the shift would move the end of a run to before the clock went wrong. So that run was ahead by less. */
-static bool has_smaller_lead(const struct replica *r, const struct stamp_shift *shift)
+static bool has_smaller_skew(const struct replica *r, const struct stamp_shift *shift)
 {
     uint64_t tolerance = stamp_of_wall((uint64_t)clock_tolerance_ms(&r->clock));
     for (uint32_t i = 0; i < r->vector.count; i++) {
@@ -45,14 +45,14 @@ struct stamp_shift shift_plan(struct replica *r, struct moment now)
     const struct clock *c = &r->clock;
     uint64_t latest = shift_latest_stamp(r, now);
     struct stamp_shift shift = {.after = shift_last_kept(r, now),
-                                .by = stamp_of_wall(c->lead_ms),
+                                .by = stamp_of_wall(c->skew_ms),
                                 .floor = c->due.after,
                                 .origin = oplog_run_origin(random_next(&r->random)),
                                 .keeps_expiries = c->due.keeps_expiries};
     /* If it is unknown when the clock went wrong, all stamps in the future move. */
     if (c->due.after > latest)
         shift.floor = vector_greatest(&r->vector, latest);
-    shift.keeps_expiries |= has_smaller_lead(r, &shift);
+    shift.keeps_expiries |= has_smaller_skew(r, &shift);
     CHECK(shift.by != 0 && shift.floor <= shift.after && shift.after <= STAMP_MAX);
     return shift;
 }
@@ -103,7 +103,7 @@ uint64_t shift_apply(struct replica *r, struct moment now, const struct stamp_sh
     /* Stamps that were right stay where they are, which can be above the moved ones. */
     for (uint32_t p = 0; p < STORE_PARTITIONS; p++)
         stamp_observe(&r->clock.stamps, store_partition_stamp_max(r->store, p));
-    r->clock.lead_ms = r->clock.suspect_ms = 0;
+    r->clock.skew_ms = r->clock.suspect_ms = 0;
     uint64_t start = clock_stamp(&r->clock, now);
     r->clock.due = (struct stamp_shift){.after = start};
     r->clock.done = *shift;

@@ -18,7 +18,7 @@
 #define HELLO_KEEPS_DISK 1u
 #define HELLO_REFILLING  2u
 #define HELLO_IS_NEW     4u
-#define HELLO_NO_OFFER   8u /* it offers no lead: clocks.h. For 0.3.0, a part of HELLO_FORMAT_4 */
+#define HELLO_NO_OFFER   8u /* it offers no skew: clocks.h. For 0.3.0, a part of HELLO_FORMAT_4 */
 #define HELLO_SEARCHES   16u
 #define HELLO_FORMAT_4   (32u | 64u | 128u) /* can store these records: versions.h */
 #define HELLO_FORMAT_5   256u
@@ -44,14 +44,14 @@ struct hello {
     struct bytes published_host;
     struct bytes realm, region; /* empty = none */
     struct bytes known_names; /* strangers.h */
-    uint64_t lead_ms; /* its lead, if it offers one that this node may adopt; otherwise 0 */
+    uint64_t skew_ms; /* its skew, if it offers one that this node may adopt; otherwise 0 */
 };
 
-static bool hello_offers_lead(const struct link *l, struct moment now)
+static bool hello_offers_skew(const struct link *l, struct moment now)
 {
     const struct member *m = l->role == LINK_SENDER ? l->address->member : l->member;
     return (m == NULL || m->format == 0 || m->format >= PROFILE_FORMAT) &&
-           clocks_offers_lead(l->mesh, now);
+           clocks_offers_skew(l->mesh, now);
 }
 
 void link_send_hello(struct link *l, struct moment now)
@@ -73,7 +73,7 @@ void link_send_hello(struct link *l, struct moment now)
                   (uint16_t)((l->replica->config.keeps_disk ? HELLO_KEEPS_DISK : 0) |
                              (l->replica->refilling ? HELLO_REFILLING : 0) |
                              (l->mesh->is_new ? HELLO_IS_NEW : 0) |
-                             (hello_offers_lead(l, now) ? 0 : HELLO_NO_OFFER) |
+                             (hello_offers_skew(l, now) ? 0 : HELLO_NO_OFFER) |
                              (l->searches_told ? HELLO_SEARCHES : 0) | HELLO_FORMAT_4 |
                              HELLO_FORMAT_5 | HELLO_FORMAT_6 | HELLO_FORMAT_7 | HELLO_OF_0_6 |
                              (has_tail ? HELLO_HAS_TAIL : 0) |
@@ -150,7 +150,7 @@ static unsigned handshake_format(const struct hello *h)
 static uint64_t clock_ahead_ms(const struct link *l, const struct hello *h, struct moment now)
 {
     uint64_t stamp_ms = stamp_wall_ms(vector_greatest(&l->vector, UINT64_MAX));
-    uint64_t own_ms = link_own_ms(l->mesh, now) + h->lead_ms;
+    uint64_t own_ms = link_own_ms(l->mesh, now) + h->skew_ms;
     uint64_t clock_ahead = h->wall_ms > now.wall_ms ? h->wall_ms - now.wall_ms : 0;
     uint64_t stamp_ahead = stamp_ms > own_ms ? stamp_ms - own_ms : 0;
     return clock_ahead > stamp_ahead ? clock_ahead : stamp_ahead;
@@ -303,8 +303,8 @@ static bool handshake_admit(struct link *l, struct moment now, const struct hell
     handshake_note_flags(m, h);
     membership_activate(&mesh->members, m);
     set_address(l, m, h);
-    if (h->lead_ms != 0)
-        clocks_adopt_lead(mesh, now, m, h->lead_ms);
+    if (h->skew_ms != 0)
+        clocks_adopt_skew(mesh, now, m, h->skew_ms);
     m->contact_mono_ms = now.mono_ms;
     clocks_told(mesh, m, now, h->wall_ms, vector_greatest(&l->vector, UINT64_MAX));
     l->member = m;
@@ -331,15 +331,15 @@ static void handshake_identify(struct link *l, struct bytes name)
         l->address->member = members_find(&l->mesh->members, name);
 }
 
-/* Only at the first meeting: if a peer's lead grows after it, the peer's clock was wrong again. */
-static void handshake_compare_leads(struct link *l, struct moment now, struct hello *h)
+/* Only at the first meeting: if a peer's skew grows after it, the peer's clock was wrong again. */
+static void handshake_compare_skews(struct link *l, struct moment now, struct hello *h)
 {
     const struct member *known = members_find(&l->mesh->members, h->name);
     if (known != NULL && known->contact_mono_ms != 0)
         return;
-    clocks_share_lead(l->mesh, now, h->wall_ms, &l->vector);
+    clocks_share_skew(l->mesh, now, h->wall_ms, &l->vector);
     if ((h->flags & (HELLO_OF_0_6 | HELLO_NO_OFFER)) == HELLO_OF_0_6)
-        h->lead_ms = clocks_judge_offer(l->mesh, now, h->wall_ms, &l->vector);
+        h->skew_ms = clocks_judge_offer(l->mesh, now, h->wall_ms, &l->vector);
 }
 
 void link_on_hello(struct link *l, struct moment now, struct frame_reader *payload)
@@ -350,7 +350,7 @@ void link_on_hello(struct link *l, struct moment now, struct frame_reader *paylo
         link_fail(l, "it sent a malformed handshake");
         return;
     }
-    handshake_compare_leads(l, now, &h);
+    handshake_compare_skews(l, now, &h);
     enum refusal code = handshake_judge(l, &h, now, reason);
     if (l->state == LINK_CLOSED)
         return; /* this node's clock has jumped ahead: all links end */
@@ -467,7 +467,7 @@ static void hear_contacts(struct mesh *mesh, struct moment now, struct frame_rea
         /* Only a new node adopts missed members. Otherwise a peer would undo each FORGET. */
         if (ago_ms == MISSED_AGO_MS && m == NULL && mesh->is_new)
             membership_adopt_missed(mesh, name,
-                                    stamp_of_wall(now.wall_ms + mesh->replica->clock.lead_ms));
+                                    stamp_of_wall(now.wall_ms + mesh->replica->clock.skew_ms));
         if (m != NULL && !payload->failed && ago_ms < now.mono_ms - mesh->replica->started.mono_ms)
             m->peer_contact_mono_ms = stamp_greater(m->peer_contact_mono_ms, now.mono_ms - ago_ms);
     }

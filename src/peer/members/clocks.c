@@ -15,7 +15,7 @@
 void clocks_told(struct mesh *mesh, struct member *m, struct moment now, uint64_t wall_ms,
                  uint64_t stamp)
 {
-    m->stamps_lead = stamp_wall_ms(stamp) > wall_ms + mesh->replica->config.max_clock_drift_ms;
+    m->has_skew = stamp_wall_ms(stamp) > wall_ms + mesh->replica->config.max_clock_drift_ms;
     m->clock_ms = wall_ms;
     m->clock_difference_ms = (int64_t)(wall_ms - now.wall_ms);
     m->clock_told_mono_ms = now.mono_ms;
@@ -41,17 +41,17 @@ static bool agrees_with(const struct replica *r, struct moment now, uint64_t wal
     return wall_ms <= now.wall_ms + limit_ms && now.wall_ms <= wall_ms + limit_ms;
 }
 
-/* A lead that a start has found is too small by the downtime, so the greatest one is the most exact. */
-void clocks_share_lead(struct mesh *mesh, struct moment now, uint64_t wall_ms,
+/* A skew that a start has found is too small by the downtime, so the greatest one is the most exact. */
+void clocks_share_skew(struct mesh *mesh, struct moment now, uint64_t wall_ms,
                        const struct vector *theirs)
 {
     struct replica *r = mesh->replica;
     uint64_t own_ms = clock_stamp_ms(&r->clock, now);
     uint64_t their_ms = stamp_wall_ms(vector_greatest(theirs, STAMP_MAX));
-    bool is_estimated = !r->loading && r->clock.lead_ms != 0 && r->clock.due.by == 0;
+    bool is_estimated = !r->loading && r->clock.skew_ms != 0 && r->clock.due.by == 0;
     if (is_estimated && agrees_with(r, now, wall_ms) && their_ms > own_ms &&
         were_ahead_together(r, now, theirs))
-        r->clock.lead_ms = their_ms - now.wall_ms;
+        r->clock.skew_ms = their_ms - now.wall_ms;
 }
 
 /* A member keeps the stamps that it has got, so the count never falls. */
@@ -66,10 +66,10 @@ static void note_holders(struct mesh *mesh, struct moment now)
         r->clock.holders = holders;
 }
 
-bool clocks_offers_lead(struct mesh *mesh, struct moment now)
+bool clocks_offers_skew(struct mesh *mesh, struct moment now)
 {
     const struct clock *c = &mesh->replica->clock;
-    if (c->lead_ms == 0)
+    if (c->skew_ms == 0)
         return false;
     note_holders(mesh, now);
     return c->holders > 0 && membership_is_active_majority(&mesh->members, c->holders + 1);
@@ -99,21 +99,21 @@ uint64_t clocks_judge_offer(struct mesh *mesh, struct moment now, uint64_t wall_
     struct replica *r = mesh->replica;
     uint64_t their_ms = stamp_wall_ms(vector_greatest(theirs, STAMP_MAX));
     clock_stamp_ms(&r->clock, now); /* notices a jump since the last tick */
-    if (r->loading || r->clock.lead_ms != 0 || !agrees_with(r, now, wall_ms) ||
+    if (r->loading || r->clock.skew_ms != 0 || !agrees_with(r, now, wall_ms) ||
         their_ms <= wall_ms + (uint64_t)clock_tolerance_ms(&r->clock))
         return 0;
     return has_written_apart(r, theirs) ? 0 : their_ms - wall_ms;
 }
 
-void clocks_adopt_lead(struct mesh *mesh, struct moment now, const struct member *m,
-                       uint64_t lead_ms)
+void clocks_adopt_skew(struct mesh *mesh, struct moment now, const struct member *m,
+                       uint64_t skew_ms)
 {
     struct replica *r = mesh->replica;
-    clock_adopt(&r->clock, now, lead_ms, members_expected(&mesh->members));
+    clock_adopt(&r->clock, now, skew_ms, members_expected(&mesh->members));
     notice_add(&r->notices, NOTICE_INFO,
                "the stamps of %s and most nodes are %" PRIu64
                " s ahead of the clocks, which were once wrong; this node's stamps follow them",
-               m->name, (lead_ms + 500) / 1000);
+               m->name, (skew_ms + 500) / 1000);
 }
 
 struct opinions {
@@ -140,9 +140,9 @@ static struct opinions clocks_ask(const struct mesh *mesh, struct moment now)
             continue;
         if (ahead_ms <= limit_ms && ahead_ms >= -limit_ms) {
             o.agree++;
-            o.witnessed = o.witnessed || !m->stamps_lead;
+            o.witnessed = o.witnessed || !m->has_skew;
         }
-        o.doubted = o.doubted || (ahead_ms > limit_ms && !m->stamps_lead);
+        o.doubted = o.doubted || (ahead_ms > limit_ms && !m->has_skew);
     }
     return o;
 }
@@ -196,7 +196,7 @@ void clocks_refused(struct mesh *mesh, const struct member *m)
 {
     struct clock *c = &mesh->replica->clock;
     bool ahead = -m->clock_difference_ms > (int64_t)mesh->replica->config.max_clock_drift_ms;
-    if (c->lead_ms != 0 || !ahead || m->stamps_lead)
+    if (c->skew_ms != 0 || !ahead || m->has_skew)
         return;
     uint64_t by = stamp_of_wall((uint64_t)-m->clock_difference_ms);
     if (c->due.by != 0 && by > c->due.by + stamp_of_wall((uint64_t)clock_tolerance_ms(c)))
@@ -217,7 +217,7 @@ static uint64_t clocks_latest_stamp(const struct mesh *mesh, struct moment now)
 static bool is_confirmed(const struct mesh *mesh, struct moment now, const struct opinions *o)
 {
     const struct clock *c = &mesh->replica->clock;
-    CHECK(c->lead_ms != 0); /* otherwise, no stamp has to move */
+    CHECK(c->skew_ms != 0); /* otherwise, no stamp has to move */
     bool was_ahead = c->due.by != 0;
     bool sure = was_ahead && (o->witnessed || c->due.after <= clocks_latest_stamp(mesh, now));
     uint64_t wait_ms = sure ? CLOCK_SETTLED_MS : CLOCK_SETTLED_UNSURE_MS;
@@ -228,7 +228,7 @@ static bool is_confirmed(const struct mesh *mesh, struct moment now, const struc
 bool clocks_confirm_correction(const struct mesh *mesh, struct moment now)
 {
     struct opinions o = clocks_ask(mesh, now);
-    return mesh->replica->clock.lead_ms != 0 && is_confirmed(mesh, now, &o);
+    return mesh->replica->clock.skew_ms != 0 && is_confirmed(mesh, now, &o);
 }
 
 /* Returns true if the clocks ended a link recently and it was not replaced. */
@@ -238,9 +238,9 @@ static bool refused_of_late(uint64_t refused_mono_ms, const struct link *sender,
            (sender == NULL || sender->state != LINK_LIVE);
 }
 
-/* Returns true if the member refuses this node, and neither clock explains it, so that the lead must be the reason. A member
+/* Returns true if the member refuses this node, and neither clock explains it, so that the skew must be the reason. A member
  * tells its clock before it refuses a link. */
-static bool refuses_lead(const struct mesh *mesh, const struct member *m, struct moment now)
+static bool refuses_skew(const struct mesh *mesh, const struct member *m, struct moment now)
 {
     int64_t limit_ms = (int64_t)mesh->replica->config.max_clock_drift_ms;
     bool differs = m->clock_difference_ms > limit_ms || m->clock_difference_ms < -limit_ms;
@@ -261,7 +261,7 @@ static bool compare(struct mesh *mesh, struct moment now)
         if (!member_is_active(m) || !refused_of_late(m->clock_refused_mono_ms, m->sender, now))
             continue;
         disagree++;
-        explained += !refuses_lead(mesh, m, now);
+        explained += !refuses_skew(mesh, m, now);
     }
     for (uint32_t i = 0; i < mesh->members.address_count; i++) {
         const struct address *a = mesh->members.addresses[i];
@@ -280,7 +280,7 @@ static bool compare(struct mesh *mesh, struct moment now)
     return disagree > explained;
 }
 
-/* Returns true if the shift must wait. An absent member would later move its copies by its own estimate of the lead, which is
+/* Returns true if the shift must wait. An absent member would later move its copies by its own estimate of the skew, which is
  * too small by its downtime. They would then beat the writes since this node's shift. */
 static bool awaits_holder(struct mesh *mesh, struct moment now)
 {
@@ -308,15 +308,15 @@ bool clocks_check(struct mesh *mesh, struct moment now)
     c->agreed = o.agree > 0;
     c->doubted = o.doubted;
     if (is_majority(mesh, &o)) {
-        c->agreed_lead_ms = c->lead_ms;
+        c->agreed_skew_ms = c->skew_ms;
         c->agreed_offset_ms = c->offset_ms;
         c->is_confirmed = true;
         c->doubts_expiries = c->doubts_expiries && !o.witnessed;
     }
-    bool is_shared = clocks_offers_lead(mesh, now);
-    if (c->lead_ms != 0)
+    bool is_shared = clocks_offers_skew(mesh, now);
+    if (c->skew_ms != 0)
         return refused && is_confirmed(mesh, now, &o) && !(is_shared && awaits_holder(mesh, now));
-    /* Without peers, a due shift is left from a lead that has ended while the node was down. */
+    /* Without peers, a due shift is left from a skew that has ended while the node was down. */
     if (mesh->replica->has_peers ? !o.doubted && o.agree > 0 && is_majority(mesh, &o)
                                  : c->due.by != 0)
         clock_settle(c);

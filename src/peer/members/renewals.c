@@ -12,7 +12,7 @@
 static uint64_t last_contact(const struct replica *r, struct moment now, uint64_t contact_mono_ms)
 {
     uint64_t ago_ms = now.mono_ms - (contact_mono_ms != 0 ? contact_mono_ms : r->started.mono_ms);
-    uint64_t stamp_ms = now.wall_ms + r->clock.lead_ms;
+    uint64_t stamp_ms = now.wall_ms + r->clock.skew_ms;
     return stamp_of_wall(stamp_ms > ago_ms ? stamp_ms - ago_ms : 0);
 }
 
@@ -43,11 +43,11 @@ void renewals_report_contacts(struct mesh *mesh, struct moment now)
 }
 
 /* Returns a stamp after which no member renews the key. A member accepts an EXPIRE by its clock, but its stamps follow the
- * fastest clock, or lead all clocks. If only this node's clock jumps ahead, its own lead shrinks, and that of the members stays. */
+ * fastest clock, or lead all clocks. If only this node's clock jumps ahead, its own skew shrinks, and that of the members stays. */
 static uint64_t last_renewal(const struct replica *r, const struct record *expired)
 {
-    uint64_t lead_ms = stamp_greater(r->clock.lead_ms, r->clock.agreed_lead_ms);
-    return stamp_of_wall(expired->expires_ms + lead_ms + r->config.max_clock_drift_ms);
+    uint64_t skew_ms = stamp_greater(r->clock.skew_ms, r->clock.agreed_skew_ms);
+    return stamp_of_wall(expired->expires_ms + skew_ms + r->config.max_clock_drift_ms);
 }
 
 /* Returns the least `since` of the records that have expired. */

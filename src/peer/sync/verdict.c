@@ -15,7 +15,7 @@
 
 static uint64_t stamp_before(const struct mesh *mesh, struct moment now, uint64_t age_ms)
 {
-    uint64_t stamp_ms = now.wall_ms + mesh->replica->clock.lead_ms;
+    uint64_t stamp_ms = now.wall_ms + mesh->replica->clock.skew_ms;
     return stamp_ms > age_ms ? (stamp_ms - age_ms) << STAMP_COUNTER_BITS : 0;
 }
 

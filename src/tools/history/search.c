@@ -231,7 +231,7 @@ static bool shows_present(const struct shard_search *shard, const struct chain *
     return c->is_running || (c->directory[0] != 0 && directories == 1);
 }
 
-/* 0.5.0 does not mark every lead. The time of a flush comes from a listing, and is only its name. */
+/* 0.5.0 does not mark every skew. The time of a flush comes from a listing, and is only its name. */
 static bool guesses_time(const struct search *s, const struct shard_search *shard,
                          const struct rewind *r)
 {
@@ -249,7 +249,7 @@ static void search_add_offer(const struct search *s, struct shard_search *shard,
     if (!o.cut.found || sources.size == 0)
         return;
     /* The choice compares stamps, which can lead the clock. */
-    uint64_t lead_ms = stamp_wall_ms(o.cut.stamp) - o.cut.stamp_ms;
+    uint64_t skew_ms = stamp_wall_ms(o.cut.stamp) - o.cut.stamp_ms;
     o.is_guess = guesses_time(s, shard, &c->rewind);
     shard->offers[shard->candidate_count] = o;
     shard->candidates[shard->candidate_count++] = (struct candidate){
@@ -257,7 +257,7 @@ static void search_add_offer(const struct search *s, struct shard_search *shard,
         .source_count = sources.size / sizeof(struct rewind_source),
         .heard = &c->rewind.heard,
         .written = o.cut.written,
-        .moment_ms = lead_ms + (is_latest || o.is_short ? o.cut.stamp_ms : moment_ms),
+        .moment_ms = skew_ms + (is_latest || o.is_short ? o.cut.stamp_ms : moment_ms),
         .ended_ms = c->is_running ? UINT64_MAX : c->rewind.ended_ms,
         .is_exact = o.cut.exact,
         .is_witness = is_latest ? shows_present(shard, c) : !o.is_short,
