@@ -16,7 +16,7 @@ add_library(sim STATIC bank.c bank_audit.c evictions.c excuses.c lives.c trims.c
                        operator_chance.c operator_steps.c operator_stories.c round_trip_stories.c
                        messages.c mixed.c names.c network.c omissions.c parts.c parts_applications.c parts_excuses.c
                        parts_commands.c parts_order.c parts_writes.c run.c shrink.c stories.c users.c watch_stories.c
-                       workload.c world.c)
+                       time_faults.c workload.c world.c)
 # Of the server, it takes only the heap.
 target_link_libraries(sim PUBLIC kv_server memory_disk)
 target_link_options(sim INTERFACE -Wl,--wrap=renewals_report_contacts,--wrap=membership_check

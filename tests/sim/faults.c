@@ -5,6 +5,7 @@
 #include "leader.h"
 #include "parts.h"
 #include "stories.h"
+#include "time_faults.h"
 #include "trims.h"
 
 #include "kv/base/hash.h"
@@ -319,6 +320,7 @@ static void upset_network(struct sim *s, enum fault f, uint32_t a, uint32_t b)
 
 void faults_pause(struct sim *s, struct sim_node *n, uint32_t ms)
 {
+    time_faults_wake(s, n);
     n->paused_until_ms = s->now_ms + ms;
     for (uint32_t i = 0; i < SIM_CLIENTS_MAX; i++)
         n->clients[i].due_ms += ms;
@@ -344,7 +346,10 @@ static void upset_node(struct sim *s, enum fault f, struct sim_node *n, uint32_t
         faults_crash(s, n);
         break;
     case FAULT_CLOCK:
-        upset_clock(s, n);
+        if (plan_uses(&s->plan, FEATURE_TIME))
+            time_faults_strike(s);
+        else
+            upset_clock(s, n);
         break;
     case FAULT_FORGET:
         faults_forget(s, n, &s->nodes[other]);
@@ -415,6 +420,7 @@ void faults_end(struct sim *s)
     for (uint32_t i = 0; i < s->size; i++) {
         struct sim_node *n = &s->nodes[i];
         n->paused_until_ms = n->failing_until_ms = 0;
+        time_faults_wake(s, n);
         disk_end_faults(n);
         if (n->node == NULL)
             sim_start_node(s, n);

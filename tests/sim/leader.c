@@ -3,6 +3,7 @@
 
 #include "checker.h"
 #include "parts.h"
+#include "time_faults.h"
 
 #include "kv/base/check.h"
 #include "kv/base/hash.h"
@@ -110,7 +111,7 @@ void leader_set_up(struct sim *s)
     operator_configure(s);
 }
 
-/* A node that moves its stamps back also moves times of expiry, which the model does not. */
+/* Wrong clocks meet expiries only with --with time, so that older seeds keep their stories. */
 static uint32_t draw_kinds(struct sim *s)
 {
     uint32_t kinds = leader_draw(s, 3) == 0 ? ~0u : leader_draw(s, 1u << REQUEST_KINDS);
@@ -118,8 +119,9 @@ static uint32_t draw_kinds(struct sim *s)
     kinds |= plan_has(&s->plan, FAULT_BIG_VALUES) ? KIND_BIT(LARGE) : 0;
     if (s->plan.parts == PARTS_LEADER_FIELDS)
         kinds |= KIND_BIT(FIELD) | KIND_BIT(DEADLINE) | KIND_BIT(FUNCTION);
-    return plan_has(&s->plan, FAULT_CLOCK) ? kinds & ~(KIND_BIT(EXPIRY) | KIND_BIT(DEADLINE))
-                                           : kinds;
+    return plan_has(&s->plan, FAULT_CLOCK) && !plan_uses(&s->plan, FEATURE_TIME)
+               ? kinds & ~(KIND_BIT(EXPIRY) | KIND_BIT(DEADLINE))
+               : kinds;
 }
 
 static void draw_members(struct sim *s)
@@ -194,7 +196,9 @@ static void strike(struct sim *s)
     struct sim_node *n = &s->nodes[leader_draw(s, s->size)];
     uint32_t way = leader_draw(s, 40);
     bool may_crash = limits_allow_crash(s);
-    if (s->plan.parts == PARTS_OPERATOR && way < 16)
+    if (plan_uses(&s->plan, FEATURE_TIME) && way % (leader_story_of(&s->plan) != NULL ? 2 : 8) == 1)
+        time_faults_tell(s);
+    else if (s->plan.parts == PARTS_OPERATOR && way < 16)
         operator_act(s);
     else if (way < 6 || leader_story_of(&s->plan) != NULL)
         leader_tell_story(s);

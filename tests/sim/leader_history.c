@@ -16,6 +16,7 @@
 
 #include "checker.h"
 #include "mixed.h"
+#include "time_faults.h"
 
 #include "kv/base/check.h"
 #include "kv/client/blocking.h"
@@ -223,7 +224,7 @@ uint32_t history_last(const struct sim_node *n)
  * A hash with only due fields is not removed: they return if the clock goes back. */
 uint32_t history_gone(struct sim *s, const struct sim_node *n, const struct model *m)
 {
-    uint64_t now_ms = sim_now(s, n).wall_ms, latest_ms = checker_latest_ms(s);
+    uint64_t now_ms = sim_now(s, n).wall_ms, latest_ms = time_faults_agreed_ms(s);
     uint32_t gone = 0;
     struct record rec;
     for (uint32_t key = 0; key < MODEL_KEYS; key++) {

@@ -4,6 +4,7 @@
 #include "shrink.h"
 #include "sim.h"
 #include "stories.h"
+#include "time_faults.h"
 
 #include "kv/base/hash.h"
 
@@ -54,6 +55,7 @@ static int usage(void)
           "      compaction      keep their keys in the server's heap, and compact it\n"
           "      compression     compress their links\n"
           "      history         keep a history on a disk, which the checker rewinds\n"
+          "      time            sleep, boot with a wrong clock, and get all clocks stepped\n"
           "  --without NAME,…  frames to leave out, so that an older seed keeps its story\n"
           "      contact-reports the contacts in MEMBERS\n"
           "      missed-members  the missed names, in MEMBERS and on the disk\n"
@@ -91,6 +93,8 @@ static struct sim_plan plan_of(const struct options *o, uint64_t seed)
     if (o->faults_given)
         plan.faults = o->given.faults;
     plan.features = o->given.features;
+    if (plan_uses(&plan, FEATURE_TIME))
+        time_faults_plan(&plan);
     plan.omissions = o->given.omissions;
     return plan;
 }
@@ -152,7 +156,7 @@ static double seconds_now(void)
 static bool print_uses(const struct sim_plan *given, const struct tally *t)
 {
     static const char *const what[FEATURE_COUNT] = {"blocks were moved", "frames were compressed",
-                                                    "rewinds were checked"};
+                                                    "rewinds were checked", "clocks were set"};
     bool all_used = true;
     for (uint32_t f = 0; f < FEATURE_COUNT; f++) {
         if (!plan_uses(given, f))

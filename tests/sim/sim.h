@@ -72,8 +72,14 @@ enum fault {
     FAULT_DISKS = FAULT_POWER /* the first of them */
 };
 
-/* What the server does around the core, as bits. A run has these only with --with, in any mode. */
-enum feature { FEATURE_COMPACTION, FEATURE_COMPRESSION, FEATURE_HISTORY, FEATURE_COUNT };
+/* What the server and its machine do around the core, as bits. A run has these only with --with, in any mode. */
+enum feature {
+    FEATURE_COMPACTION,
+    FEATURE_COMPRESSION,
+    FEATURE_HISTORY,
+    FEATURE_TIME,
+    FEATURE_COUNT
+};
 
 /* What a run is made of; all of it is drawn from the seed unless it is given. */
 struct sim_plan {
@@ -246,6 +252,8 @@ struct sim_node {
     uint64_t restart_ms; /* down until then; 0 = until somebody starts it */
     uint64_t failing_until_ms; /* allocations fail now and then */
     struct sim_clock clock;
+    uint64_t wakes_ms; /* its monotonic clock stands still until then … */
+    uint64_t suspended_ms; /* … and has then missed this much in all */
     uint64_t latest_wall_ms; /* that its clock has shown while it was not wrong: lives.c */
     struct sim_disk disk;
     struct sim_heap *heap; /* owned; NULL = the store uses the node's allocator: heaps.c */
@@ -307,6 +315,7 @@ struct sim {
     uint32_t bytes_per_s[SIM_NODES_MAX][SIM_NODES_MAX]; /* 0 = no bound */
     bool clogged[SIM_NODES_MAX][SIM_NODES_MAX]; /* connections stall, and go on later */
     uint32_t drift_ms; /* --max-clock-drift where clocks agree */
+    uint64_t agreed_ms; /* the latest time that two clocks have shown at once: time_faults.c */
     bool healing; /* the faults are over */
     bool settled; /* … for so long that scrubs have run, and tombstones are dropped */
     struct story story_told;
@@ -321,7 +330,7 @@ struct sim {
     struct buffer hashes; /* fields.c */
     struct buffer libraries; /* libraries.c */
     struct excuse_counts excuses;
-    uint64_t uses[FEATURE_COUNT]; /* blocks that were moved, compressed frames, and rewinds */
+    uint64_t uses[FEATURE_COUNT]; /* moved blocks, compressed frames, rewinds, and set clocks */
     uint64_t trace; /* hash of all that happened */
     FILE *story; /* NULL = silent */
     char failure[512]; /* "" = none */

@@ -8,6 +8,7 @@
 #include "leader.h"
 #include "lives.h"
 #include "parts.h"
+#include "time_faults.h"
 
 #include "kv/base/check.h"
 #include "kv/base/hash.h"
@@ -84,7 +85,8 @@ struct moment sim_now(const struct sim *s, const struct sim_node *n)
         s->plan.parts == PARTS_NONE || (s->plan.parts == PARTS_SETS && s->plan.seed % 4 == 2);
     uint64_t fraction_us = coarse ? 0 : hash_mix(s->now_ms, n->index) % 1000;
     return (struct moment){.wall_ms = (uint64_t)wall,
-                           .mono_ms = START_MONO_MS + s->now_ms,
+                           .mono_ms = START_MONO_MS + stamp_greater(s->now_ms, n->wakes_ms) -
+                                      n->suspended_ms,
                            .fraction_us = (uint32_t)fraction_us};
 }
 
@@ -100,6 +102,7 @@ static void free_node(struct sim_node *n)
 bool sim_start_node(struct sim *s, struct sim_node *n)
 {
     n->runs++;
+    time_faults_wake(s, n);
     n->config.origin = oplog_run_origin(hash_mix(s->plan.seed, n->index * 1000 + n->runs) | 1);
     n->config.random_seed = hash_mix(n->config.origin, 1);
     n->config.link_compression = network_compression(s, n);
@@ -308,6 +311,7 @@ static void tick_node(struct sim *s, struct sim_node *n)
     struct moment now = sim_now(s, n);
     s->allocator.fail_one_in = failure_odds(s, n);
     uint64_t agreed = n->node->replica.clock.due.after, last_tick_ms = n->node->tick_mono_ms;
+    time_faults_look(s);
     uint64_t due = node_tick(n->node, now);
     if (n->node->replica.origin != n->config.origin) {
         parts_shifted(s, n);
