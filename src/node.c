@@ -281,7 +281,7 @@ void node_end_turn(struct node *n, struct moment now)
 static void move_stamps(struct node *n, struct moment now)
 {
     struct replica *r = &n->replica;
-    uint64_t skew_ms = r->clock.skew_ms;
+    uint64_t skew_ms = clock_skew_ms(&r->clock);
     CHECK(skew_ms != 0 && !r->loading);
     /* A running snapshot or backup already has some records with their old stamps. */
     if (!list_is_empty(&r->walks) || (n->storage != NULL && !storage_may_shift(n->storage)))
@@ -293,8 +293,7 @@ static void move_stamps(struct node *n, struct moment now)
     struct stamp_shift shift = shift_plan(r, now);
     if (!shift_reserve(r, &shift))
         return;
-    if (replica_shift_log(r, &shift) != 0 ||
-        (n->storage != NULL && storage_shift(n->storage, now, &shift) != 0)) {
+    if (n->storage != NULL && storage_shift(n->storage, now, &shift) != 0) {
         store_cancel_shift(r->store);
         return;
     }
@@ -314,7 +313,7 @@ static void move_stamps(struct node *n, struct moment now)
                (skew_ms + 500) / 1000, moved);
 }
 
-/* If the stamps of all nodes lead alike, none move. The node must still show what its wrong clock has hidden. */
+/* Even if no stamps move, the node must show what its wrong clock has hidden. */
 static void take_back_sweep(struct node *n, struct moment now)
 {
     struct replica *r = &n->replica;
@@ -385,6 +384,7 @@ static void tick(struct node *n, struct moment now)
         move_stamps(n, now);
     else
         take_back_sweep(n, now);
+    store_set_use_offset(n->replica.store, clock_skew_ms(&n->replica.clock));
     membership_check(&n->mesh, now, mesh_linked_count(&n->mesh));
     renewals_report_contacts(&n->mesh, now);
     if (n->mesh.settings_noted != n->mesh.settings.generation)

@@ -398,6 +398,15 @@ sim_with_history() {
     done
 }
 
+# Machines that sleep, boot with a wrong clock, or get all clocks stepped.
+sim_with_time() {
+    local mode
+    for mode in leader leader-fields strings lives; do
+        check "sim $mode with time" "$out/gcc/tests/sim/simple-kv-sim" --with time --mode "$mode" \
+            --seed "$KV_FIRST_SEED" --seeds 20
+    done
+}
+
 # Sanitized ones are slower, and find what only they can.
 run_sim() {
     local first=$KV_FIRST_SEED mode
@@ -428,6 +437,7 @@ run_sim() {
         --seed $((first / 50 * 50 + 1000019)) --seeds 12 # nine short stories, and three runs by chance
     sim_with_features
     sim_with_history
+    sim_with_time
     check "sim compilers" sim_compilers
 }
 

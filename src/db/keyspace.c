@@ -32,7 +32,7 @@ uint64_t db_key_count(const struct command_call *call)
     struct store_cursor cursor;
     uint64_t count = 0;
     if (!keyspace_has_copies(call) &&
-        !store_awaits_first_sweep(call->replica->store, call->replica->started.wall_ms,
+        !store_awaits_first_sweep(call->replica->store, clock_started_ms(&call->replica->clock),
                                   call->now.wall_ms))
         return store_database(call->replica->store, call->database).live;
     for (uint32_t p = 0, work = 0; p < STORE_PARTITIONS; p++, work = 0) {

@@ -45,7 +45,7 @@ bool format3_heal_dropped(struct storage *s)
     struct recovery *r = &s->recovery;
     const struct clock *c = &s->replica->clock;
     uint64_t latest = stamp_of_wall(c->started.wall_ms);
-    latest = (c->stamps.last > latest ? c->stamps.last : latest) + stamp_of_wall(c->drift_max_ms);
+    latest = (c->stamps.last > latest ? c->stamps.last : latest) + stamp_span(c->drift_max_ms);
     vector_lower_to(&r->dropped, latest, &r->vector);
     return vector_lower_to(&r->dropped_all, latest, &r->vector);
 }

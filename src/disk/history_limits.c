@@ -252,8 +252,8 @@ void history_take_doomed(struct history_state *h, char path[DISK_NAME_BYTES])
 uint64_t history_stamp_ms(const struct storage *s, struct moment now)
 {
     const struct replica *r = s->replica;
-    uint64_t ms = now.wall_ms + r->clock.skew_ms, last_ms = stamp_wall_ms(r->clock.stamps.last);
-    return ms > last_ms ? ms : last_ms;
+    return stamp_wall_ms(
+        stamp_greater(clock_stamp_at(&r->clock, now.wall_ms), r->clock.stamps.last));
 }
 
 /* After a clock that was ahead, nothing may stay in the future. */

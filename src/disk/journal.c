@@ -134,7 +134,7 @@ int storage_rotate(struct storage *s)
     int error = old.file == NULL ? 0 : write_end(s, MARK_END);
     if (error == 0)
         error = write_header(s, number, storage_end_of(&s->current),
-                             stamp_wall_ms(s->replica->clock.stamps.last));
+                             clock_latest_ms(&s->replica->clock));
     if (error != 0) {
         s->current = old; /* later writes overwrite the end mark */
         buffer_truncate(&s->files, buffer_size(&s->files) - sizeof(struct storage_file));
@@ -196,7 +196,7 @@ static void put_skew(struct mark *m, const struct clock *c)
     m->skew = MARK_SKEW_ALLEGED;
     if (c->skew_ms == 0)
         return;
-    m->shift.by = stamp_of_wall(c->skew_ms);
+    m->shift.by = stamp_span(c->skew_ms);
     m->skew = c->due.by != 0 ? MARK_SKEW_MEASURED : MARK_SKEW_FOUND;
 }
 

@@ -271,7 +271,7 @@ static uint64_t greatest_restored_stamp(const struct storage *s)
 static uint32_t count_holders(struct storage *s)
 {
     const struct replica *replica = s->replica;
-    if (replica->clock.skew_ms == 0)
+    if (!clock_has_skew(&replica->clock))
         return 0;
     size_t count;
     const struct storage_file *files = storage_files(s, &count);

@@ -270,6 +270,8 @@ static int shift_restored(struct storage *s, const struct stamp_shift *shift)
     store_shift(replica->store, shift);
     r->unconfirmed_stamp = stamp_shifted(shift, r->unconfirmed_stamp);
     r->stamp_max = stamp_shifted(shift, r->stamp_max);
+    /* Up to 0.6.0, a shift also moved records of the log. */
+    replica->log.newest_record = stamp_shifted(shift, replica->log.newest_record);
     s->outbox->unlisted_stamp = stamp_shifted(shift, s->outbox->unlisted_stamp);
     replica->clock.stamps.last = stamp_shifted(shift, replica->clock.stamps.last);
     return 0;
@@ -283,6 +285,7 @@ static int recovery_read_take_shift(struct storage *s, const struct mark *m)
         return 0;
     r->due = done || m->skew == MARK_SKEW_FOUND ? (struct stamp_shift){0} : m->shift;
     r->doubts_expiries |= m->shift.keeps_expiries || m->doubts_expiries;
+    clock_note_mark(&s->replica->clock, &m->shift);
     return done ? shift_restored(s, &m->shift) : 0;
 }
 

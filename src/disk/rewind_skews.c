@@ -61,7 +61,7 @@ static uint64_t skew_begun(const struct skew *skew)
  * by_before: the skew of those, as far as it is known. */
 static bool skew_began_earlier(const struct skew *skew, uint64_t by_before)
 {
-    return skew_begun(skew) + by_before + stamp_of_wall(CLOCK_STEP_MS) < skew->after;
+    return skew_begun(skew) + by_before + stamp_span(CLOCK_STEP_MS) < skew->after;
 }
 
 uint64_t skews_time_ms(const struct skews *l, uint64_t stamp)
@@ -95,7 +95,7 @@ void skews_begin(struct skews *l)
 static void skews_see(struct skews *l, uint64_t stamp)
 {
     if (l->greatest <= l->watched.after &&
-        stamp + stamp_of_wall(CLOCK_STEP_MS) >= l->greatest + l->watched.by) {
+        stamp + stamp_span(CLOCK_STEP_MS) >= l->greatest + l->watched.by) {
         l->before_pause = l->greatest;
         l->after_pause = stamp;
     }
@@ -187,7 +187,7 @@ void skews_take_mark(struct skews *l, const struct mark *m, uint64_t greatest)
     if (skew == NULL)
         return;
     uint64_t change = stamp_greater(skew->by, m->shift.by) - stamp_lesser(skew->by, m->shift.by);
-    skew->by = change > stamp_of_wall(SKEW_JITTER_MS) ? m->shift.by : skew->by;
+    skew->by = change > stamp_span(SKEW_JITTER_MS) ? m->shift.by : skew->by;
     skew->kind = m->skew;
     if (skew->first == 0 && greatest > skew->after)
         skew->first = greatest;

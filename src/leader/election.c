@@ -4,6 +4,7 @@
 #include "kv/leader/voting.h"
 
 #include "kv/base/check.h"
+#include "kv/peer/clocks.h"
 #include "kv/peer/versions.h"
 
 /* An idle leader asks its voters four times in each --leader-timeout, but at least this often. */
@@ -253,6 +254,9 @@ void election_tick(struct mesh *mesh, struct moment now)
     election_hurry(mesh);
     beat(mesh, now);
     absent_subscribers_tick(mesh, now);
+    /* The clocks were set back. A leader must not wait when they reach that time again. */
+    if (e->led_ms > now.wall_ms + (uint64_t)clock_tolerance_ms(&mesh->replica->clock))
+        e->led_ms = 0;
     /* A slow client must not delay the next leader for long. A leader that keeps running has time for its tail. */
     bool has_yielded = e->stage == ELECTION_YIELDS && !oplog_has_tail(&mesh->replica->log);
     if ((e->stage == ELECTION_RESIGNS || has_yielded) &&
@@ -299,6 +303,8 @@ bool election_may_run(const struct mesh *mesh, struct moment now)
     if (r->request.paused) /* only commands that do not use the store get past a script */
         return true;
     if (log->must_close || e->needless_mono_ms != 0 || election_is_behind_last_leader(mesh, now))
+        return false;
+    if (!e->decides_alone && clocks_await_verdict(mesh, now))
         return false;
     if (e->hides_tail)
         return e->is_stalled && !tail_may_be_answered(mesh) &&

@@ -111,7 +111,7 @@ void entries_note_merged(struct replica *r, struct moment now, const struct oplo
 static uint64_t kept_for_guests(struct replica *r, struct moment now)
 {
     struct oplog *log = &r->log;
-    uint64_t kept = stamp_of_wall(replica_kept_ms(r));
+    uint64_t kept = stamp_span(replica_kept_ms(r));
     if (log->now.promised > log->merged.term)
         hold_for_resumes(r, now);
     if (now.mono_ms >= log->keeps_mono_ms)

@@ -1,16 +1,12 @@
-# What test_disk_faults.py and test_crash.py load before the program. It must not be a sanitizer's
-# itself: it comes before the program's own.
-add_library(faulty MODULE harness/faulty.c)
-set_target_properties(faulty PROPERTIES PREFIX "")
-target_compile_options(faulty PRIVATE -fno-sanitize=all -Wno-unused-command-line-argument)
-target_link_options(faulty PRIVATE -fno-sanitize=all)
-
-# The same for test_crash_report.py.
-add_library(crashing MODULE harness/crashing.c)
-set_target_properties(crashing PROPERTIES PREFIX "")
-target_compile_options(crashing PRIVATE -fno-sanitize=all -Wno-unused-command-line-argument)
-target_link_options(crashing PRIVATE -fno-sanitize=all)
-add_dependencies(faulty crashing)
+# What tests load before the program. These must not be sanitized: they come before the program's own sanitizer.
+foreach(library faulty crashing set_back)
+    add_library(${library} MODULE harness/${library}.c)
+    set_target_properties(${library} PROPERTIES PREFIX "")
+    target_compile_options(${library} PRIVATE -fno-sanitize=all -Wno-unused-command-line-argument)
+    target_link_options(${library} PRIVATE -fno-sanitize=all)
+endforeach()
+target_compile_definitions(set_back PRIVATE _GNU_SOURCE)
+add_dependencies(faulty crashing set_back)
 
 if(SANITIZE)
     pkg_check_modules(NETTLE REQUIRED IMPORTED_TARGET nettle)

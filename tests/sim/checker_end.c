@@ -73,13 +73,20 @@ bool checker_is_converged(struct sim *s)
     return true;
 }
 
+/* If most clocks were ahead, a tombstone can have a time of expiry that has not come yet. It stays until then. */
+static bool has_expired_early(struct sim *s, uint32_t key, const struct seen *tombstone)
+{
+    const struct issued *x = issued_find(s->checker, key, tombstone->stamp, tombstone->origin);
+    return x != NULL && has_expired(s, x) && x->expires_ms > SIM_START_WALL_MS + s->now_ms;
+}
+
 bool checker_is_swept(struct sim *s)
 {
     for (uint32_t i = 0; i < s->size; i++) {
         const struct sim_node *n = &s->nodes[i];
         for (uint32_t k = 0; k < s->plan.keys; k++) {
             const struct seen *is = &s->checker->views[i].now[k];
-            if (n->node != NULL && is->present && is->tombstone &&
+            if (n->node != NULL && is->present && is->tombstone && !has_expired_early(s, k, is) &&
                 vector_covers(&n->node->replica.vector, is->origin, is->stamp))
                 return false;
         }

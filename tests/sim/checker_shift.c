@@ -101,7 +101,8 @@ void checker_shifted(struct sim *s, struct sim_node *n, uint64_t agreed)
         move_seen(&v->now[k], shift);
         move_seen(&v->greatest[k], shift);
         end_promises(&c->keys[k], n, shift);
-        except_older(s, k, unsure);
+        if (s->leader == NULL)
+            except_older(s, k, unsure);
     }
     for (uint32_t i = 0; i < SIM_CLIENTS_MAX; i++)
         n->clients[i].stamp = stamp_shifted(shift, n->clients[i].stamp);

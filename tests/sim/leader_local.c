@@ -104,7 +104,7 @@ static void note_import(struct sim *s, const struct sim_node *n)
             vector_covers(r->outbox.open ? &r->durable : &r->vector, import.origin, import.stamp);
         import.term = stamp_greater(import.term, r->log.now.promised);
     }
-    if (holders * 2 > s->size && import.stamp != 0 && !plan_has(&s->plan, FAULT_CLOCK))
+    if (holders * 2 > s->size && import.stamp != 0)
         s->leader->nodes[n->index].import = import;
 }
 

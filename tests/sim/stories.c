@@ -479,6 +479,8 @@ static bool clocks_end(struct sim *s, struct story *t)
         sim_fail(s, 6, "%s has moved stamps back that were right", writer->name);
     if (!is_calm(s) || !all_cover_written(s, t))
         return false;
+    if (count_ahead(t) * 2 > s->size && clock_has_skew(&writer->node->replica.clock))
+        return true; /* the stamps of a majority stay, and beat what the others wrote meanwhile */
     for (uint32_t i = 0; i < s->size; i++) {
         if (!holds_written(s, &s->nodes[i]))
             sim_fail(s, 2,

@@ -5,6 +5,8 @@
 #include "leader_internal.h"
 #include "stories.h"
 
+#include "kv/data/replica_log.h"
+
 #include <inttypes.h>
 
 #define HOUR_MS 3600000
@@ -135,6 +137,9 @@ static void tell_boot_ahead(struct sim *s, struct sim_node *n)
     if (draw(s, 2) == 0)
         reboot(s, n, 0);
     callers_pass(s, 9000);
+    set_clock(s, n, 0);
+    s->leader->kinds = KIND_BIT(AUDIT); /* a write could replace the lock */
+    callers_pass(s, 12000);
     s->leader->kinds = s->leader->kinds_drawn;
 }
 
@@ -157,7 +162,18 @@ void time_faults_tell(struct sim *s)
 
 /* --- the time of the cluster ----------------------------------------------------------------- */
 
-void time_faults_look(struct sim *s)
+/* Clients seldom see this fault: a scrub brings the few keys of a run back before the node leads. */
+static void check_sweep(struct sim *s, const struct sim_node *n)
+{
+    const struct replica *r = &n->node->replica;
+    uint64_t swept_ms = n->node->mesh.sweep.goal_ms;
+    if (r->log.newest_record != 0 && replica_has_log(r) && r->has_peers &&
+        s->leader->excused == 0 && swept_ms <= sim_now(s, n).wall_ms &&
+        swept_ms > time_faults_agreed_ms(s))
+        sim_fail(s, 29, "%s sweeps committed keys by a clock that no other node has", n->name);
+}
+
+void time_faults_look(struct sim *s, const struct sim_node *n)
 {
     uint64_t first_ms = 0, second_ms = 0;
     if (s->leader == NULL || !plan_uses(&s->plan, FEATURE_TIME))
@@ -168,6 +184,7 @@ void time_faults_look(struct sim *s)
         first_ms = stamp_greater(first_ms, ms);
     }
     s->agreed_ms = stamp_greater(s->agreed_ms, leader_member_count(s) > 1 ? second_ms : first_ms);
+    check_sweep(s, n);
 }
 
 uint64_t time_faults_agreed_ms(const struct sim *s)

@@ -22,7 +22,7 @@ void time_faults_tell(struct sim *s);
 void time_faults_wake(const struct sim *s, struct sim_node *n);
 
 /* Call it before each tick of a node. */
-void time_faults_look(struct sim *s);
+void time_faults_look(struct sim *s, const struct sim_node *n);
 
 /* Returns the latest time of expiry for which a leader may lack a key. One wrong clock does not move this time. */
 uint64_t time_faults_agreed_ms(const struct sim *s);

@@ -448,10 +448,10 @@ TEST(node_shows_again_what_its_wrong_clock_has_hidden_though_no_stamps_move)
 static uint64_t skew_after_meeting(bool is_measured, bool has_shared_stamp, int64_t peer_ahead_ms)
 {
     struct pair p;
-    pair_open(&p, 2);
+    pair_open(&p, 4); /* so that the two are no majority */
     p.nodes[1].clock_ahead_ms = peer_ahead_ms;
-    pair_start_all(&p);
     for (uint32_t i = 0; i < 2; i++) {
+        pair_start(&p, i);
         struct replica *r = &p.nodes[i].node->replica;
         uint64_t stamp = stamp_of_wall(p.now.wall_ms + HOUR_MS);
         r->clock.skew_ms = HOUR_MS + i * 60000;
@@ -536,25 +536,60 @@ static void start_c_apart(struct pair *p)
     assert_int_equal(vector_advance(&p->nodes[2].node->replica.vector, rec.origin, rec.stamp), 0);
 }
 
-TEST(estimated_shift_waits_for_an_absent_member_if_a_peer_cannot_adopt_the_skew)
+/* b is away, and would keep its copies where they are. */
+TEST(stamps_of_a_majority_stay_although_a_peer_has_written_apart)
 {
     struct pair p;
     skew_without_c(&p);
-    struct replica *a = &p.nodes[0].node->replica;
-    a->clock.due.by = 0; /* as after a start */
     pair_cut(&p, 0, 1);
     pair_cut(&p, 2, 1);
     start_c_apart(&p);
     pair_run(&p, 2 * CLOCK_SETTLED_UNSURE_MS);
-    assert_int_equal(a->clock.done.by, 0);
-    assert_true(unit_notices(&a->notices, "moved back once b is back") > 0);
+    assert_string_equal(pair_command(&p, 2, "SET text newest"), "OK");
     pair_heal(&p, 0, 1);
     pair_heal(&p, 2, 1);
     pair_run(&p, 2 * CLOCK_SETTLED_UNSURE_MS);
     assert_true(pair_is_meshed(&p));
-    for (uint32_t n = 0; n < 3; n++)
-        assert_string_equal(pair_command(&p, n, "GET text"), "new");
+    for (uint32_t n = 0; n < 3; n++) {
+        assert_int_equal(p.nodes[n].node->replica.clock.done.by, 0);
+        assert_string_equal(pair_command(&p, n, "GET text"), "newest");
+    }
     pair_close(&p);
+}
+
+/* For the clock of c, its monotonic time has stood still for eight seconds. */
+PAIR_TEST(3, node_that_was_suspended_adopts_the_skew_again)
+{
+    struct pair *p = *state;
+    pair_start_all(p);
+    pair_run(p, 3000);
+    p->now.wall_ms -= 12000;
+    pair_run(p, 15000);
+    pair_command(p, 0, "SET balance 100");
+    pair_run(p, 1000);
+    pair_cut(p, 0, 2);
+    pair_cut(p, 1, 2);
+    pair_command(p, 0, "SET balance 0");
+    pair_run(p, 8000);
+    p->nodes[2].node->replica.clock.offset_ms -= 8000;
+    pair_heal(p, 0, 2);
+    pair_heal(p, 1, 2);
+    pair_run(p, 2 * CLOCK_SETTLED_UNSURE_MS);
+    for (uint32_t n = 0; n < 3; n++) {
+        assert_string_equal(pair_command(p, n, "GET balance"), "0");
+        assert_int_equal(p->nodes[n].node->replica.clock.skew_ms, 12000);
+    }
+}
+
+/* As after a start of nodes whose clocks were ahead by different amounts. */
+PAIR_TEST(3, nodes_whose_disks_have_different_skews_adopt_the_greatest)
+{
+    struct pair *p = *state;
+    pair_start_all(p);
+    for (uint32_t n = 0; n < 3; n++)
+        p->nodes[n].node->replica.clock.skew_ms = (n + 1) * HOUR_MS;
+    pair_run(p, 30000);
+    assert_true(pair_is_meshed(p));
 }
 
 /* Stamps that lead the clocks do not say how late it is. */
@@ -581,7 +616,7 @@ TEST(one_wrong_clock_deletes_nothing_where_all_stamps_are_skewed)
     pair_close(&p);
 }
 
-/* Only the stamps lead after the correction. One write is enough, of whichever kind, and on whichever node. */
+/* Only the stamps are ahead after the correction. One write is enough, of whichever kind. */
 TEST(shift_keeps_expiries_that_the_corrected_clock_has_made)
 {
     static const char *const writes[] = {"SETEX k 600 v", "RPUSH k v\nEXPIRE k 600",
@@ -589,19 +624,21 @@ TEST(shift_keeps_expiries_that_the_corrected_clock_has_made)
                                          "HINCRBY k f 1\nHEXPIRE k 600 FIELDS 1 f"};
     for (size_t i = 0; i < sizeof writes / sizeof writes[0]; i++) {
         struct pair p;
-        skew_without_c(&p);
-        pair_command(&p, 0, writes[i]);
+        pair_open(&p, 2);
+        write_both(&p);
         pair_run(&p, 1000);
-        start_c_apart(&p);
+        p.nodes[1].clock_ahead_ms = 0;
+        pair_command(&p, 1, "DEL k");
+        pair_command(&p, 1, writes[i]);
         pair_run(&p, 60000);
         assert_true(pair_is_meshed(&p));
-        for (uint32_t n = 0; n < 3; n++) {
-            assert_true((p.nodes[n].node->replica.clock.done.by != 0) == (n < 2));
+        for (uint32_t n = 0; n < 2; n++) {
+            assert_true((p.nodes[n].node->replica.clock.done.by != 0) == (n == 1));
             assert_string_equal(pair_command(&p, n, "EXISTS k"), "1");
         }
         p.now.wall_ms += 600000;
         p.now.mono_ms += 600000;
-        assert_string_equal(pair_command(&p, 2, "EXISTS k"), "0");
+        assert_string_equal(pair_command(&p, 0, "EXISTS k"), "0");
         pair_close(&p);
     }
 }

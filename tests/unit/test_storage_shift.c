@@ -224,8 +224,8 @@ static void accept_entry(struct stored *t, uint64_t stamp)
     oplog_close(&log);
 }
 
-/* Without a lead, the node would never move its stamps, and its peers would refuse it for an hour once it leads. */
-TEST(storage_finds_a_lead_that_only_the_tail_of_the_log_has)
+/* The tail may be committed, so the peers must adopt this skew. */
+TEST(storage_finds_a_skew_that_only_the_tail_of_the_log_has)
 {
     struct stored t;
     stored_open(&t, STORAGE_SYNC_ALWAYS);
@@ -237,14 +237,7 @@ TEST(storage_finds_a_lead_that_only_the_tail_of_the_log_has)
     struct replica *r = &t.node->replica;
     assert_true(oplog_has_tail(&r->log));
     assert_in_range(r->clock.skew_ms, AHEAD_MS - 1000, AHEAD_MS);
-
-    struct stamp_shift shift = shift_plan(r, t.now);
-    assert_int_equal(replica_shift_log(r, &shift), 0);
-    assert_int_equal(storage_shift(t.storage, t.now, &shift), 0);
-    stored_crash(&t, MEMORY_KILL);
-    assert_int_equal(stored_start(&t), 0);
-    assert_false(oplog_has_tail(&t.node->replica.log));
-    assert_int_equal(t.node->replica.clock.skew_ms, 0);
+    assert_false(shift_spares_log(r, t.now));
     stored_crash(&t, MEMORY_KILL);
     stored_close(&t);
 }

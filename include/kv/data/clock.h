@@ -1,11 +1,10 @@
-/* The clock that makes a node's stamps, even if the wall clock is wrong. See docs/internals/replication.md.
+/* The clock that makes a node's stamps, and converts between them and the wall clock. See docs/internals/replication.md.
  *
- * Stamps order writes, so they must never go back. If the wall clock is set back, stamps continue
- * from where they were: they *lead* the clock, and peers whose stamps do not lead refuse them.
+ * Stamps order writes, so they must never go back. If the wall clock is set back, stamps continue from where they were. Their
+ * distance from the wall clock is the *skew*.
  *
- * If the clock was ahead and is now right, the stamps made meanwhile are wrong by the skew. Once
- * enough peers confirm the clock, the node moves these stamps back and continues as a new run.
- * If most nodes have these stamps, a peer without a skew adopts this one instead, if it can. */
+ * If the log or most nodes have such stamps, the skew stays, and the other nodes adopt it. Otherwise the peers refuse the
+ * stamps. Once enough of them confirm its clock, the node then moves its stamps back (shift.h). */
 #ifndef KV_DATA_CLOCK_H
 #define KV_DATA_CLOCK_H
 
@@ -39,11 +38,13 @@ struct clock {
     int64_t agreed_offset_ms; /* the same at the start, or when a majority last agreed */
     uint64_t steady_mono_ms; /* when the wall clock was last changed, or the node started */
     uint64_t doubt_mono_ms; /* until then, expired records are only hidden */
-    uint64_t skew_ms; /* by how much stamps lead the wall clock; 0 = they do not */
+    uint64_t skew_ms; /* by how much stamps are ahead of the wall clock */
+    uint64_t files_skew_ms; /* the greatest skew of earlier runs, as far as the journal tells */
     uint64_t agreed_skew_ms; /* the skew when a majority last agreed with this clock */
     uint64_t leaps; /* how often the clock was set ahead; the mesh reconnects each time */
     bool agreed; /* at the last tick, a peer's clock agreed with this one */
     bool doubted; /* at the last tick, this clock was ahead of one that may be right */
+    bool is_start_confirmed; /* by a majority or a leader, at any time of this run */
     bool is_confirmed; /* by a majority, since the start and the last jump ahead */
     /* If this clock is ahead, some expiries may not share its error. Ends when a majority confirms the clock. */
     bool doubts_expiries;
@@ -61,6 +62,9 @@ struct clock {
 void clock_begin(struct clock *c, struct notices *notices, uint64_t drift_max_ms,
                  struct moment now);
 
+/* Call for each mark while data is restored, with its due or applied shift. */
+void clock_note_mark(struct clock *c, const struct stamp_shift *shift);
+
 /* Call after restoring data. greatest: the greatest restored stamp. The rest is from the journal. */
 void clock_restored(struct clock *c, uint64_t greatest, const struct stamp_shift *due,
                     bool doubts_expiries);
@@ -68,8 +72,8 @@ void clock_restored(struct clock *c, uint64_t greatest, const struct stamp_shift
 /* Notes that peers confirm the clock: only later stamps can be ahead of time. */
 void clock_settle(struct clock *c);
 
-/* Lets the stamps lead from now on, as those of so many peers do. They must have no skew yet. */
-void clock_adopt(struct clock *c, struct moment now, uint64_t skew_ms, uint32_t holders);
+/* Raises the skew to that of so many peers. */
+void clock_adopt(struct clock *c, uint64_t skew_ms, uint32_t holders);
 
 /* Smaller changes of the clock are ignored: the stamps soon agree with it again. */
 int64_t clock_tolerance_ms(const struct clock *c);
@@ -87,5 +91,42 @@ uint64_t clock_expiry_ms(const struct clock *c, struct moment now, bool has_peer
 
 /* Returns by how much the clock has jumped ahead since a majority last agreed with it. */
 uint64_t clock_unconfirmed_ms(const struct clock *c, struct moment now);
+
+/* --- stamps and the wall clock--- */
+
+static inline bool clock_has_skew(const struct clock *c)
+{
+    return c->skew_ms != 0;
+}
+
+/* Returns the first stamp that this node makes at a wall time. */
+uint64_t clock_stamp_at(const struct clock *c, uint64_t wall_ms);
+
+/* The same for the members. If only this node's clock jumps ahead, its own skew shrinks, and theirs stays. */
+uint64_t clock_members_stamp_at(const struct clock *c, uint64_t wall_ms);
+
+/* Returns a stamp above all that this node has made before a wall time, even if a restart has ended their skew. */
+uint64_t clock_past_stamp_at(const struct clock *c, uint64_t wall_ms);
+
+/* Returns the stamp that has this age now. */
+uint64_t clock_stamp_ago(const struct clock *c, struct moment now, uint64_t age_ms);
+
+/* Returns the wall time of a stamp, in Unix ms. */
+uint64_t clock_wall_ms(const struct clock *c, uint64_t stamp);
+
+/* Returns 0 for a stamp in the future. */
+uint64_t clock_age_ms(const struct clock *c, struct moment now, uint64_t stamp);
+
+/* Returns the time in the greatest stamp. It stays if the wall clock is set back. */
+static inline uint64_t clock_latest_ms(const struct clock *c)
+{
+    return stamp_wall_ms(c->stamps.last);
+}
+
+/* Returns the wall time of this run's start. If the clock is set back, so is this time. */
+uint64_t clock_started_ms(const struct clock *c);
+
+/* Returns the skew, for reports and for the store's times of use. */
+uint64_t clock_skew_ms(const struct clock *c);
 
 #endif

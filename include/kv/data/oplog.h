@@ -125,7 +125,7 @@ struct oplog {
     bool is_intact; /* for these rules: the node has all that it has promised and acknowledged */
     bool is_unnoted; /* the state has changed: see replica_note_state() */
     uint64_t generation; /* rises if `is_legacy`, the identity or the voters change */
-    uint64_t shifted_term; /* stamps have moved, so positions up to this term mean nothing */
+    uint64_t newest_record; /* the stamp of the newest committed record that the store has got */
     bool had_guests; /* the leader of the last merged request */
     uint64_t keeps_mono_ms; /* until then, guests may need merged entries */
     uint64_t holds_mono_ms; /* until then, they may need all: after an election or a lost carrier */
@@ -157,6 +157,13 @@ struct oplog {
 
 void oplog_init(struct oplog *log, struct allocator *allocator);
 void oplog_close(struct oplog *log);
+
+/* Call it for each record from a peer or a disk. A delta can bring records that are beyond the end of the log. */
+static inline void oplog_note_record(struct oplog *log, uint64_t origin, uint64_t stamp)
+{
+    if (oplog_is_term(origin) && stamp > log->newest_record)
+        log->newest_record = stamp;
+}
 
 /* True if there is a tail, sealed or not. */
 static inline bool oplog_has_tail(const struct oplog *log)

@@ -104,9 +104,6 @@ int replica_follow_vector(struct replica *r);
 /* Discards the tail if the journal has none of it, as a crash would. The node must not lead. */
 int replica_drop_unwritten_tail(struct replica *r);
 
-/* Call before stamps move. If a stamp of the log would move, empties the log: the node then has a new id. */
-int replica_shift_log(struct replica *r, const struct stamp_shift *shift);
-
 /* --- the disk --- */
 
 /* Notes the state and the tail again, because the journal files with their notes will go. */

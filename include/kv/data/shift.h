@@ -16,6 +16,9 @@ struct replica;
 /* Returns the greatest stamp that a shift would not move. The stamps must have a skew. */
 uint64_t shift_last_kept(const struct replica *r, struct moment now);
 
+/* No stamp of the log ever moves. So this returns false, and no shift can end the skew, while one of them is in the future. */
+bool shift_spares_log(const struct replica *r, struct moment now);
+
 /* Decides which stamps must move, and by how much. */
 struct stamp_shift shift_plan(struct replica *r, struct moment now);
 

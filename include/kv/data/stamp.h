@@ -41,7 +41,8 @@ static inline void stamp_observe(struct stamp_clock *clock, uint64_t stamp)
         clock->last = stamp;
 }
 
-/* Returns the first stamp of a millisecond, but at most STAMP_MAX. */
+/* Returns the first stamp of a millisecond, but at most STAMP_MAX. This function and stamp_wall_ms() only encode, and know
+ * no skew. To compare a stamp with the wall clock, use clock.h. */
 static inline uint64_t stamp_of_wall(uint64_t wall_ms)
 {
     return wall_ms > STAMP_MAX >> STAMP_COUNTER_BITS ? STAMP_MAX : wall_ms << STAMP_COUNTER_BITS;
@@ -55,6 +56,18 @@ static inline uint64_t stamp_greater(uint64_t a, uint64_t b)
 static inline uint64_t stamp_wall_ms(uint64_t stamp)
 {
     return stamp >> STAMP_COUNTER_BITS;
+}
+
+/* Returns the difference of two stamps that are so far apart. */
+static inline uint64_t stamp_span(uint64_t duration_ms)
+{
+    return stamp_of_wall(duration_ms);
+}
+
+/* Returns the time from one stamp to another; 0 if the second is not later. */
+static inline uint64_t stamp_elapsed_ms(uint64_t from, uint64_t to)
+{
+    return to > from ? stamp_wall_ms(to) - stamp_wall_ms(from) : 0;
 }
 
 /* Stamps that a clock made while it was ahead of time, and by how much. See clock.h. */

@@ -26,31 +26,36 @@ void clocks_told(struct mesh *mesh, struct member *m, struct moment now, uint64_
 void clocks_share_skew(struct mesh *mesh, struct moment now, uint64_t wall_ms,
                        const struct vector *theirs);
 
-/* Returns true if this node's stamps lead, and most nodes have got such stamps. The node then offers its skew to its peers. */
+/* Returns true if this node has a skew that must stay, because the log or most nodes have such stamps. The node then never
+ * moves them, and offers the skew to its peers. */
 bool clocks_offers_skew(struct mesh *mesh, struct moment now);
 
-/* Call it if a peer that this run has not met offers its skew. Returns the skew that this node may adopt, or 0. */
+/* Call it if a peer offers its skew. Returns by how much this node may raise its own, or 0. */
 uint64_t clocks_judge_offer(struct mesh *mesh, struct moment now, uint64_t wall_ms,
                             const struct vector *theirs);
 
 /* Adopts the result of clocks_judge_offer(). Call it only if nothing else speaks against a link to the member. */
-void clocks_adopt_skew(struct mesh *mesh, struct moment now, const struct member *m,
-                       uint64_t skew_ms);
+void clocks_adopt_skew(struct mesh *mesh, const struct member *m, uint64_t raise_ms);
 
 /* Call it when the clocks end a link: notes how far this node's clock is ahead, if it is. */
 void clocks_refused(struct mesh *mesh, const struct member *m);
 
 /* Returns the time up to which the sweep may end values: that of the slowest clock among the nodes that agree. A node that
  * gets a tombstone instead of the value would otherwise see the key expire by another node's clock.
- * A jump ahead counts only once a majority agrees with it, or the memory is nearly full.
+ * A jump ahead counts only once a majority agrees with it, or the memory is nearly full. A node with committed keys
+ * also waits for a majority after its start. Unless it may evict, it waits even if its memory is full.
  * needs_room: the node does not wait for objections to its clock if it has a reason to trust it. */
 uint64_t clocks_expiry_ms(const struct mesh *mesh, struct moment now, bool needs_room);
+
+/* Returns true in the first seconds after a jump ahead, until a majority agrees. A leader must run no command meanwhile,
+ * because the stamps in its log could never move back. */
+bool clocks_await_verdict(const struct mesh *mesh, struct moment now);
 
 /* Compares the clocks at every tick. Returns true if this node's clock was ahead and is right now:
  * then the stamps made meanwhile may be moved back (shift.h). */
 bool clocks_check(struct mesh *mesh, struct moment now);
 
-/* Returns true if this node's clock was set back, and the peers confirm the new time, whether or not they refuse its stamps. */
+/* Returns true if this node's clock is steady and a majority agrees with it, whether or not the peers refuse its stamps. */
 bool clocks_confirm_correction(const struct mesh *mesh, struct moment now);
 
 #endif

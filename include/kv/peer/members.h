@@ -110,7 +110,7 @@ struct member {
     uint64_t clock_ms; /* its wall clock, when last sent; 0 = never */
     int64_t clock_difference_ms; /* the same minus this node's wall clock */
     uint64_t clock_told_mono_ms; /* when that was; 0 = never */
-    bool has_skew; /* its stamps led its clock then: clock.h */
+    bool has_skew; /* its stamps were ahead of its clock then: clock.h */
 };
 
 enum address_state {

@@ -39,8 +39,8 @@ void link_warn_once(struct mesh *mesh, struct moment now, enum refusal code, str
                     const char *text);
 /* Notes that a link has ended over the clocks: see clocks.h. by_peer: the other end has refused this node. */
 void link_note_clock(struct link *l, struct moment now, bool by_peer);
-/* Returns the time of this node's stamps. Ends all links if the clock has jumped ahead. */
-uint64_t link_own_ms(struct mesh *mesh, struct moment now);
+/* Returns the stamp of this moment. Ends all links if the clock has jumped ahead. */
+uint64_t link_own_stamp(struct mesh *mesh, struct moment now);
 /* Return false, and end the link, if a stamp from the other end is too far ahead. */
 bool link_stamp_fits(struct link *l, struct moment now, uint64_t stamp);
 bool link_vector_fits(struct link *l, struct moment now, const struct vector *v);

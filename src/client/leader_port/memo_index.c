@@ -160,7 +160,7 @@ static bool reaches_back(const struct replica *r, struct oplog_position p)
     const struct oplog *log = &r->log;
     struct oplog_entry first;
     if (oplog_is_before((struct oplog_position){log->term, log->last}, p) ||
-        (p.term != 0 && (p.term <= log->shifted_term || vector_get(&r->vector, p.term) == 0)))
+        (p.term != 0 && vector_get(&r->vector, p.term) == 0))
         return false;
     if (!oplog_read(oplog_bytes_from(log, log->offset), &first))
         return oplog_is_same(p, log->now.end);

@@ -91,7 +91,7 @@ static enum obstacle search_log_for_change(struct clients *clients, struct trans
 /* Such writes may have undone each other. Only their stamps are left then, and the writer's clock may be behind. */
 static bool may_have_unlogged_write(const struct replica *r, const struct watched_key *w)
 {
-    uint64_t written_ms = stamp_wall_ms(replica_unlogged_stamp(r, w->database, w->key));
+    uint64_t written_ms = clock_wall_ms(&r->clock, replica_unlogged_stamp(r, w->database, w->key));
     return written_ms + r->config.max_clock_drift_ms >= w->wall_ms;
 }
 
@@ -115,8 +115,7 @@ static bool can_go_on_watching(const struct replica *r, struct moment now,
 static bool change_has_lasted(const struct replica *r, struct oplog_position change)
 {
     return change.term != 0 &&
-           (!oplog_is_term(change.term) ||
-            (change.term > r->log.shifted_term && oplog_is_covered(&r->vector, change)));
+           (!oplog_is_term(change.term) || oplog_is_covered(&r->vector, change));
 }
 
 enum obstacle missed_changes_find(struct session *s, struct moment now)

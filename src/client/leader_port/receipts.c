@@ -324,7 +324,7 @@ enum obstacle receipts_find(struct session *s, const struct ticket *ticket,
     struct buffer all;
     /* A lone node that bids for its first term still runs commands without a log. */
     if (ticket->id == 0 || ticket->point.position.term == 0 ||
-        ticket->doubt_term <= replica->log.shifted_term ||
+
         vector_get(&replica->vector, ticket->doubt_term) == 0)
         return OBSTACLE_DOUBT;
     enum obstacle obstacle = memo_index_cover(s->clients, ticket->point.position);

@@ -93,7 +93,7 @@ static void note_event(struct clients *clients, enum noted_event event, const st
 {
     /* The journal does not say which keys an earlier run has announced. */
     if ((clients->events & NOTED_EVENTS[event].class) == 0 ||
-        key->expires_ms <= clients->replica->started.wall_ms)
+        key->expires_ms <= clock_started_ms(&clients->replica->clock))
         return;
     uint8_t head[NOTE_HEAD_BYTES] = {key->database, (uint8_t)event};
     put_u32(head + 2, (uint32_t)key->key.size);

@@ -256,7 +256,8 @@ static void tuning_adopt(struct clients *clients, enum setting_id id, const char
         notice_add(&r->notices, NOTICE_WARN, "CONFIG SET %s \"%s\" has no effect on this node: %s",
                    settings_name(id), shared->text, reason);
     } else if (setting_holds(shared) && strcmp(before, shared->text) != 0) {
-        shared->overrides_option = !was_usual && stamp_wall_ms(shared->stamp) < r->started.wall_ms;
+        shared->overrides_option =
+            !was_usual && clock_wall_ms(&r->clock, shared->stamp) < clock_started_ms(&r->clock);
         notice_add(
             &r->notices, shared->overrides_option ? NOTICE_WARN : NOTICE_INFO,
             "%s is \"%s\", not \"%s\": CONFIG SET on the leader port has set it for all nodes",

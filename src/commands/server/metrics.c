@@ -53,6 +53,8 @@ static void print_state(const struct facts *f)
                 "0 if a changed file of passwords, users, certificates or shards cannot be used");
     fact_number(f, NULL, f->clients->mesh->clock_disagrees, "clock_disagrees",
                 "1 if the clock differs from that of most peers, so that the node refuses writes");
+    fact_time(f, NULL, clock_skew_ms(&f->clients->replica->clock), "clock_skew_seconds",
+              "How far the stamps of writes are ahead of the clock, which was set back");
     metric_begin(f->out, "state", "1 for the state of the node, 0 for the others", NULL);
     for (enum node_state one = NODE_JOINING; one <= NODE_UP; one++) {
         buffer_append_text(f->out, "simplekv_state");

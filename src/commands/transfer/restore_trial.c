@@ -79,7 +79,7 @@ void trial_note_key(struct restore_trial *t, struct moment now, const struct rec
     if (!store_get_in(s, rec->database, rec->key, now.wall_ms, &old))
         return;
     uint64_t stamp = stamp_greater(old.stamp, store_parts_newest(s, &old));
-    bool is_newer = made_ms != 0 && stamp_wall_ms(stamp) > made_ms;
+    bool is_newer = made_ms != 0 && clock_wall_ms(&t->replica->clock, stamp) > made_ms;
     if (t->overwritten == 0 || (is_newer && t->newer == 0))
         restore_key_text(rec->key, rec->database, t->example);
     t->overwritten++;

@@ -1,4 +1,4 @@
-/* Makes stamps, and follows changes of the wall clock. */
+/* Makes stamps, follows changes of the wall clock, and converts between the two. */
 #include "kv/data/clock.h"
 
 #include "kv/base/check.h"
@@ -29,14 +29,17 @@ void clock_settle(struct clock *c)
     c->leap_ms = 0;
 }
 
-/* The result is that of a start that finds a skew: this clock was not ahead, so no shift is due. */
-void clock_adopt(struct clock *c, struct moment now, uint64_t skew_ms, uint32_t holders)
+/* A first skew is like one that a start finds: this clock was not ahead, so no shift is due. */
+void clock_adopt(struct clock *c, uint64_t skew_ms, uint32_t holders)
 {
-    clock_settle(c);
+    CHECK(skew_ms > c->skew_ms && skew_ms > (uint64_t)clock_tolerance_ms(c));
+    if (c->skew_ms == 0)
+        clock_settle(c);
+    if (c->due.by != 0)
+        c->due.by = stamp_span(skew_ms);
     c->skew_ms = skew_ms;
     c->holders = holders;
     c->due.keeps_expiries = true;
-    c->steady_mono_ms = now.mono_ms; /* other peers need time to adopt it, too */
 }
 
 static void tell_set(struct clock *c, const char *where, uint64_t ms)
@@ -75,18 +78,18 @@ __attribute__((noinline)) static void follow(struct clock *c, struct moment now)
 {
     int64_t step_ms = offset_of(now) - c->offset_ms;
     int64_t skew_ms = (int64_t)c->skew_ms - step_ms;
-    bool led = c->skew_ms != 0;
+    bool had_skew = c->skew_ms != 0;
     c->offset_ms = offset_of(now);
     c->skew_ms = skew_ms > clock_tolerance_ms(c) ? (uint64_t)skew_ms : 0;
     /* If a start found this skew, it is unknown whether this clock was ever ahead. */
-    bool known = !led || c->due.by != 0;
-    if (known && (led || c->skew_ms != 0))
+    bool known = !had_skew || c->due.by != 0;
+    if (known && (had_skew || c->skew_ms != 0))
         c->due.by = stamp_of_wall(c->skew_ms);
     if (step_ms > (int64_t)CLOCK_STEP_MS || step_ms < -(int64_t)CLOCK_STEP_MS)
         c->steady_mono_ms = now.mono_ms;
-    if (!led || step_ms > (int64_t)CLOCK_STEP_MS)
+    if (!had_skew || step_ms > (int64_t)CLOCK_STEP_MS)
         c->holders = 0; /* they were counted for another skew */
-    if (!led && c->skew_ms != 0) {
+    if (!had_skew && c->skew_ms != 0) {
         tell_set(c, "back", c->skew_ms);
         c->due.keeps_expiries |= c->doubts_expiries;
         /* If the clock goes back by no more than it had jumped, it was right before that. */
@@ -110,6 +113,12 @@ uint64_t clock_stamp(struct clock *c, struct moment now)
     if (c->continues && wall_ms < stamp_wall_ms(c->stamps.last) + CLOCK_STEP_MS)
         return stamp_next(&c->stamps, 0, c->stamps.fraction_us);
     return stamp_next(&c->stamps, wall_ms, now.fraction_us);
+}
+
+void clock_note_mark(struct clock *c, const struct stamp_shift *shift)
+{
+    bool is_applied = shift->origin != 0;
+    c->files_skew_ms = is_applied ? 0 : stamp_greater(c->files_skew_ms, stamp_wall_ms(shift->by));
 }
 
 void clock_restored(struct clock *c, uint64_t greatest, const struct stamp_shift *due,
@@ -145,4 +154,49 @@ uint64_t clock_unconfirmed_ms(const struct clock *c, struct moment now)
 {
     int64_t ahead_ms = offset_of(now) - c->agreed_offset_ms;
     return ahead_ms > clock_tolerance_ms(c) ? (uint64_t)ahead_ms : 0;
+}
+
+/* --- stamps and the wall clock --------------------------------------------------------------- */
+
+uint64_t clock_stamp_at(const struct clock *c, uint64_t wall_ms)
+{
+    return stamp_of_wall(wall_ms + c->skew_ms);
+}
+
+uint64_t clock_members_stamp_at(const struct clock *c, uint64_t wall_ms)
+{
+    return stamp_of_wall(wall_ms + stamp_greater(c->skew_ms, c->agreed_skew_ms));
+}
+
+uint64_t clock_past_stamp_at(const struct clock *c, uint64_t wall_ms)
+{
+    return stamp_greater(clock_members_stamp_at(c, wall_ms),
+                         stamp_of_wall(wall_ms + c->files_skew_ms));
+}
+
+uint64_t clock_stamp_ago(const struct clock *c, struct moment now, uint64_t age_ms)
+{
+    uint64_t ms = now.wall_ms + c->skew_ms;
+    return stamp_of_wall(ms > age_ms ? ms - age_ms : 0);
+}
+
+uint64_t clock_wall_ms(const struct clock *c, uint64_t stamp)
+{
+    return stamp_elapsed_ms(clock_stamp_at(c, 0), stamp);
+}
+
+uint64_t clock_age_ms(const struct clock *c, struct moment now, uint64_t stamp)
+{
+    return stamp_elapsed_ms(stamp, clock_stamp_at(c, now.wall_ms));
+}
+
+uint64_t clock_started_ms(const struct clock *c)
+{
+    int64_t ms = (int64_t)c->started.mono_ms + c->offset_ms;
+    return ms < 0 ? 0 : (uint64_t)ms < c->started.wall_ms ? (uint64_t)ms : c->started.wall_ms;
+}
+
+uint64_t clock_skew_ms(const struct clock *c)
+{
+    return c->skew_ms;
 }

@@ -368,7 +368,7 @@ bool eviction_may_take(const struct replica *r, const struct record *key)
 bool eviction_take_rest(struct replica *r, const struct eviction_run *run, const struct record *key,
                         struct record *tombstone)
 {
-    r->eviction.settles_until = clock_stamp(&r->clock, run->now) + stamp_of_wall(SETTLE_MS);
+    r->eviction.settles_until = clock_stamp(&r->clock, run->now) + stamp_span(SETTLE_MS);
     return make_tombstone(r, run, key, tombstone);
 }
 
@@ -378,7 +378,7 @@ void eviction_join_life(struct replica *r, struct record *part)
     struct record own;
     if (part->since != 0 || part->kind == RECORD_CLUSTER ||
         !store_find_in(r->store, part->database, part->key, &own) || !own.evicted ||
-        own.stamp + stamp_of_wall(SETTLE_MS) < part->stamp)
+        own.stamp + stamp_span(SETTLE_MS) < part->stamp)
         return;
     uint64_t replaced = store_part_since(r->store, part),
              dropped = vector_greatest(&r->dropped, UINT64_MAX);

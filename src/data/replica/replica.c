@@ -127,6 +127,7 @@ int replica_restore_record(struct replica *r, const struct record *rec)
         return outcome;
     note_unlogged(r, rec);
     changes_report(&r->changes, CHANGE_WRITTEN, rec);
+    oplog_note_record(&r->log, rec->origin, rec->stamp);
     stamp_observe(&r->clock.stamps, rec->stamp);
     return 0;
 }
@@ -246,14 +247,15 @@ __attribute__((always_inline)) static inline int merge_into_store(struct replica
 {
     bool may_grow = eviction_is_on(&r->config) && !rec->tombstone;
     uint64_t before = may_grow ? store_entries_bytes(r->store) : 0;
-    int outcome = !r->notes_expired || r->log.repeats
-                      ? store_merge(r->store, rec, covered)
-                      : store_merge_noting(r->store, rec, covered,
-                                           now != NULL ? now->wall_ms : stamp_wall_ms(rec->stamp));
+    int outcome =
+        !r->notes_expired || r->log.repeats
+            ? store_merge(r->store, rec, covered)
+            : store_merge_noting(r->store, rec, covered,
+                                 now != NULL ? now->wall_ms : clock_wall_ms(&r->clock, rec->stamp));
     if (may_grow && !r->log.repeats && store_entries_bytes(r->store) > before)
         eviction_note_growth(r, rec->origin, store_entries_bytes(r->store) - before);
-    /* Only the stamps lead. Expiries follow the corrected clock, so a shift must not move them. */
-    if (r->clock.skew_ms != 0 && outcome == STORE_MERGED && sets_expiry(rec))
+    /* Only the stamps are ahead. Expiries follow the corrected clock, so a shift must not move them. */
+    if (clock_has_skew(&r->clock) && outcome == STORE_MERGED && sets_expiry(rec))
         r->clock.due.keeps_expiries = true;
     return outcome;
 }
@@ -536,6 +538,7 @@ static int receive(struct replica *r, const struct record *rec, bool covered)
     int outcome = replica_merge(r, rec, covered);
     if (outcome < 0)
         return outcome;
+    oplog_note_record(&r->log, rec->origin, rec->stamp);
     stamp_observe(&r->clock.stamps, rec->stamp);
     r->counters.records_received++;
     r->changed_records += outcome == STORE_MERGED;

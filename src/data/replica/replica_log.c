@@ -302,6 +302,8 @@ int replica_commit_entry(struct replica *r, const struct oplog_entry *e)
     /* After a crash, a follower learns of the commit again. The leader's reply promises that a start shows the write. */
     r->outbox.patient_records += r->outbox.open && r->log.term == 0;
     stamp_observe(&r->clock.stamps, e->at.stamp);
+    if (e->records.size > 0)
+        oplog_note_record(&r->log, e->at.term, e->at.stamp);
     if (r->log.is_open)
         keep_open_entry(r, e->records);
     oplog_pass(&r->log, e->at);
@@ -360,18 +362,6 @@ int replica_follow_vector(struct replica *r)
     bool is_void = oplog_is_before(merged, log->merged) || /* after damage to the disk */
                    (oplog_first(log, &first) && !oplog_is_covered(&r->vector, first.after));
     return is_void && log->term == 0 ? note_void(r, merged) : 0;
-}
-
-/* shift_vector() lowers the vector to shift->floor, so the node no longer knows what it has of the log after that. */
-int replica_shift_log(struct replica *r, const struct stamp_shift *shift)
-{
-    struct oplog *log = &r->log;
-    if (log->now.end.stamp <= shift->floor || log->now.promised == 0)
-        return 0;
-    draw_id(r);
-    log->shifted_term = log->now.promised;
-    int error = replica_note_state(r);
-    return error != 0 ? error : note_void(r, (struct oplog_position){0, 0});
 }
 
 /* --- reading notes ------------------------------------------------------------------------- */

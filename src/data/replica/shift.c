@@ -10,6 +10,18 @@ static uint64_t shift_latest_stamp(const struct replica *r, struct moment now)
     return stamp_of_wall(now.wall_ms + r->config.max_clock_drift_ms);
 }
 
+/* Returns the greatest stamp that may be committed. The tail counts: this node may only lack the news of its commit. */
+static uint64_t shift_last_logged(const struct replica *r)
+{
+    uint64_t end = stamp_greater(r->log.now.end.stamp, oplog_position_of(&r->vector).stamp);
+    return stamp_greater(end, r->log.newest_record);
+}
+
+bool shift_spares_log(const struct replica *r, struct moment now)
+{
+    return shift_last_logged(r) <= shift_latest_stamp(r, now);
+}
+
 /* Returns the greatest stamp that was not made ahead of time. When a clock jumps ahead, so do its
  * stamps: from due.after to at least due.after + lead. Those between the two came from other nodes
  * and are right, unless they are still in the future. So are those from before the start of a node
@@ -52,6 +64,8 @@ struct stamp_shift shift_plan(struct replica *r, struct moment now)
     /* If it is unknown when the clock went wrong, all stamps in the future move. */
     if (c->due.after > latest)
         shift.floor = vector_greatest(&r->vector, latest);
+    shift.floor = stamp_greater(shift.floor, shift_last_logged(r));
+    shift.after = stamp_greater(shift.after, shift.floor);
     shift.keeps_expiries |= has_smaller_skew(r, &shift);
     CHECK(shift.by != 0 && shift.floor <= shift.after && shift.after <= STAMP_MAX);
     return shift;

@@ -57,7 +57,7 @@ static void walk_fail(struct walk *w, struct replica *r, int error)
 
 static bool walk_is_stalled(const struct walk *w, const struct replica *r)
 {
-    return stamp_wall_ms(r->clock.stamps.last) > stamp_wall_ms(w->stamp_changed) + WALK_STALLED_MS;
+    return stamp_elapsed_ms(w->stamp_changed, r->clock.stamps.last) > WALK_STALLED_MS;
 }
 
 static bool walk_is_full(const struct walk *w, const struct replica *r)

@@ -18,7 +18,7 @@ void wrong_port_close(struct replica *r)
  * back, all earlier times count as long ago. */
 static uint64_t newest_stamp_ms(const struct replica *r)
 {
-    return stamp_wall_ms(r->clock.stamps.last);
+    return clock_latest_ms(&r->clock);
 }
 
 static bool is_within(const struct replica *r, uint64_t then_ms, uint64_t span_ms)

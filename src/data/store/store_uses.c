@@ -34,11 +34,16 @@ static uint64_t newest_write(struct store *s, struct entry *e)
     return newest > e->stamp ? newest : e->stamp;
 }
 
+void store_set_use_offset(struct store *s, uint64_t offset_ms)
+{
+    s->use_offset_ms = offset_ms;
+}
+
 uint64_t store_idle_s(struct store *s, const struct record *rec, uint64_t wall_ms)
 {
     struct entry *e = store_find_entry(s, rec->database, rec->key);
     CHECK(e != NULL);
-    return idle_s(e, newest_write(s, e), wall_ms / 1000);
+    return idle_s(e, newest_write(s, e), (wall_ms + s->use_offset_ms) / 1000);
 }
 
 /* --- frequencies --------------------------------------------------------------------------- */
@@ -49,9 +54,9 @@ void store_count_frequency(struct store *s, bool on)
 }
 
 /* written: the stamp of the key's own record. Only a key that has no other time needs those of its parts. */
-static unsigned decayed(struct store *s, struct entry *e, uint64_t written, uint64_t wall_ms)
+static unsigned decayed(struct store *s, struct entry *e, uint64_t written, uint64_t use_ms)
 {
-    uint64_t now_s = wall_ms / 1000;
+    uint64_t now_s = use_ms / 1000;
     if ((e->used & ENTRY_TIME_MASK) == 0 && (e->size_and_flags & ENTRY_PARTS) != 0)
         written = newest_write(s, e);
     uint64_t minutes = now_s / DECAY_S - (now_s - idle_s(e, written, now_s)) / DECAY_S;
@@ -60,7 +65,7 @@ static unsigned decayed(struct store *s, struct entry *e, uint64_t written, uint
 
 unsigned store_entry_frequency(struct store *s, struct entry *e, uint64_t wall_ms)
 {
-    return decayed(s, e, e->stamp, wall_ms);
+    return decayed(s, e, e->stamp, wall_ms + s->use_offset_ms);
 }
 
 unsigned store_frequency(struct store *s, const struct record *rec, uint64_t wall_ms)
@@ -70,14 +75,14 @@ unsigned store_frequency(struct store *s, const struct record *rec, uint64_t wal
     return store_entry_frequency(s, e, wall_ms);
 }
 
-bool store_raise_frequency(struct store *s, struct entry *e, uint64_t written, uint64_t wall_ms)
+bool store_raise_frequency(struct store *s, struct entry *e, uint64_t written, uint64_t use_ms)
 {
-    unsigned count = decayed(s, e, written, wall_ms);
+    unsigned count = decayed(s, e, written, use_ms);
     bool rises = count <= ENTRY_COUNT_NEW ||
                  (count < ENTRY_COUNT_MAX &&
                   random_below(&s->random, (count - ENTRY_COUNT_NEW) * LOG_FACTOR + 1) == 0);
     entry_set_count(e, count + rises);
-    entry_set_time(e, wall_ms);
+    entry_set_time(e, use_ms);
     return rises;
 }
 
@@ -146,7 +151,7 @@ static void adopt(struct store *s, uint8_t database, struct bytes key, unsigned 
     if (!has_counter(s, e) || store_entry_frequency(s, e, wall_ms) >= frequency)
         return;
     entry_set_count(e, frequency < ENTRY_COUNT_MAX ? frequency : ENTRY_COUNT_MAX);
-    entry_set_time(e, wall_ms);
+    entry_set_time(e, wall_ms + s->use_offset_ms);
 }
 
 bool store_adopt_risen(struct store *s, struct bytes risen, uint64_t wall_ms)

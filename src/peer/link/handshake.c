@@ -44,7 +44,7 @@ struct hello {
     struct bytes published_host;
     struct bytes realm, region; /* empty = none */
     struct bytes known_names; /* strangers.h */
-    uint64_t skew_ms; /* its skew, if it offers one that this node may adopt; otherwise 0 */
+    uint64_t raise_ms; /* what this node adds to its own skew if it accepts the link */
 };
 
 static bool hello_offers_skew(const struct link *l, struct moment now)
@@ -149,10 +149,9 @@ static unsigned handshake_format(const struct hello *h)
 /* Returns by how many ms the other end's clock, or a stamp in its vector, is ahead; 0 = neither. */
 static uint64_t clock_ahead_ms(const struct link *l, const struct hello *h, struct moment now)
 {
-    uint64_t stamp_ms = stamp_wall_ms(vector_greatest(&l->vector, UINT64_MAX));
-    uint64_t own_ms = link_own_ms(l->mesh, now) + h->skew_ms;
+    uint64_t own = link_own_stamp(l->mesh, now) + stamp_span(h->raise_ms);
     uint64_t clock_ahead = h->wall_ms > now.wall_ms ? h->wall_ms - now.wall_ms : 0;
-    uint64_t stamp_ahead = stamp_ms > own_ms ? stamp_ms - own_ms : 0;
+    uint64_t stamp_ahead = stamp_elapsed_ms(own, vector_greatest(&l->vector, UINT64_MAX));
     return clock_ahead > stamp_ahead ? clock_ahead : stamp_ahead;
 }
 
@@ -303,8 +302,8 @@ static bool handshake_admit(struct link *l, struct moment now, const struct hell
     handshake_note_flags(m, h);
     membership_activate(&mesh->members, m);
     set_address(l, m, h);
-    if (h->skew_ms != 0)
-        clocks_adopt_skew(mesh, now, m, h->skew_ms);
+    if (h->raise_ms != 0)
+        clocks_adopt_skew(mesh, m, h->raise_ms);
     m->contact_mono_ms = now.mono_ms;
     clocks_told(mesh, m, now, h->wall_ms, vector_greatest(&l->vector, UINT64_MAX));
     l->member = m;
@@ -331,15 +330,14 @@ static void handshake_identify(struct link *l, struct bytes name)
         l->address->member = members_find(&l->mesh->members, name);
 }
 
-/* Only at the first meeting: if a peer's skew grows after it, the peer's clock was wrong again. */
+/* An estimate is shared only at the first meeting: if a peer's skew grows after it, the peer's clock was wrong again. */
 static void handshake_compare_skews(struct link *l, struct moment now, struct hello *h)
 {
     const struct member *known = members_find(&l->mesh->members, h->name);
-    if (known != NULL && known->contact_mono_ms != 0)
-        return;
-    clocks_share_skew(l->mesh, now, h->wall_ms, &l->vector);
+    if (known == NULL || known->contact_mono_ms == 0)
+        clocks_share_skew(l->mesh, now, h->wall_ms, &l->vector);
     if ((h->flags & (HELLO_OF_0_6 | HELLO_NO_OFFER)) == HELLO_OF_0_6)
-        h->skew_ms = clocks_judge_offer(l->mesh, now, h->wall_ms, &l->vector);
+        h->raise_ms = clocks_judge_offer(l->mesh, now, h->wall_ms, &l->vector);
 }
 
 void link_on_hello(struct link *l, struct moment now, struct frame_reader *payload)
@@ -466,8 +464,7 @@ static void hear_contacts(struct mesh *mesh, struct moment now, struct frame_rea
         uint64_t ago_ms = frame_read_u64(payload);
         /* Only a new node adopts missed members. Otherwise a peer would undo each FORGET. */
         if (ago_ms == MISSED_AGO_MS && m == NULL && mesh->is_new)
-            membership_adopt_missed(mesh, name,
-                                    stamp_of_wall(now.wall_ms + mesh->replica->clock.skew_ms));
+            membership_adopt_missed(mesh, name, clock_stamp_at(&mesh->replica->clock, now.wall_ms));
         if (m != NULL && !payload->failed && ago_ms < now.mono_ms - mesh->replica->started.mono_ms)
             m->peer_contact_mono_ms = stamp_greater(m->peer_contact_mono_ms, now.mono_ms - ago_ms);
     }

@@ -180,9 +180,8 @@ static uint64_t log_lag_ms(const struct mesh *mesh, const struct member *m, stru
     /* If the log no longer has the next entry, that came after the last confirmed one. */
     bool found = oplog_read(oplog_bytes_from(log, oplog_seek(log, has)), &next) &&
                  oplog_is_same(next.after, has);
-    uint64_t since_ms =
-        stamp_wall_ms(found ? next.at.stamp : stamp_greater(has.stamp, mesh->election.first));
-    return now.wall_ms > since_ms ? now.wall_ms - since_ms : 0;
+    uint64_t since = found ? next.at.stamp : stamp_greater(has.stamp, mesh->election.first);
+    return clock_age_ms(&mesh->replica->clock, now, since);
 }
 
 static uint64_t stream_lag_ms(const struct mesh *mesh, const struct member *m, struct moment now)
@@ -194,8 +193,8 @@ static uint64_t stream_lag_ms(const struct mesh *mesh, const struct member *m, s
     uint64_t oldest = backlog_next_stamp(&mesh->replica->backlog, confirmed);
     if (oldest == 0)
         oldest = confirmed;
-    uint64_t since_ms = oldest == 0 ? mesh->replica->started.wall_ms : stamp_wall_ms(oldest);
-    return now.wall_ms > since_ms ? now.wall_ms - since_ms : 0;
+    const struct clock *c = &mesh->replica->clock;
+    return clock_age_ms(c, now, oldest != 0 ? oldest : clock_stamp_at(c, clock_started_ms(c)));
 }
 
 uint64_t mesh_lag_ms(const struct mesh *mesh, const struct member *m, struct moment now)

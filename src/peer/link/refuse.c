@@ -83,25 +83,25 @@ void link_refuse_clock(struct link *l, struct moment now, uint64_t ahead_ms)
     link_refuse(l, now, REFUSED_CLOCK, name, reason);
 }
 
-uint64_t link_own_ms(struct mesh *mesh, struct moment now)
+uint64_t link_own_stamp(struct mesh *mesh, struct moment now)
 {
     struct clock *c = &mesh->replica->clock;
-    uint64_t own_ms = clock_stamp_ms(c, now);
+    clock_stamp_ms(c, now); /* notices a jump since the last tick */
     if (mesh->clock_leaps != c->leaps) {
         mesh->clock_leaps = c->leaps;
         link_end_all(mesh);
     }
-    return own_ms;
+    return clock_stamp_at(c, now.wall_ms);
 }
 
 bool link_stamp_fits(struct link *l, struct moment now, uint64_t stamp)
 {
-    uint64_t wall_ms = stamp_wall_ms(stamp), own_ms = link_own_ms(l->mesh, now);
+    uint64_t ahead_ms = stamp_elapsed_ms(link_own_stamp(l->mesh, now), stamp);
     if (l->state == LINK_CLOSED)
         return false; /* this node's clock has jumped ahead: all links end */
-    if (wall_ms <= own_ms + l->replica->config.max_clock_drift_ms)
+    if (ahead_ms <= l->replica->config.max_clock_drift_ms)
         return true;
-    link_refuse_clock(l, now, wall_ms - own_ms);
+    link_refuse_clock(l, now, ahead_ms);
     return false;
 }
 

@@ -25,22 +25,28 @@ static const struct vector_entry *next_restore(const struct vector *v, uint32_t 
 
 /* --- earlier writes ------------------------------------------------------------------------ */
 
+/* Returns a stamp above the writes from before a restore. */
+static uint64_t restore_stamp(const struct replica *r, const struct vector_entry *restore)
+{
+    return clock_past_stamp_at(&r->clock, restore->origin & RESTORE_TIME_MASK);
+}
+
 /* The records of dumps are no writes: rdb_once.h judges them. */
 static bool is_earlier_write(const struct vector *theirs, struct vector_entry write,
-                             uint64_t restored_ms)
+                             uint64_t restored)
 {
-    return write.stamp >= RDB_STAMPS_END && stamp_wall_ms(write.stamp) < restored_ms &&
+    return write.stamp >= RDB_STAMPS_END && write.stamp < restored &&
            !vector_covers(theirs, write.origin, write.stamp);
 }
 
 /* If the peer knows the origin, later drops may hide earlier ones. */
 static bool has_earlier_drops(const struct replica *r, const struct vector *theirs,
-                              uint64_t restored_ms)
+                              uint64_t restored)
 {
     for (uint32_t i = 0; i < r->dropped.count; i++) {
         struct vector_entry drop = r->dropped.entries[i];
         bool is_known = vector_get(theirs, drop.origin) != 0;
-        if (is_earlier_write(theirs, drop, is_known ? UINT64_MAX : restored_ms) &&
+        if (is_earlier_write(theirs, drop, is_known ? UINT64_MAX : restored) &&
             vector_covers(&r->vector, drop.origin, drop.stamp))
             return true;
     }
@@ -49,7 +55,7 @@ static bool has_earlier_drops(const struct replica *r, const struct vector *thei
 
 /* A backup also has records that its vector does not cover. They do not count, because the peer may have the same file. */
 static bool partition_has_earlier(struct replica *r, uint32_t partition,
-                                  const struct vector *theirs, uint64_t restored_ms)
+                                  const struct vector *theirs, uint64_t restored)
 {
     struct store_cursor cursor;
     struct record rec;
@@ -57,30 +63,29 @@ static bool partition_has_earlier(struct replica *r, uint32_t partition,
     bool found = false;
     store_pass_begin(&cursor, r->store, STORE_RECORDS, partition, partition + 1);
     while (!found && store_pass_next(&cursor, &work, UINT32_MAX, &rec))
-        found =
-            is_earlier_write(theirs, (struct vector_entry){rec.origin, rec.stamp}, restored_ms) &&
-            vector_covers(&r->vector, rec.origin, rec.stamp);
+        found = is_earlier_write(theirs, (struct vector_entry){rec.origin, rec.stamp}, restored) &&
+                vector_covers(&r->vector, rec.origin, rec.stamp);
     store_cursor_close(&cursor);
     return found;
 }
 
 /* A refused peer keeps dialling, so the search begins where the last one has ended. */
-static bool has_earlier_writes(struct mesh *mesh, const struct vector *theirs, uint64_t restored_ms)
+static bool has_earlier_writes(struct mesh *mesh, const struct vector *theirs, uint64_t restored)
 {
     struct replica *r = mesh->replica;
     struct record rec = acl_record_get(r->store);
     /* No file has users, whatever its vector covers. They may have been deleted after the backup. */
-    bool found = (record_has_users(&rec) && stamp_wall_ms(rec.stamp) < restored_ms) ||
-                 has_earlier_drops(r, theirs, restored_ms);
+    bool found =
+        (record_has_users(&rec) && rec.stamp < restored) || has_earlier_drops(r, theirs, restored);
     for (uint32_t database = 0; !found && store_next_flush(r->store, &database, &rec);)
-        found = is_earlier_write(theirs, (struct vector_entry){rec.origin, rec.stamp}, restored_ms);
+        found = is_earlier_write(theirs, (struct vector_entry){rec.origin, rec.stamp}, restored);
     for (size_t i = 0; !found && cluster_records_at(r->store, i, &rec); i++)
         found = record_is_library(&rec) && vector_covers(&r->vector, rec.origin, rec.stamp) &&
-                is_earlier_write(theirs, (struct vector_entry){rec.origin, rec.stamp}, restored_ms);
+                is_earlier_write(theirs, (struct vector_entry){rec.origin, rec.stamp}, restored);
     for (uint32_t i = 0; !found && i < STORE_PARTITIONS; i++) {
         uint32_t partition = mesh->earlier_partition;
         found = store_partition_stamp_max(r->store, partition) >= RDB_STAMPS_END &&
-                partition_has_earlier(r, partition, theirs, restored_ms);
+                partition_has_earlier(r, partition, theirs, restored);
         mesh->earlier_partition = found ? partition : (partition + 1) % STORE_PARTITIONS;
     }
     return found;
@@ -129,7 +134,7 @@ static enum refusal judge_restores(struct link *l, const struct vector *theirs, 
             note_merged(r, e->origin, name);
         if (e->stamp == RESTORE_MERGED || own != RESTORE_UNKNOWN)
             continue;
-        bool clashes = has_earlier_writes(l->mesh, theirs, e->origin & RESTORE_TIME_MASK);
+        bool clashes = has_earlier_writes(l->mesh, theirs, restore_stamp(r, e));
         if (clashes && is_related && e->stamp == RESTORE_IN_USE)
             return restored_refusal(bytes_text(r->config.name), reason);
         if (!clashes && l->mesh->delta_source != NULL)
@@ -143,10 +148,10 @@ static enum refusal judge_restores(struct link *l, const struct vector *theirs, 
     return REFUSED_NOT;
 }
 
-static bool has_earlier_run(const struct link *l, uint64_t restored_ms)
+static bool has_earlier_run(const struct link *l, uint64_t restored)
 {
     for (uint32_t i = 0; i < l->vector.count; i++) {
-        if (is_earlier_write(&l->replica->vector, l->vector.entries[i], restored_ms))
+        if (is_earlier_write(&l->replica->vector, l->vector.entries[i], restored))
             return true;
     }
     return false;
@@ -162,8 +167,7 @@ static enum refusal judge_for_unaware(struct link *l, struct bytes name, bool is
     for (uint32_t at = r->vector.count; (e = next_restore(&r->vector, &at)) != NULL;) {
         if (vector_get(&l->vector, e->origin) != RESTORE_UNKNOWN)
             continue;
-        if (e->stamp == RESTORE_IN_USE &&
-            (is_related || has_earlier_run(l, e->origin & RESTORE_TIME_MASK)))
+        if (e->stamp == RESTORE_IN_USE && (is_related || has_earlier_run(l, restore_stamp(r, e))))
             return restored_refusal(name, reason);
         if (e->stamp == RESTORE_FRESH)
             note_merged(r, e->origin, name);

@@ -2,7 +2,7 @@
 #include "kv/peer/clocks.h"
 
 #include "kv/base/check.h"
-#include "kv/data/replica.h"
+#include "kv/data/replica_log.h"
 #include "kv/data/shift.h"
 #include "kv/peer/link.h"
 #include "kv/peer/mesh.h"
@@ -12,6 +12,9 @@
 /* If less than this part of --max-memory is free, the next writes may not fit. */
 #define NEARLY_FULL_PART 16u
 
+/* The wall clock and the monotonic clock are not read at the same moment. A skew must not end because of that. */
+#define JITTER_MS 5u
+
 void clocks_told(struct mesh *mesh, struct member *m, struct moment now, uint64_t wall_ms,
                  uint64_t stamp)
 {
@@ -20,6 +23,48 @@ void clocks_told(struct mesh *mesh, struct member *m, struct moment now, uint64_
     m->clock_difference_ms = (int64_t)(wall_ms - now.wall_ms);
     m->clock_told_mono_ms = now.mono_ms;
 }
+
+struct opinions {
+    uint32_t agree;
+    bool witnessed; /* by a peer without a skew */
+    bool doubted; /* ahead of a peer's clock that may be right */
+};
+
+/* Returns true if m->clock_difference_ms is recent, and from after the last change of this node's clock. */
+static bool has_told_of_late(const struct mesh *mesh, const struct member *m, struct moment now)
+{
+    return m->clock_told_mono_ms > mesh->replica->clock.steady_mono_ms &&
+           now.mono_ms - m->clock_told_mono_ms <= CLOCKS_TOLD_MS;
+}
+
+static struct opinions clocks_ask(const struct mesh *mesh, struct moment now)
+{
+    struct opinions o = {0};
+    int64_t limit_ms = (int64_t)mesh->replica->config.max_clock_drift_ms;
+    for (uint32_t i = 0; i < mesh->members.count; i++) {
+        const struct member *m = mesh->members.list[i];
+        int64_t ahead_ms = -m->clock_difference_ms;
+        if (!member_is_active(m) || !has_told_of_late(mesh, m, now))
+            continue;
+        if (ahead_ms <= limit_ms && ahead_ms >= -limit_ms) {
+            o.agree++;
+            o.witnessed = o.witnessed || !m->has_skew;
+        }
+        o.doubted = o.doubted || (ahead_ms > limit_ms && !m->has_skew);
+    }
+    return o;
+}
+
+/* Returns true if this node and the peers that agree are more than half of the cluster. While a node with a log has no
+ * leader, the members that have timed out count, too: they may be the living cluster. */
+static bool is_majority(const struct mesh *mesh, const struct opinions *o)
+{
+    if (replica_has_log(mesh->replica) && mesh->election.leader == NULL)
+        return membership_is_majority(&mesh->members, o->agree + 1);
+    return membership_is_active_majority(&mesh->members, o->agree + 1);
+}
+
+/* --- a skew that stays ----------------------------------------------------------------------- */
 
 /* Returns true if both vectors have, of one origin, a stamp that was in the future when this node started. */
 static bool were_ahead_together(const struct replica *r, struct moment now,
@@ -72,86 +117,41 @@ bool clocks_offers_skew(struct mesh *mesh, struct moment now)
     if (c->skew_ms == 0)
         return false;
     note_holders(mesh, now);
-    return c->holders > 0 && membership_is_active_majority(&mesh->members, c->holders + 1);
+    struct opinions o = clocks_ask(mesh, now), holders = {.agree = c->holders};
+    /* Only a peer without a skew could show that the clocks are right, and that the stamps from the disk are wrong. */
+    bool is_undecidable = c->due.by == 0 && o.agree > 0 && is_majority(mesh, &o) && !o.witnessed;
+    return !shift_spares_log(mesh->replica, now) ||
+           (c->holders > 0 && is_majority(mesh, &holders)) || is_undecidable;
 }
 
-/* Returns true if this node has merged a record since it has parted from the peer's side. Only a shift lets such a record
- * beat the earlier ones of the wrong clocks. */
-static bool has_written_apart(const struct replica *r, const struct vector *theirs)
-{
-    uint64_t common = 0;
-    for (uint32_t i = 0; i < theirs->count; i++) {
-        const struct vector_entry *e = &theirs->entries[i];
-        uint64_t own = vector_get(&r->vector, e->origin);
-        common = stamp_greater(common, own < e->stamp ? own : e->stamp);
-    }
-    uint64_t parted = common + stamp_of_wall(2 * LINK_HEARTBEAT_MS); /* vectors lag */
-    for (uint32_t p = 0; p < STORE_PARTITIONS; p++) {
-        if (store_partition_stamp_max(r->store, p) > parted)
-            return true;
-    }
-    return false;
-}
-
+/* The later of the two clocks counts, so that nodes do not raise each other's skew by the difference of their clocks. */
 uint64_t clocks_judge_offer(struct mesh *mesh, struct moment now, uint64_t wall_ms,
                             const struct vector *theirs)
 {
     struct replica *r = mesh->replica;
     uint64_t their_ms = stamp_wall_ms(vector_greatest(theirs, STAMP_MAX));
-    clock_stamp_ms(&r->clock, now); /* notices a jump since the last tick */
-    if (r->loading || r->clock.skew_ms != 0 || !agrees_with(r, now, wall_ms) ||
-        their_ms <= wall_ms + (uint64_t)clock_tolerance_ms(&r->clock))
+    uint64_t own_ms = clock_stamp_ms(&r->clock, now),
+             later_ms = stamp_greater(wall_ms, now.wall_ms);
+    uint64_t least_ms = (uint64_t)clock_tolerance_ms(&r->clock) + JITTER_MS;
+    if (r->loading || !agrees_with(r, now, wall_ms) || their_ms <= stamp_greater(own_ms, later_ms))
         return 0;
-    return has_written_apart(r, theirs) ? 0 : their_ms - wall_ms;
+    uint64_t skew_ms = stamp_greater(their_ms - later_ms, least_ms);
+    bool is_needed = their_ms - own_ms > r->config.max_clock_drift_ms;
+    return skew_ms > r->clock.skew_ms + (is_needed ? 0 : CLOCK_STEP_MS) ? skew_ms - r->clock.skew_ms
+                                                                        : 0;
 }
 
-void clocks_adopt_skew(struct mesh *mesh, struct moment now, const struct member *m,
-                       uint64_t skew_ms)
+void clocks_adopt_skew(struct mesh *mesh, const struct member *m, uint64_t raise_ms)
 {
     struct replica *r = mesh->replica;
-    clock_adopt(&r->clock, now, skew_ms, members_expected(&mesh->members));
+    clock_adopt(&r->clock, r->clock.skew_ms + raise_ms, members_expected(&mesh->members));
     notice_add(&r->notices, NOTICE_INFO,
                "the stamps of %s and most nodes are %" PRIu64
                " s ahead of the clocks, which were once wrong; this node's stamps follow them",
-               m->name, (skew_ms + 500) / 1000);
+               m->name, (r->clock.skew_ms + 500) / 1000);
 }
 
-struct opinions {
-    uint32_t agree;
-    bool witnessed; /* by a peer whose stamps do not lead its clock */
-    bool doubted; /* ahead of a peer's clock that may be right */
-};
-
-/* Returns true if m->clock_difference_ms is recent, and from after the last change of this node's clock. */
-static bool has_told_of_late(const struct mesh *mesh, const struct member *m, struct moment now)
-{
-    return m->clock_told_mono_ms > mesh->replica->clock.steady_mono_ms &&
-           now.mono_ms - m->clock_told_mono_ms <= CLOCKS_TOLD_MS;
-}
-
-static struct opinions clocks_ask(const struct mesh *mesh, struct moment now)
-{
-    struct opinions o = {0};
-    int64_t limit_ms = (int64_t)mesh->replica->config.max_clock_drift_ms;
-    for (uint32_t i = 0; i < mesh->members.count; i++) {
-        const struct member *m = mesh->members.list[i];
-        int64_t ahead_ms = -m->clock_difference_ms;
-        if (!member_is_active(m) || !has_told_of_late(mesh, m, now))
-            continue;
-        if (ahead_ms <= limit_ms && ahead_ms >= -limit_ms) {
-            o.agree++;
-            o.witnessed = o.witnessed || !m->has_skew;
-        }
-        o.doubted = o.doubted || (ahead_ms > limit_ms && !m->has_skew);
-    }
-    return o;
-}
-
-/* Returns true if this node and the peers that agree are more than half of the cluster. */
-static bool is_majority(const struct mesh *mesh, const struct opinions *o)
-{
-    return membership_is_active_majority(&mesh->members, o->agree + 1);
-}
+/* --- the time of the sweep ------------------------------------------------------------------- */
 
 /* A node that has joined has heard all peers that it can reach. After a jump, they have to agree anew. */
 static bool is_trusted(const struct mesh *mesh, struct moment now)
@@ -171,12 +171,17 @@ static bool is_nearly_full(const struct replica *r)
 uint64_t clocks_expiry_ms(const struct mesh *mesh, struct moment now, bool needs_room)
 {
     const struct replica *r = mesh->replica;
+    /* A node that has swept committed keys by a wrong clock could lead without them. */
+    bool has_commits = r->log.newest_record != 0 && replica_has_log(r);
+    bool needs_majority =
+        r->has_peers && (!is_nearly_full(r) || (has_commits && !eviction_is_on(&r->config)));
+    if (needs_majority && has_commits && !r->clock.is_start_confirmed)
+        return 0;
     uint64_t own_ms = needs_room && is_trusted(mesh, now)
                           ? now.wall_ms
                           : clock_expiry_ms(&r->clock, now, r->has_peers);
     /* If no peer can object to a jump, no peer may have the values that it would end, either. */
-    uint64_t jumped_ms =
-        r->has_peers && !is_nearly_full(r) ? clock_unconfirmed_ms(&r->clock, now) : 0;
+    uint64_t jumped_ms = needs_majority ? clock_unconfirmed_ms(&r->clock, now) : 0;
     if (own_ms + jumped_ms > now.wall_ms)
         own_ms = now.wall_ms - jumped_ms;
     uint64_t lag_ms = 0;
@@ -189,6 +194,15 @@ uint64_t clocks_expiry_ms(const struct mesh *mesh, struct moment now, bool needs
     }
     return own_ms > lag_ms ? own_ms - lag_ms : 0;
 }
+
+bool clocks_await_verdict(const struct mesh *mesh, struct moment now)
+{
+    struct clock *c = &mesh->replica->clock;
+    clock_stamp_ms(c, now); /* notices a jump since the last tick */
+    return now.mono_ms < c->doubt_mono_ms && clock_unconfirmed_ms(c, now) != 0;
+}
+
+/* --- a clock that is wrong, or right again ----------------------------------------------------- */
 
 /* The journal keeps due.by, in case the clock is corrected while the node is down. The smallest
  * value is the most exact: a delayed message makes its sender's clock look further behind. */
@@ -212,8 +226,8 @@ static uint64_t clocks_latest_stamp(const struct mesh *mesh, struct moment now)
 }
 
 /* Returns true if peers confirm that this node's clock is right now. The clocks of a majority may
- * be behind, for example after a boot without a battery. So either a peer that agrees has stamps
- * that do not lead its clock, or there was time to correct all clocks. */
+ * be behind, for example after a boot without a battery. So either a peer that agrees has no
+ * skew, or there was time to correct all clocks. */
 static bool is_confirmed(const struct mesh *mesh, struct moment now, const struct opinions *o)
 {
     const struct clock *c = &mesh->replica->clock;
@@ -228,7 +242,8 @@ static bool is_confirmed(const struct mesh *mesh, struct moment now, const struc
 bool clocks_confirm_correction(const struct mesh *mesh, struct moment now)
 {
     struct opinions o = clocks_ask(mesh, now);
-    return mesh->replica->clock.skew_ms != 0 && is_confirmed(mesh, now, &o);
+    return is_majority(mesh, &o) &&
+           now.mono_ms - mesh->replica->clock.steady_mono_ms >= CLOCK_SETTLED_MS;
 }
 
 /* Returns true if the clocks ended a link recently and it was not replaced. */
@@ -280,25 +295,6 @@ static bool compare(struct mesh *mesh, struct moment now)
     return disagree > explained;
 }
 
-/* Returns true if the shift must wait. An absent member would later move its copies by its own estimate of the skew, which is
- * too small by its downtime. They would then beat the writes since this node's shift. */
-static bool awaits_holder(struct mesh *mesh, struct moment now)
-{
-    for (uint32_t i = 0; i < mesh->members.count && mesh->replica->clock.due.by == 0; i++) {
-        const struct member *m = mesh->members.list[i];
-        if (!member_is_active(m) || m->sender != NULL ||
-            refused_of_late(m->clock_refused_mono_ms, NULL, now))
-            continue;
-        notice_warn_once(&mesh->replica->notices, now.mono_ms, NULL,
-                         "a peer refuses this node's stamps, which a wrong clock has made; they "
-                         "are moved back once %s is back, because it may have copies; start it, "
-                         "or forget it if its data is gone",
-                         m->name);
-        return true;
-    }
-    return false;
-}
-
 bool clocks_check(struct mesh *mesh, struct moment now)
 {
     struct clock *c = &mesh->replica->clock;
@@ -313,9 +309,9 @@ bool clocks_check(struct mesh *mesh, struct moment now)
         c->is_confirmed = true;
         c->doubts_expiries = c->doubts_expiries && !o.witnessed;
     }
-    bool is_shared = clocks_offers_skew(mesh, now);
+    c->is_start_confirmed |= c->is_confirmed || mesh->election.leader != NULL;
     if (c->skew_ms != 0)
-        return refused && is_confirmed(mesh, now, &o) && !(is_shared && awaits_holder(mesh, now));
+        return !clocks_offers_skew(mesh, now) && refused && is_confirmed(mesh, now, &o);
     /* Without peers, a due shift is left from a skew that has ended while the node was down. */
     if (mesh->replica->has_peers ? !o.doubted && o.agree > 0 && is_majority(mesh, &o)
                                  : c->due.by != 0)

@@ -233,7 +233,7 @@ void join_refused_no_more(struct mesh *mesh)
 /* Returns true if the peer will accept this node once its stamps have moved back. */
 static bool is_moving_stamps(const struct mesh *mesh, const struct address *a)
 {
-    return a->refusal == REFUSED_CLOCK && mesh->replica->clock.skew_ms != 0;
+    return a->refusal == REFUSED_CLOCK && clock_has_skew(&mesh->replica->clock);
 }
 
 /* Returns true if this new node has met a node with data there, which has to come back. */

@@ -87,8 +87,7 @@ void membership_adopt_missed(struct mesh *mesh, struct bytes name, uint64_t stam
 void membership_adopt_unknown(struct mesh *mesh)
 {
     struct replica *r = mesh->replica;
-    missed_add(mesh, bytes_text(UNKNOWN_PEER_NAME),
-               stamp_of_wall(r->started.wall_ms + r->clock.skew_ms));
+    missed_add(mesh, bytes_text(UNKNOWN_PEER_NAME), clock_stamp_at(&r->clock, r->started.wall_ms));
     r->has_peers = true;
     notice_add(&r->notices, NOTICE_WARN,
                "disk: an earlier run could not write its list of members, so the expired keys "

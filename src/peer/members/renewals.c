@@ -12,8 +12,7 @@
 static uint64_t last_contact(const struct replica *r, struct moment now, uint64_t contact_mono_ms)
 {
     uint64_t ago_ms = now.mono_ms - (contact_mono_ms != 0 ? contact_mono_ms : r->started.mono_ms);
-    uint64_t stamp_ms = now.wall_ms + r->clock.skew_ms;
-    return stamp_of_wall(stamp_ms > ago_ms ? stamp_ms - ago_ms : 0);
+    return clock_stamp_ago(&r->clock, now, ago_ms);
 }
 
 /* The time by which a contact can be later than the peers know. */
@@ -28,7 +27,7 @@ static bool is_contact_unknown(const struct replica *r, const struct member *m, 
     if (m->reported_mono_ms != 0)
         shown = stamp_greater(shown, last_contact(r, now, m->reported_mono_ms));
     return m->contact_mono_ms != 0 &&
-           last_contact(r, now, m->contact_mono_ms) > shown + stamp_of_wall(contact_lag_ms(r));
+           last_contact(r, now, m->contact_mono_ms) > shown + stamp_span(contact_lag_ms(r));
 }
 
 void renewals_report_contacts(struct mesh *mesh, struct moment now)
@@ -43,11 +42,10 @@ void renewals_report_contacts(struct mesh *mesh, struct moment now)
 }
 
 /* Returns a stamp after which no member renews the key. A member accepts an EXPIRE by its clock, but its stamps follow the
- * fastest clock, or lead all clocks. If only this node's clock jumps ahead, its own skew shrinks, and that of the members stays. */
+ * fastest clock. */
 static uint64_t last_renewal(const struct replica *r, const struct record *expired)
 {
-    uint64_t skew_ms = stamp_greater(r->clock.skew_ms, r->clock.agreed_skew_ms);
-    return stamp_of_wall(expired->expires_ms + skew_ms + r->config.max_clock_drift_ms);
+    return clock_members_stamp_at(&r->clock, expired->expires_ms + r->config.max_clock_drift_ms);
 }
 
 /* Returns the least `since` of the records that have expired. */
@@ -73,7 +71,7 @@ static bool may_have_reached(const struct replica *r, const struct record *key, 
         return true;
     /* Links notice a silence late, and the clocks of the writer and of the member can both be wrong. */
     return begun <=
-           last + stamp_of_wall(LINK_SILENCE_MS + contact_lag_ms(r) + r->config.max_clock_drift_ms);
+           last + stamp_span(LINK_SILENCE_MS + contact_lag_ms(r) + r->config.max_clock_drift_ms);
 }
 
 /* An absent member can have a renewal in the tail of its log, and the next election can adopt that tail. Only a leader

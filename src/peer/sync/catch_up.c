@@ -139,8 +139,8 @@ static bool awaits_stream(const struct link *l)
 {
     for (uint32_t i = 0; i < l->vector.count; i++) {
         const struct vector_entry *e = &l->vector.entries[i];
-        uint64_t here_ms = stamp_wall_ms(vector_get(&l->replica->vector, e->origin));
-        if (here_ms + LINK_AHEAD_MS <= stamp_wall_ms(e->stamp) &&
+        uint64_t here = vector_get(&l->replica->vector, e->origin);
+        if (stamp_elapsed_ms(here, e->stamp) >= LINK_AHEAD_MS &&
             link_origin_flows(l->mesh, e->origin))
             return true;
     }

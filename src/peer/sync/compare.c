@@ -39,8 +39,7 @@ static const struct list_entry *find_entry(const struct list_entry *entries, siz
 /* Returns true if the record, or the key to which it belongs, may have expired by the clock of the sender. */
 static bool is_expiring(const struct link *l, const struct record *rec)
 {
-    uint64_t soon_ms =
-        stamp_wall_ms(l->replica->clock.stamps.last) + l->replica->config.max_clock_drift_ms;
+    uint64_t soon_ms = clock_latest_ms(&l->replica->clock) + l->replica->config.max_clock_drift_ms;
     struct expiry x;
     store_find_expiry(l->replica->store, rec, &x);
     return record_expired(rec, soon_ms) || (x.expires_ms != 0 && x.expires_ms <= soon_ms);
@@ -93,7 +92,7 @@ static bool awaits_expired_parts(const struct link *l, const struct record *key)
     for (uint32_t i = 0; i < had->count; i++) {
         uint64_t here = vector_get(&r->vector, had->entries[i].origin);
         if (here < had->entries[i].stamp &&
-            here < stamp_of_wall(x.expires_ms + r->config.max_clock_drift_ms))
+            here < clock_stamp_at(&r->clock, x.expires_ms + r->config.max_clock_drift_ms))
             return true;
     }
     return false;

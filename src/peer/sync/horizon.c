@@ -15,7 +15,7 @@ static uint64_t earlier(uint64_t a, uint64_t b)
 }
 
 /* A member's own entry covers its earlier writes. Its clock is the limit for later ones, also for those of a run that has lost
- * its stamps in a crash. A member that lacks a dropped tombstone may still write under a deleted expiry.
+ * its stamps and their skew in a crash. A member that lacks a dropped tombstone may still write under a deleted expiry.
  * The operator has given up the writes of a removed member. */
 static uint64_t horizon_of_member(const struct replica *r, const struct member *m)
 {

@@ -130,7 +130,7 @@ static uint64_t pass_step(struct mesh *mesh, struct collection *c, uint64_t budg
 static uint64_t patience(const struct replica *r)
 {
     uint64_t limit = headroom_tombstone_bytes(&r->config);
-    return limit == 0 || store_tombstone_bytes(r->store) < limit / 2 ? stamp_of_wall(ROUND_MS) : 0;
+    return limit == 0 || store_tombstone_bytes(r->store) < limit / 2 ? stamp_span(ROUND_MS) : 0;
 }
 
 /* Opens the next partition if it may have tombstones to drop, and returns 0. Otherwise skips partitions, at most `most`,

@@ -13,10 +13,12 @@
 /* A client's write can take about so many times its encoded size in the store. */
 #define BYTES_PER_REQUESTED 2u
 
-static uint64_t stamp_before(const struct mesh *mesh, struct moment now, uint64_t age_ms)
+/* Like record_ended(), which all nodes compute alike, but with the skew of the stamps. */
+static uint64_t ended_stamp(const struct replica *r, const struct record *tombstone)
 {
-    uint64_t stamp_ms = now.wall_ms + mesh->replica->clock.skew_ms;
-    return stamp_ms > age_ms ? (stamp_ms - age_ms) << STAMP_COUNTER_BITS : 0;
+    uint64_t expired =
+        tombstone->expires_ms != 0 ? clock_stamp_at(&r->clock, tombstone->expires_ms) : 0;
+    return stamp_greater(expired, tombstone->stamp);
 }
 
 /* A member that has a tombstone writes nothing any more that the tombstone beats. So what it has confirmed
@@ -37,8 +39,8 @@ static void note_agreed(const struct replica *r, struct member *m)
 static uint64_t needed_until(const struct replica *r, const struct record *tombstone)
 {
     bool is_renewable = tombstone->expires_ms != 0 && replica_has_log(r);
-    return record_ended(tombstone) +
-           (is_renewable ? stamp_of_wall(r->config.max_clock_drift_ms) : 0);
+    return ended_stamp(r, tombstone) +
+           (is_renewable ? stamp_span(r->config.max_clock_drift_ms) : 0);
 }
 
 /* A key that has expired hides parts that were written in time, and an EXPIRE that was given in time can bring
@@ -136,9 +138,10 @@ uint64_t verdict_price(const struct mesh *mesh, const struct record *expired)
 }
 
 /* Returns true if the members that are linked would have confirmed the expiry by now. */
-static bool is_overdue(const struct record *expired, const struct collection *c)
+static bool is_overdue(const struct replica *r, const struct record *expired,
+                       const struct collection *c)
 {
-    return record_ended(expired) + stamp_of_wall(LINK_SILENCE_MS) < c->old;
+    return ended_stamp(r, expired) + stamp_span(LINK_SILENCE_MS) < c->old;
 }
 
 /* A member may have renewed the key. A minority gives it up only for its own clients, so a node without clients never does.
@@ -153,7 +156,7 @@ static enum verdict judge_renewable(const struct mesh *mesh, const struct record
     if (renewal == RENEWAL_BY_MINORITY)
         return GOES_FOR_ROOM;
     if (replica_has_log(r) && !eviction_is_on(&r->config))
-        return is_overdue(rec, c) ? STAYS_AS_DATA : STAYS;
+        return is_overdue(r, rec, c) ? STAYS_AS_DATA : STAYS;
     bool is_paid = r->requested_bytes >= mesh->pass.paid_bytes + verdict_price(mesh, rec);
     return is_paid ? GOES_FOR_ROOM : STAYS;
 }
@@ -164,7 +167,7 @@ static bool is_due_unconfirmed(const struct mesh *mesh, const struct record *exp
 {
     struct store *store = mesh->replica->store;
     return exceeds_limit(mesh, store_tombstone_bytes(store)) ||
-           (!is_due_field(expired) && is_overdue(expired, c) &&
+           (!is_due_field(expired) && is_overdue(mesh->replica, expired, c) &&
             store_parts_newest(store, expired) >= record_end(expired));
 }
 
@@ -174,7 +177,8 @@ enum verdict verdict_of(const struct mesh *mesh, const struct record *rec,
     if (is_awaited(mesh, rec))
         return STAYS;
     bool is_expired = rec->expires_ms != 0;
-    if (is_expired && record_ended(rec) >= c->old)
+    uint64_t ended = ended_stamp(mesh->replica, rec);
+    if (is_expired && ended >= c->old)
         return STAYS;
     enum renewal renewal = is_expired ? renewals_unheard(mesh, c->now, rec) : RENEWAL_NONE;
     if (is_expired && needed_until(mesh->replica, rec) >= mesh_unsettled_stamp(mesh))
@@ -184,14 +188,13 @@ enum verdict verdict_of(const struct mesh *mesh, const struct record *rec,
     if (is_expired && !c->runs_are_known && confirmed_by_all(mesh, rec) &&
         !is_due_unconfirmed(mesh, rec, c))
         return STAYS;
-    if (record_ended(rec) < c->confirmed && confirmed_by_all(mesh, rec))
+    if (ended < c->confirmed && confirmed_by_all(mesh, rec))
         return GOES;
     if (c->early && may_go_early(mesh, rec))
         return c->confirmed != 0 && confirmed_by_all(mesh, rec) ? GOES : GOES_UNCONFIRMED;
-    if (record_ended(rec) < c->stranded &&
-        !vector_covers(&mesh->replica->vector, rec->origin, rec->stamp))
+    if (ended < c->stranded && !vector_covers(&mesh->replica->vector, rec->origin, rec->stamp))
         return GOES_STRANDED;
-    bool is_due = is_expired ? is_due_unconfirmed(mesh, rec, c) : record_ended(rec) < c->forced;
+    bool is_due = is_expired ? is_due_unconfirmed(mesh, rec, c) : ended < c->forced;
     return is_due && !is_promised(mesh, mesh->pass.partition, rec) ? GOES_UNCONFIRMED : STAYS;
 }
 
@@ -239,7 +242,8 @@ struct collection verdict_plan(struct mesh *mesh, struct moment now)
 {
     verdict_note_agreed(mesh);
     struct collection c = {.now = now, .shared = UINT64_MAX};
-    uint64_t old_enough = stamp_before(mesh, now, mesh->replica->config.max_clock_drift_ms);
+    uint64_t old_enough =
+        clock_stamp_ago(&mesh->replica->clock, now, mesh->replica->config.max_clock_drift_ms);
     uint64_t unsettled = mesh_unsettled_stamp(mesh);
     c.old = old_enough;
     c.runs_are_known = runs_are_known(&mesh->members);
@@ -247,7 +251,8 @@ struct collection verdict_plan(struct mesh *mesh, struct moment now)
     if (!delta && !somebody_is_unknown(mesh))
         c.confirmed = old_enough < unsettled ? old_enough : unsettled;
     if (!delta && mesh->replica->config.forget_after_ms != 0)
-        c.stranded = stamp_before(mesh, now, mesh->replica->config.forget_after_ms);
+        c.stranded =
+            clock_stamp_ago(&mesh->replica->clock, now, mesh->replica->config.forget_after_ms);
     if (verdict_is_over_limit(mesh))
         c.forced = old_enough;
     c.early = c.forced != 0 && mesh->replica->config.max_memory_bytes != 0;
@@ -263,12 +268,12 @@ static bool is_alone(const struct mesh *mesh, const struct collection *c)
     return mesh->members.count == 0 && membership_size(&mesh->members) == 1 && c->confirmed != 0 &&
            c->now.mono_ms - r->started.mono_ms >= r->config.max_clock_drift_ms &&
            mesh_unsettled_stamp(mesh) >
-               stamp_of_wall(c->now.wall_ms + r->config.max_clock_drift_ms);
+               clock_stamp_at(&r->clock, c->now.wall_ms + r->config.max_clock_drift_ms);
 }
 
 uint64_t verdict_fields_until_ms(const struct mesh *mesh, const struct collection *c)
 {
-    return is_alone(mesh, c) ? c->now.wall_ms : stamp_wall_ms(c->old);
+    return is_alone(mesh, c) ? c->now.wall_ms : clock_wall_ms(&mesh->replica->clock, c->old);
 }
 
 enum verdict verdict_of_field(const struct mesh *mesh, const struct record *due,

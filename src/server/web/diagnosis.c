@@ -259,7 +259,8 @@ static void check_backups(struct diagnosis *g, const struct node *n)
 {
     const struct node_periodic *backups = &n->clients.periodic;
     struct problem_details d = {.detail = backups->error, .path = g->loop->options->backup_dir};
-    uint64_t since_ms = backups->last_ms != 0 ? backups->last_ms : n->replica.started.wall_ms;
+    uint64_t since_ms =
+        backups->last_ms != 0 ? backups->last_ms : clock_started_ms(&n->replica.clock);
     if (backups->error[0] != 0)
         report(g, PROBLEM_BACKUP_FAILED, &d);
     else if (g->view.now.wall_ms > since_ms + backups->interval_ms * 3 / 2 &&
@@ -270,7 +271,7 @@ static void check_backups(struct diagnosis *g, const struct node *n)
 static void check_offsite(struct diagnosis *g, const struct node *n)
 {
     uint64_t last_s = n->clients.offsite.last_s;
-    uint64_t since_s = last_s != 0 ? last_s : n->replica.started.wall_ms / 1000;
+    uint64_t since_s = last_s != 0 ? last_s : clock_started_ms(&n->replica.clock) / 1000;
     if (g->view.now.wall_ms / 1000 > since_s + OFFSITE_OLD_S &&
         store_live_count(n->replica.store) > 0) /* a new node has no files to copy */
         report(g, PROBLEM_OFFSITE_OLD, &(struct problem_details){.n = OFFSITE_OLD_S / 60});

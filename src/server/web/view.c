@@ -88,7 +88,7 @@ uint64_t view_behind_ms(const struct view_node *reader, const struct view_node *
     uint64_t has = vector_get(reader->vector, writer->origin);
     uint64_t all = vector_get(writer->vector, writer->origin);
     /* 0: the writer has just started, and the reader has not told anything of this run yet. */
-    return has == 0 || has >= all ? 0 : stamp_wall_ms(all) - stamp_wall_ms(has);
+    return has == 0 ? 0 : stamp_elapsed_ms(has, all);
 }
 
 uint64_t view_behind(const struct view *v, const struct view_node *reader,
@@ -148,7 +148,7 @@ bool view_hears(const struct view *v, const struct view_node *n, const struct vi
     if (m == NULL || lost->origin == 0)
         return false;
     /* Stamps are of the other node's clock. */
-    uint64_t told_ms = stamp_wall_ms(vector_get(n->vector, lost->origin));
+    uint64_t told_ms = clock_wall_ms(&v->node->replica.clock, vector_get(n->vector, lost->origin));
     uint64_t now_ms = v->now.wall_ms + (uint64_t)m->clock_difference_ms;
     return told_ms > m->clock_ms + VIEW_LATE_MS && told_ms + 2 * LINK_SILENCE_MS > now_ms;
 }

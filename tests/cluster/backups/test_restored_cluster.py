@@ -5,7 +5,7 @@ import subprocess
 
 import pytest
 
-from kvtest import BINARY, Cluster, eventually
+from kvtest import BINARY, Clock, Cluster, eventually
 from leadertest import ask, prepare_nodes, wait_voters
 from olddata import backup_of
 from released import released_program
@@ -70,6 +70,24 @@ def test_a_returning_node_stays_apart_until_it_is_emptied(kv, mistake, name):
     assert_apart(cluster, mistake)
     wipe(cluster[2]).start()
     cluster.wait_linked().wait_everywhere("order", "paid")
+
+
+def test_a_node_stays_apart_whose_clock_was_set_back_and_has_caught_up_with_its_stamps(kv, tmp_path):
+    clock = Clock(tmp_path / "clock", 3600)
+    cluster = Cluster([node.start() for node in prepare_nodes(kv, clock=clock)]).wait_linked()
+    clock.set(0)
+    for node in cluster:
+        node.wait_log("the clock was set back", 10)
+    eventually(lambda: cluster[0].cmd("SET", "order", "paid") == "OK", 30, "the clocks agree")
+    backup = backup_of(cluster.wait_linked()[0])
+    assert cluster[0].cmd("SET", "order", "wrong") == "OK"
+    cluster.wait_everywhere("order", "wrong")
+    restore_two(cluster, backup)
+    cluster[0].stop(), cluster[1].stop()
+    clock.set(7200)
+    for node in cluster:
+        node.start()
+    assert_apart(cluster, "SET order wrong")
 
 
 def test_the_restored_nodes_remember_and_can_be_emptied_instead(kv):

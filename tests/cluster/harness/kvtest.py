@@ -270,6 +270,26 @@ class Clock:
                 "FAKETIME_CACHE_DURATION": "1", "FAKETIME_DONT_FAKE_MONOTONIC": "1"}
 
 
+class SetBack:
+    """A clock that is set back by an hour right after each start of its node: set_back.c."""
+
+    def __init__(self, suspended_path=""):
+        self.suspended_path = suspended_path
+
+    def note_suspended(self, seconds):
+        """The process must have been stopped for this long."""
+        self.suspended_path.write_bytes(bytes(seconds))
+
+    def environment(self):
+        library = Path(PLAIN_BINARY).resolve().parent / "tests" / "cluster" / "set_back.so"
+        assert library.exists(), f"{library} is missing; build with -DBUILD_TESTS=ON"
+        suspended = {"SET_BACK_SUSPENDED": str(self.suspended_path)} if self.suspended_path else {}
+        return {"LD_PRELOAD": str(library), **suspended}
+
+
+SET_BACK = SetBack()
+
+
 def fields(lines):
     """The lines name:value of INFO; the others are titles of sections, or empty."""
     return dict(line.split(":", 1) for line in lines if ":" in line)
@@ -316,6 +336,8 @@ class Node:
         self.awaited = False
         self._run_offset = self.log_path.stat().st_size
         clock = self.clock.environment() if self.clock else {}
+        if os.environ.get("KV_TEST_SET_BACK") and not clock and "LD_PRELOAD" not in self.env:
+            clock = SET_BACK.environment()
         binary = PLAIN_BINARY if clock and self.binary == BINARY else self.binary
         own = OWN_DEFAULTS if binary in (BINARY, PLAIN_BINARY) else {}
         with open(self.log_path, "ab") as log, self.inside():
