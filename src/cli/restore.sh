@@ -5,7 +5,6 @@
 # Sourced by kv-cli.sh, after program.sh and transfer.sh.
 # shellcheck disable=SC2153,SC2034,SC2154,SC2094
 
-readonly MAJORITY_WAIT_S=300
 
 parse_restore() { # ARGUMENT…: sets FILE, YES and SKIP
     local word
@@ -65,16 +64,13 @@ send_restore() { # CONSEQUENCE of a lost connection. The rest of the request is 
 }
 
 # A node that refuses RESTORE would run the bytes of a backup as commands. These 65 are harmless, and begin no backup.
-require_restore() { # sets OLD if the node is older than 0.5.0, and knows no CHECK
-    OLD=''
+require_restore() {
     request COUNT # within KV_TIMEOUT
     send_restore 'nothing was written' < <(echo CHECK && printf 'QUIT\n%.0s' {1..13})
     case $REASON in
-        'ERROR this is not a backup'*) OLD=yes ;;
+        'ERROR this is not a backup'*) die 1 "$NODE runs simple-kv before 0.5.0: upgrade it first, or use the tools of its own version" ;;
         *[!0-9]*) complain "$NODE" "$EXIT_SERVER" ;;
     esac
-    # Such a shard would also store the keys of others.
-    [[ -z $OLD ]] || ! node_info "$NODE" || [[ -z ${INFO[shard]-} ]] || require_subcommands "a restore into this shard"
 }
 
 check_first() { # the node goes through SOURCE without writing
@@ -95,34 +91,21 @@ confirm() {
     [[ ${answer,,} == y || ${answer,,} == yes ]] || die 1 "nothing was written"
 }
 
-# A peer has the keys if it lacks no write, or only later ones. The 6 s allow for timestamps that are ahead of the clock.
-most_have_keys() { # SECONDS at the last key
-    local line copies=1
-    ask "$NODE" PEERS || complain "$NODE" $?
-    for line in "${ANSWER[@]}"; do
-        [[ $line =~ \ lag_ms=([0-9]+)\ lag_records=([0-9+]+)\  && $line != *' state=forgotten '* ]] || continue
-        [[ ${BASH_REMATCH[2]} != 0 && ${BASH_REMATCH[1]} -ge $(((SECONDS - $1 - 6) * 1000)) ]] || ((++copies))
-    done
-    ((2 * copies > INFO[peers_expected] + 1))
-}
-
-await_majority() { # since 0.5.0, RESTORE has waited for one, and needs it if there are leader ports
+check_majority() { # RESTORE has waited for one, and needs it if there are leader ports
     local risk="most nodes have not confirmed the keys, which are lost if $NODE loses its data"
-    node_info "$NODE" || { [[ -z $OLD ]] && return; } || die "$EXIT_SERVER" "$risk"
+    node_info "$NODE" || return 0
     ! majority_lost_data || say "kv-cli.sh: warning: $NODE $MAJORITY_LOST_DATA. Check the keys when these nodes are back"
-    reaches_majority && { [[ -z $OLD ]] || eventually "$MAJORITY_WAIT_S" most_have_keys "$SECONDS"; } && return
-    [[ -z $OLD || (-z ${INFO[voters]-} && ${INFO[leader_port]:-0} == 0) ]] || die "$EXIT_SERVER" "$risk"
-    say "kv-cli.sh: warning: $risk (./kv-cli.sh status shows which nodes are up)"
+    reaches_majority || say "kv-cli.sh: warning: $risk (./kv-cli.sh status shows which nodes are up)"
 }
 
 write_source() {
     local reply
-    [[ -n $OLD ]] || check_first
+    check_first
     [[ -n $YES ]] || confirm
     send_restore 'some keys may have been written' < <(meter "$(stat -c %s "$SOURCE")" <"$SOURCE")
     reply=$REASON
     [[ $reply == OK* ]] || complain "$NODE" "$EXIT_SERVER"
-    await_majority
+    check_majority
     printf '%s\n' "$reply"
 }
 

@@ -132,8 +132,7 @@ static int restore_check(void *context, struct record *rec)
         r->bytes = rec->value.size;
         return db_admits_value(call, rec->value.size) ? 0 : ANSWERED;
     }
-    if (!elements_admit_size(call, rec->part, rec->value) ||
-        command_refuse_format(call, record_format(rec)))
+    if (!elements_admit_size(call, rec->part, rec->value))
         return ANSWERED;
     r->bytes += PARTS_HEAD_BYTES + rec->part.size + rec->value.size;
     if (r->bytes <= most)

@@ -5,7 +5,6 @@
 #include "kv/client/clients.h"
 #include "kv/data/deadlines.h"
 #include "kv/data/replica.h"
-#include "kv/peer/versions.h"
 
 static struct record field_record(const struct db_elements *e, struct bytes name)
 {
@@ -118,7 +117,6 @@ bool db_field_expire(struct db_elements *e, struct bytes name, uint64_t expires_
     struct command_call *call = e->call;
     struct record rec = field_record(e, name), share = rec;
     struct stored_field field;
-    struct db_element shown;
     uint8_t deadline[RECORD_SHARE_BYTES];
     store_find_field(call->replica->store, &rec, &field);
     rec.expires_ms = expires_ms != 0 ? expires_ms : RECORD_FIELD_NEVER;
@@ -128,10 +126,6 @@ bool db_field_expire(struct db_elements *e, struct bytes name, uint64_t expires_
         rec.since = field.own.since;
         return write_own_record(e, &rec, field.own.value);
     }
-    /* Nodes of 0.4.0 know no such share. The sum replaces all shares, also those that have not arrived. */
-    if (versions_know_older(call->clients->mesh, record_format(&share)))
-        return elements_have_memory(e, db_elements_get(e, name, &shown)) &&
-               write_own_record(e, &rec, shown.value);
     put_u64(deadline, rec.expires_ms);
     share.value = bytes_of(deadline, sizeof deadline);
     return elements_have_memory(e, replica_end_due_field(call->replica, call->now, &rec) == 0) &&

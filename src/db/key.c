@@ -243,9 +243,9 @@ static bool find_witness(const struct mesh *mesh, const struct record *key, stru
 /* Finds the first expiry part of a plain string: each later one names it as its witness. x: the key's expiry. */
 static bool find_first_part(const struct record *own, const struct expiry *x, struct record *first)
 {
-    bool is_first = x->witness_origin == 0;
-    *first = (struct record){.origin = is_first ? x->origin : x->witness_origin,
-                             .stamp = is_first ? x->stamp : x->witness_stamp};
+    bool is_first = x->dependency_origin == 0;
+    *first = (struct record){.origin = is_first ? x->origin : x->dependency_origin,
+                             .stamp = is_first ? x->stamp : x->dependency_stamp};
     return x->is_part && x->since == record_since(own);
 }
 

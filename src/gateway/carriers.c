@@ -173,7 +173,6 @@ void carrier_serve(struct gateway_carrier *c, struct moment now)
         carrier_finish(g->leader, now, GATEWAY_FOLLOWS, "another node leads");
     c->state = GATEWAY_CARRIER_SERVES;
     tunnels_init(&c->tunnels, &c->out, &g->changed, false);
-    c->tunnels.resumes = true;
     greeting_put_frame(&c->out, FRAME_HELLO, bytes_of(g->config.secret, sizeof g->config.secret));
     g->leader = c;
     g->counts.leaders++;

@@ -269,7 +269,7 @@ static void client_step_cut(struct gateway_client *c, struct moment now)
 {
     struct gateway *g = c->gateway;
     struct passage *p = &c->passage;
-    bool goes_on = gateway_has_leader(g) && passage_may_resume(p, g->term, true);
+    bool goes_on = gateway_has_leader(g) && passage_may_resume(p, g->term);
     if (goes_on && g->config.has_ended != NULL && g->config.has_ended(c))
         passage_give_up(p, OBSTACLE_ENDED);
     else if (goes_on)

@@ -116,7 +116,7 @@ void bypass_begin_term(struct mesh *mesh)
 
 static void put_bypass(struct link *l, struct oplog_position at)
 {
-    if (!l->is_of_0_6 || l->member->format < HEALTHY_VOTERS_FORMAT) /* the field before it */
+    if (!l->is_of_0_6)
         return;
     frame_put_u64(&l->out, at.term);
     frame_put_u64(&l->out, at.stamp);

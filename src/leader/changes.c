@@ -59,7 +59,7 @@ void changes_first_roster(const struct mesh *mesh, struct moment now, struct ros
         *roster = mesh->election.quorum.voters.roster;
 }
 
-/* Nodes of 0.3.0 send no profile, so they never count as caught up. */
+/* An absent member may still run 0.3.0. */
 static bool all_are_upgraded(const struct mesh *mesh)
 {
     uint32_t upgraded = 0;

@@ -5,7 +5,6 @@
 
 #include "kv/base/check.h"
 #include "kv/peer/clocks.h"
-#include "kv/peer/versions.h"
 
 /* An idle leader asks its voters four times in each --leader-timeout, but at least this often. */
 #define BEAT_MS_MAX 500u
@@ -143,20 +142,6 @@ static bool is_alone(const struct mesh *mesh)
            !oplog_knows_voters(&r->log);
 }
 
-/* A node that has replaced another one may never meet some members, and so never learn their versions. If one of them comes
- * back with 0.4.0, it gets the entries without memos. No member of a cluster with voters is older. */
-static bool may_write_memos(const struct mesh *mesh)
-{
-    if (versions_allow(mesh, OPLOG_MEMOS_FORMAT, NULL, 0))
-        return true;
-    for (uint32_t i = 0; i < mesh->members.count; i++) {
-        const struct member *m = mesh->members.list[i];
-        if (member_is_active(m) && m->format != 0 && m->format < OPLOG_MEMOS_FORMAT)
-            return false;
-    }
-    return oplog_knows_voters(&mesh->replica->log);
-}
-
 static void look_around(struct mesh *mesh, struct moment now)
 {
     struct election *e = &mesh->election;
@@ -172,7 +157,6 @@ static void look_around(struct mesh *mesh, struct moment now)
     health_count_voters(mesh, now);
     if (e->self.leader_port == 0)
         return;
-    r->log.writes_memos = may_write_memos(mesh);
     candidate_count_voters(mesh, now);
     rank_update(mesh, now);
 }

@@ -41,29 +41,6 @@ static void put_entries(struct link *l)
     l->entries.offset += piece.size;
 }
 
-/* An older node has joined, or is back. It gets the entries without their memos, so its copies are not complete. */
-static void put_plain_entries(struct link *l)
-{
-    struct entry_flow *f = &l->entries;
-    struct oplog_entry e;
-    uint8_t head[OPLOG_HEAD_BYTES];
-    for (size_t room = LINK_FRAME_BYTES; room > sizeof head && has_more(l);) {
-        struct bytes rest = oplog_bytes_from(&l->replica->log, f->offset);
-        if (f->offset >= f->entry_end) {
-            CHECK(oplog_read(rest, &e));
-            oplog_plain_head(&e, head);
-            f->entry_end = f->offset + e.whole.size;
-            f->body_end = f->offset + sizeof head + e.records.size + e.roster.size;
-            rest = bytes_of(head, sizeof head);
-        } else {
-            rest.size = f->body_end - f->offset < room ? (size_t)(f->body_end - f->offset) : room;
-        }
-        buffer_append(&l->out, rest);
-        room -= rest.size;
-        f->offset = f->offset + rest.size == f->body_end ? f->entry_end : f->offset + rest.size;
-    }
-}
-
 bool entries_send(struct link *l, uint64_t term, uint64_t number, struct oplog_position after)
 {
     const struct oplog *log = &l->replica->log;
@@ -71,17 +48,13 @@ bool entries_send(struct link *l, uint64_t term, uint64_t number, struct oplog_p
     if (f->session != session_of(term, number) || f->offset < log->offset) {
         f->session = session_of(term, number);
         f->offset = oplog_seek(log, after);
-        f->entry_end = 0;
         f->begins = true;
     }
     while (has_more(l) && has_room(l)) {
         size_t begun = frame_begin(&l->out);
         frame_put_u64(&l->out, f->session);
         frame_put_u16(&l->out, f->begins);
-        if (l->member->format >= OPLOG_MEMOS_FORMAT)
-            put_entries(l);
-        else
-            put_plain_entries(l);
+        put_entries(l);
         frame_end(&l->out, begun, FRAME_ENTRIES);
         f->begins = false;
     }

@@ -72,7 +72,7 @@ const char *orders_failover(struct mesh *mesh, struct moment now, const struct m
     if (e->leader == NULL)
         return "there is no leader";
     if (e->quorum.rules == QUORUM_LEGACY)
-        return "the lead cannot move until all nodes run simple-kv 0.4.0: all members, all of "
+        return "the lead cannot move until all nodes are upgraded: all members, all of "
                "--peers, and as many as --bootstrap-expect";
     if (to == e->leader)
         return "that node leads already";

@@ -139,10 +139,8 @@ static void ask(struct link *l)
     frame_put_u64(&l->out, q.commits);
     frame_put_u64(&l->out, q.wall_ms);
     frame_put_u16(&l->out, (uint16_t)(q.flags | (unsigned)q.reach << CANDIDATE_REACH_SHIFT));
-    if (l->member->format >= PROFILE_FORMAT)
-        frame_put_u32(&l->out, q.rank);
-    if (l->member->format >= HEALTHY_VOTERS_FORMAT)
-        frame_put_u16(&l->out, q.healthy_voters);
+    frame_put_u32(&l->out, q.rank);
+    frame_put_u16(&l->out, q.healthy_voters);
     bypass_put_request(l);
     frame_end(&l->out, begun, FRAME_CANDIDATE);
     l->vote.told = q;

@@ -5,7 +5,6 @@
 #include "kv/leader/voting.h"
 #include "kv/peer/clocks.h"
 #include "kv/peer/messages.h"
-#include "kv/peer/versions.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -561,21 +560,9 @@ void link_tick(struct link *l, struct moment now)
         link_sender_tick(l, now);
 }
 
-/* Ends the link if this node has got records that the other end's version cannot store. */
-static void link_check_version(struct link *l)
-{
-    char reason[LINK_REASON_BYTES];
-    if (l->member == NULL || l->state == LINK_CLOSED)
-        return;
-    struct bytes name = bytes_text(l->member->name);
-    if (!versions_fit(l->mesh, name, l->member->format, reason, sizeof reason))
-        link_refuse(l, l->now, REFUSED_VERSION, name, reason);
-}
-
 struct buffer *link_output(struct link *l, struct moment now)
 {
     l->now = now;
-    link_check_version(l); /* before any record is sent */
     link_resume(l);
     bool shares = wiped_may_share(l);
     if (shares && l->settings_told != l->mesh->settings.generation)

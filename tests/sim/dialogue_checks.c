@@ -105,7 +105,7 @@ static void hear(struct sim *s, struct dialogue *d, struct bytes text)
     uint64_t read = number_after(text, "");
     uint32_t number = (uint32_t)read;
     if (read >= all->message_count || d->subscribed_beat == 0 ||
-        (all->messages[number].known_beat != 0 && !all->messages[number].reaches_old_node &&
+        (all->messages[number].known_beat != 0 &&
          all->messages[number].known_beat < d->subscribe_beat)) {
         sim_fail(s, 52, "dialogue %u gets message %u, which is not for it", d->number, number);
         return;
@@ -165,14 +165,13 @@ static void check_pop(struct sim *s, struct dialogue *d, const struct awaited_re
 
 /* --- replies --------------------------------------------------------------------------------- */
 
-/* A leader of 0.4.0 counts its ids from 1. */
 static void check_id(struct sim *s, struct dialogue *d, uint64_t id)
 {
     const struct dialogues *all = dialogues_of(s);
     if (d->id != 0 && d->id != id)
         sim_fail(s, 51, "the client id of dialogue %u has changed", d->number);
     d->id = id;
-    for (uint32_t seat = 0; seat < ALL_SEATS && !s->leader->upgrades_6; seat++) {
+    for (uint32_t seat = 0; seat < ALL_SEATS; seat++) {
         const struct dialogue *other = all->seats[seat];
         if (other != NULL && other != d && other->id == id)
             sim_fail(s, 51, "dialogues %u and %u have one client id", other->number, d->number);
@@ -283,13 +282,12 @@ bool dialogue_check_replies(struct sim *s, struct dialogue *d)
 
 /* --- what leaders run ------------------------------------------------------------------------ */
 
-/* A node of 0.4.0 names no term when it passes a connection on. */
 static void check_writer(struct sim *s, struct dialogue *d, const struct command_call *call)
 {
     uint32_t election = s->leader->nodes[leader_index_of(call->replica->config.name)].election;
     if (!d->is_open) /* its last commands were still on their way */
         d->trouble |= dialogues_trouble_since(dialogues_of(s), d->unanswered_ms);
-    if (d->ended != 0 && election > d->ended && !s->leader->upgrades_6)
+    if (d->ended != 0 && election > d->ended)
         sim_fail(s, 53, "dialogue %u writes on a leader that came after its client had gone",
                  d->number);
     if (d->password_term != 0 && call->replica->log.term > d->password_term)

@@ -34,7 +34,7 @@ static void note_sent(const struct sim *s, struct dialogue *d, const char *text)
 {
     d->sent.first_ms = d->sent.first_ms != 0 ? d->sent.first_ms : stamp_greater(s->now_ms, 1);
     d->sent.publishes = strncmp(text, "PUBLISH", strlen("PUBLISH")) == 0;
-    d->sent.is_refusable = is_refusable(text) || (s->leader->upgrades_6 && d->sent.publishes);
+    d->sent.is_refusable = is_refusable(text);
     d->sent.names_diary = strstr(text, "diary") != NULL;
 }
 
@@ -263,8 +263,8 @@ static void ask_publish(struct sim *s, struct dialogue *d)
     }
     say(s, d, "PUBLISH talk %u", all->message_count);
     await(s, d, AWAITS_PUBLISH, all->message_count);
-    all->messages[all->message_count++] = (struct published){
-        .publisher = d->number, .sent_beat = all->beat, .reaches_old_node = leader_has_old_node(s)};
+    all->messages[all->message_count++] =
+        (struct published){.publisher = d->number, .sent_beat = all->beat};
 }
 
 static void ask_subscribe(struct sim *s, struct dialogue *d)
@@ -347,27 +347,10 @@ static void ask_silence(struct sim *s, struct dialogue *d)
         await_ok(s, d);
 }
 
-/* Such a member may be too old for the first stored user. */
-static bool leader_has_unmet_member(const struct sim *s)
-{
-    for (const struct sim_node *n = s->nodes; n < s->nodes + s->size; n++) {
-        if (n->node == NULL || n->node->replica.log.term == 0 ||
-            store_format(n->node->replica.store) >= RECORD_ACL_FORMAT)
-            continue;
-        const struct members *members = &n->node->mesh.members;
-        for (uint32_t i = 0; i < members->count; i++) {
-            if (member_is_active(members->list[i]) && members->list[i]->format == 0)
-                return true;
-        }
-    }
-    return false;
-}
-
 static void ask_login(struct sim *s, struct dialogue *d)
 {
     struct dialogues *all = dialogues_of(s);
-    if (d->has_user || all->logins == LOGINS_MAX || leader_has_old_node(s) ||
-        leader_has_unmet_member(s) || (s->leader->upgrades_6 && !all->is_tame)) {
+    if (d->has_user || all->logins == LOGINS_MAX) {
         ask_state(s, d);
         return;
     }
@@ -402,7 +385,7 @@ static struct dialogue *choose_victim(struct sim *s, const struct dialogue *d, b
 
 static void ask_kill(struct sim *s, struct dialogue *d)
 {
-    const struct dialogue *victim = s->leader->upgrades_6 ? NULL : choose_victim(s, d, false);
+    const struct dialogue *victim = choose_victim(s, d, false);
     if (victim == NULL)
         return;
     say(s, d, "CLIENT KILL ID %" PRIu64, victim->id);

@@ -146,7 +146,6 @@ struct queued_job {
 struct published {
     uint32_t publisher, sent_beat;
     uint32_t known_beat; /* when a client first knew that it is published; 0 = none does */
-    bool reaches_old_node; /* 0.4.0 takes it for a message of a local port, which can arrive late */
 };
 
 struct dialogues {

@@ -131,7 +131,7 @@ struct sim_node *gather(struct sim *s, uint32_t asks)
     callers_pass(s, 2 * (uint64_t)s->leader->timeout_ms);
     for (uint32_t seat = 0; seat < ALL_SEATS; seat++) {
         struct dialogue *d = dialogue_begin(s, seat);
-        if (d == NULL || (seat >= GATEWAY_SEAT && leader_has_old_node(s)))
+        if (d == NULL)
             continue;
         d->must_stay = true;
         ask(s, d, ASK_STATE);
@@ -227,8 +227,7 @@ static void cut_off(struct sim *s, struct sim_node *leader)
     await_successor(s, leader);
     callers_pass(s, s->leader->timeout_ms);
     const struct sim_node *next = limits_leader(s);
-    if (next != NULL && !leader_has_old_node(s) &&
-        gateways_awake(s, GATEWAYS - 1)->term != next->node->mesh.election.term)
+    if (next != NULL && gateways_awake(s, GATEWAYS - 1)->term != next->node->mesh.election.term)
         sim_fail(s, 54, "a gateway has not left %s for the next leader", leader->name);
     let_close(s, next); /* the old leader can depose it when it returns */
     network_heal(s);
@@ -250,10 +249,10 @@ void fail_somehow(struct sim *s, struct sim_node *leader)
 }
 
 /* The leader runs and commits a request of each dialogue, and dies before the gateways and one node have their replies. That node
- * lags, so it does not lead next. It is one of 0.4.0 if there is one. */
+ * lags, so it does not lead next. */
 static void lose_replies(struct sim *s, struct sim_node *leader, enum ask what)
 {
-    mute(s, leader, after(s, leader, after(s, leader, 2)->has_format_6 ? 2 : 1));
+    mute(s, leader, after(s, leader, 1));
     ask_all(s, what);
     callers_pass(s, REPLY_MS);
     kill_leader(s, leader, 3000);
@@ -747,25 +746,18 @@ static void tell_short_log(struct sim *s, struct sim_node *leader)
     finish(s);
 }
 
-/* Nodes of 0.4.0 are upgraded one at a time, as leaders, entrances and bystanders. Then connections outlive their leader. */
-static void tell_upgrade(struct sim *s, struct sim_node *leader)
+/* The last entry of a leader lacks its receipts, as when memory runs out. Its commands must not run again. */
+static void tell_no_receipts(struct sim *s, struct sim_node *leader)
 {
-    uint32_t first = (uint32_t)(s->plan.seed / FAILOVER_SEEDS % s->size);
-    for (uint32_t i = 0; i < 2 * s->size; i++) {
-        leader = gather(s, STATE_ASKS);
+    for (uint32_t i = 0; i < s->size; i++) {
+        leader = gather(s, 0);
         let_close(s, NULL);
-        work(s, PLAIN_ASKS);
-        if (i == 2 * s->size - 2) /* only one node is old */
-            lose_replies(s, leader, ASK_WRITE);
-        else if (i % 2 == 0)
-            fail_somehow(s, leader);
-        else
-            operator_upgrade(s, &s->nodes[(first + i / 2) % s->size]);
+        if (leader->node != NULL)
+            leader->node->replica.log.lacks_memos = true;
+        lose_replies(s, leader, ASK_WRITE);
         work(s, PLAIN_ASKS);
         finish(s);
     }
-    hand_over(s, gather(s, 0));
-    outlive(s, crash);
 }
 
 static const struct operator_story STORIES[] = {{"crash", tell_crash, 3, 3, false},
@@ -786,7 +778,7 @@ static const struct operator_story STORIES[] = {{"crash", tell_crash, 3, 3, fals
                                                 {"login", tell_login, 3, 3, false},
                                                 {"script", tell_script, 3, 3, false},
                                                 {"short log", tell_short_log, 3, 3, false},
-                                                {"upgrade", tell_upgrade, 3, 3, true},
+                                                {"no receipts", tell_no_receipts, 3, 3, false},
                                                 {"newest entry", tell_newest_entry, 3, 3, false},
                                                 {"halfway", tell_halfway, 3, 3, false},
                                                 {"flood", tell_flood, 3, 3, false},

@@ -13,7 +13,7 @@
 
 #define LEADER_EVENTS   20000u
 #define FAILOVER_EVENTS 25000u
-#define UPGRADE_SEEDS   32u /* every fourth block of so many seeds begins with nodes of 0.3.0 */
+#define UPGRADE_SEEDS   32u /* every fourth block of so many seeds begins with disks of 0.3.0 */
 #define FORGET_AFTER_MS 5500u /* more than --max-clock-drift */
 #define RECOVER_MS      (45000u + CLOCK_SETTLED_UNSURE_MS)
 
@@ -105,7 +105,6 @@ void leader_set_up(struct sim *s)
         n->config.forget_after_ms = plan_has(&s->plan, FAULT_AWAY) ? FORGET_AFTER_MS : 0;
         set_up_disk(s, n, safe);
         n->is_old = s->leader->upgrades;
-        n->has_format_6 = s->leader->upgrades_6;
         n->restart_ms = leader_is_member(s, n) ? 0 : MOMENT_NEVER;
     }
     operator_configure(s);
@@ -132,14 +131,11 @@ static void draw_members(struct sim *s)
     l->sets_expect = leader_story_of(&s->plan) == NULL && leader_draw(s, 2) == 0;
     if (story != NULL) {
         l->members &= (1u << story->members) - 1;
-        l->upgrades = story->upgrades && s->plan.parts == PARTS_OPERATOR;
-        l->upgrades_6 = story->upgrades && !l->upgrades;
+        l->upgrades = story->upgrades;
         l->timeout_ms = 1000;
-    } else if (s->plan.parts == PARTS_FAILOVER) {
-        l->upgrades_6 = s->plan.seed % 4 == 3;
     } else if (s->plan.parts == PARTS_OPERATOR) {
         l->members >>= leader_draw(s, s->size);
-    } else if (plan_has(&s->plan, FAULT_JOIN)) {
+    } else if (s->plan.parts != PARTS_FAILOVER && plan_has(&s->plan, FAULT_JOIN)) {
         l->members &= ~(2u << leader_draw(s, s->size - 1));
     } else if (s->plan.parts == PARTS_LEADER) {
         l->upgrades = !plan_has(&s->plan, FAULT_FORGET) && s->plan.seed / UPGRADE_SEEDS % 4 == 1;
@@ -204,7 +200,7 @@ static void strike(struct sim *s)
         leader_tell_story(s);
     else if (way < 8 && (s->plan.faults & MEMBERSHIP) != 0)
         operator_change_members(s);
-    else if (way < 12 && (n->is_old || n->has_format_6) && may_crash)
+    else if (way < 12 && n->is_old && may_crash)
         operator_upgrade(s, n);
     else if (s->plan.parts == PARTS_FAILOVER && way >= 32)
         failover_strike(s);
@@ -255,7 +251,7 @@ static void end_run(struct sim *s)
 {
     for (uint32_t i = 0; i < s->size; i++) {
         struct sim_node *n = &s->nodes[i];
-        if (n->is_old || n->has_format_6)
+        if (n->is_old)
             operator_calm(s);
         operator_upgrade(s, n);
         if (!leader_is_member(s, n))

@@ -150,7 +150,6 @@ void history_count(struct sim *s, uint32_t number)
     }
 }
 
-/* A node of 0.3.0 names no term when it passes a connection on. */
 static void check_may_run(struct sim *s, uint32_t number)
 {
     const struct request *run = &s->leader->history.requests[number];
@@ -161,7 +160,7 @@ static void check_may_run(struct sim *s, uint32_t number)
         sim_fail(s, 28, "request %u was refused, and has run", r->of);
     else if (r->state == REQUEST_SKIPPED && run->election >= s->leader->owes_since)
         sim_fail(s, 32, "a leader that stopped has run request %u, and not answered it", r->of);
-    else if (r->closed != 0 && run->election > r->closed && !s->leader->upgrades)
+    else if (r->closed != 0 && run->election > r->closed)
         sim_fail(s, 28, "request %u runs on a leader that came after its connection had ended",
                  r->of);
 }
@@ -471,8 +470,6 @@ void history_started(struct sim *s, struct sim_node *n)
         if (index->rows[i].parent == NULL && index->rows[i].name != NULL)
             index->rows[i].run = wrap;
     }
-    if (n->has_format_6)
-        (void)command_index_rename(index, bytes_text("GATEWAY"), "");
     if (!s->leader->scripts_pause)
         return;
     n->node->replica.config.script_timeout_ms = UINT32_MAX;

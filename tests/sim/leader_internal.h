@@ -210,8 +210,7 @@ struct leader_run {
     bool has_readers; /* the local ports have clients that read the keys of the model */
     uint32_t members; /* bits: the other nodes are not added yet, or are gone */
     bool sets_expect; /* nodes start with the number of members as --bootstrap-expect */
-    bool upgrades; /* the nodes begin as those of 0.3.0 */
-    bool upgrades_6; /* … of 0.4.0 */
+    bool upgrades; /* the nodes begin under the rules of 0.3.0 */
     struct oplog_voters voters; /* the newest that any node has committed */
     struct oplog_position committed; /* the same for all entries */
     struct oplog_position unlogged; /* of the last request that counts and has one */
@@ -238,7 +237,7 @@ struct operator_story {
     const char *name;
     void (*tell)(struct sim *s, struct sim_node *leader);
     uint32_t nodes, members; /* in the end; at first */
-    bool upgrades; /* from 0.3.0; in --mode failover, from 0.4.0 */
+    bool upgrades; /* from 0.3.0 */
 };
 
 static inline bool leader_is_member(const struct sim *s, const struct sim_node *n)
@@ -249,15 +248,6 @@ static inline bool leader_is_member(const struct sim *s, const struct sim_node *
 static inline uint32_t leader_member_count(const struct sim *s)
 {
     return (uint32_t)__builtin_popcount(s->leader->members);
-}
-
-static inline bool leader_has_old_node(const struct sim *s)
-{
-    for (uint32_t i = 0; i < s->size; i++) {
-        if (s->nodes[i].is_old || s->nodes[i].has_format_6)
-            return true;
-    }
-    return false;
 }
 
 /* Returns the member so many places after n. */

@@ -52,7 +52,7 @@ static void note_seat(struct sim *s, const struct sim_node *n)
         ln->has_voted = true;
 }
 
-/* A node refuses those of 0.3.0 as soon as it has voters in its log, even before their commit. */
+/* A node leaves the rules of 0.3.0 as soon as it has voters in its log, even before their commit. */
 static void check_upgraded(struct sim *s, const struct sim_node *n)
 {
     for (uint32_t i = 0; i < s->size && oplog_knows_voters(&n->node->replica.log); i++) {

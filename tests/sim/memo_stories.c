@@ -121,7 +121,7 @@ static void restart_all_with_room(struct sim *s, struct sim_node *leader)
 static void keep_only_listener_of_gateway(struct sim *s)
 {
     let_close(s, NULL);
-    if (dialogues_of(s)->seats[ALL_SEATS - 1] != NULL && !leader_has_old_node(s))
+    if (dialogues_of(s)->seats[ALL_SEATS - 1] != NULL)
         dialogues_of(s)->seats[ALL_SEATS - 1]->must_stay = true;
 }
 

@@ -16,9 +16,6 @@
 #define SEGMENTS_MAX      4u
 #define SEGMENT_BYTES_MIN FRAME_MAGIC_BYTES
 
-#define HELLO_FORMAT_6 1024u /* docs/internals/wire.md */
-#define HELLO_FORMAT_7 16384u
-
 static struct wire_end *other_end(struct wire *w, struct wire_end *e)
 {
     return e == &w->dialer ? &w->acceptor : &w->dialer;
@@ -105,21 +102,6 @@ static void raise_version(const struct wire_end *e, struct buffer *out)
     frame_end(out, begun, FRAME_HELLO);
 }
 
-/* Makes the HELLO one of an older version, which lacks this flag. */
-static void lower_format(const struct wire_end *e, struct buffer *out, unsigned flag)
-{
-    size_t begun = e->link.role == LINK_SENDER ? FRAME_MAGIC_BYTES : 0;
-    struct buffer hello = *out; /* more frames can follow it */
-    struct frame frame;
-    if (frame_header(bytes_after(buffer_bytes(out), begun), &frame) != 1 ||
-        frame.type != FRAME_HELLO)
-        return;
-    uint8_t *flags = out->data + out->start + begun + FRAME_HEADER_BYTES + 2;
-    put_u16(flags, (uint16_t)(get_u16(flags) & ~flag));
-    hello.end = hello.start + begun + FRAME_HEADER_BYTES + frame.payload_bytes;
-    frame_end(&hello, begun, FRAME_HELLO);
-}
-
 /* Sends bytes mostly in one piece, but sometimes in several, so that others come between them. On a slow line,
  * a piece takes at most half a second, so that the receiver does not take the link for dead. */
 static void put_segments(struct sim *s, struct pipe *pipe, size_t size, uint32_t rate,
@@ -180,19 +162,26 @@ static void count_compressed(struct sim *s, struct bytes out)
     }
 }
 
-static bool has_end_of_format_6(const struct sim *s, const struct wire *w)
+static bool has_old_end(const struct sim *s, const struct wire *w)
 {
-    return s->nodes[w->dialer.node].has_format_6 || s->nodes[w->acceptor.node].has_format_6;
+    return s->nodes[w->dialer.node].is_old || s->nodes[w->acceptor.node].is_old;
 }
 
-static void check_frames_are_known(struct sim *s, struct bytes out)
+/* Without the profiles of all nodes, no leader writes the first voters. So the rules of 0.3.0 go on. */
+static void drop_profiles(struct buffer *out)
 {
     struct frame frame;
-    while (frame_header(out, &frame) == 1) {
-        if (frame.type > FRAME_COMPRESSED)
-            sim_fail(s, 54, "a node of 0.4.0 gets a frame of type %u", (unsigned)frame.type);
-        out = bytes_after(out, FRAME_HEADER_BYTES + frame.payload_bytes);
+    size_t kept = 0;
+    for (struct bytes rest = buffer_bytes(out); rest.size > 0;) {
+        CHECK(frame_header(rest, &frame) == 1);
+        size_t size = FRAME_HEADER_BYTES + frame.payload_bytes;
+        if (frame.type != FRAME_PROFILE) {
+            memmove(out->data + out->start + kept, rest.data, size);
+            kept += size;
+        }
+        rest = bytes_after(rest, size);
     }
+    buffer_truncate(out, kept);
 }
 
 /* Puts what an end has to say on its way. What the socket does not take waits, as in the shell. */
@@ -206,18 +195,14 @@ static void send_from(struct sim *s, struct wire *w, struct wire_end *e)
     if (e->link.unsent > 0)
         return;
     struct buffer *out = link_output(&e->link, now);
-    if (e->greeted && has_end_of_format_6(s, w))
-        check_frames_are_known(s, buffer_bytes(out));
+    if (e->link.member != NULL && has_old_end(s, w))
+        drop_profiles(out);
     compression_apply(&e->link);
     count_compressed(s, buffer_bytes(out));
     if (buffer_size(out) == 0)
         return;
     if (!e->greeted && s->nodes[e->node].stranger == STRANGER_VERSION)
         raise_version(e, out);
-    if (!e->greeted && (s->nodes[w->dialer.node].is_old || s->nodes[w->acceptor.node].is_old))
-        lower_format(e, out, HELLO_FORMAT_6);
-    if (!e->greeted && has_end_of_format_6(s, w))
-        lower_format(e, out, HELLO_FORMAT_7);
     e->greeted = true;
     s->nodes[e->node].node->replica.counters.peer_bytes_sent += buffer_size(out);
     give(s, w, e, out);
@@ -313,6 +298,8 @@ void network_deliver(struct sim *s, struct wire *w, struct wire_end *e)
     link_read(&e->link, sim_now(s, n), sniff(e, bytes));
     if (state != 0 && e->link.refusal != REFUSED_NOT && e->link.member == NULL)
         checker_refused(s, n, state);
+    if (state != 0 && e->link.member != NULL && has_old_end(s, w))
+        profile_meet_legacy(&n->node->mesh); /* as the dropped profile would */
     buffer_consume(&pipe->bytes, segment.size);
     buffer_consume(&pipe->segments, sizeof segment);
 }

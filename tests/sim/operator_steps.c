@@ -128,11 +128,11 @@ void operator_destroy(struct sim *s, struct sim_node *n)
 
 void operator_upgrade(struct sim *s, struct sim_node *n)
 {
-    if (!n->is_old && !n->has_format_6)
+    if (!n->is_old)
         return;
     operator_restart(s, n, MEMORY_KILL, leader_draw(s, 500));
     sim_tell(s, "%s: is upgraded", n->name);
-    n->is_old = n->has_format_6 = false;
+    n->is_old = false;
 }
 
 /* --- tidying up ------------------------------------------------------------------------------ */

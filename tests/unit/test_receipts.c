@@ -253,40 +253,6 @@ TEST(receipts_let_no_write_run_twice_whichever_allocation_fails)
     }
 }
 
-PAIR_TEST(3, receipts_are_not_written_while_a_member_is_older)
-{
-    struct visitor v;
-    struct pair *p = begin_with_guest(state, &v);
-    pair_link(p, OLD, NEXT, LINK_SENDER)->member->format = OPLOG_MEMOS_FORMAT - 1;
-    pair_run(p, NODE_TICK_MS);
-    lose_replies(p);
-    visitor_ask(&v, "PUBLISH news once\n");
-    assert_int_equal(count_memos(log_of(p, OLD), MEMO_AUTHOR), 0);
-    fail_over(p);
-    assert_closed(&v, OBSTACLE_DOUBT);
-}
-
-PAIR_TEST(3, receipts_do_not_reach_an_older_node_that_is_back)
-{
-    struct visitor v;
-    struct pair *p = begin_with_guest(state, &v);
-    struct oplog_entry last;
-    pair_link(p, OLD, NEXT, LINK_SENDER)->member->format = OPLOG_MEMOS_FORMAT - 1;
-    session_read(&v.session, pair_now(p, ENTRANCE), bytes_text("SETRANGE long 700000 x\nINCR n\n"));
-    pair_deliver(p);
-    write_much(p, OLD, 1);
-    pair_run(p, NODE_TICK_MS);
-    assert_true(count_memos(log_of(p, ENTRANCE), MEMO_RECEIPT) > 0);
-    assert_int_equal(count_memos(log_of(p, NEXT), MEMO_RECEIPT), 0);
-    assert_true(pair_is_equal(p));
-    assert_int_equal(pair_info(p, NEXT, "deltas_received"),
-                     pair_info(p, ENTRANCE, "deltas_received"));
-    visitor_ask(&v, "INCR n\n");
-    const struct oplog *log = log_of(p, NEXT);
-    assert_true(oplog_read(oplog_bytes_from(log, log->offset), &last) && !last.is_complete);
-    session_close(&v.session);
-}
-
 /* --- tickets --------------------------------------------------------------------------------- */
 
 static enum obstacle find_receipts(struct pair *p, struct ticket ticket)

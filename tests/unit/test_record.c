@@ -225,7 +225,6 @@ TEST(record_keeps_the_flag_of_an_eviction)
                             &size);
     assert_int_equal(record_decode(&back, bytes_of(bytes, size)), size);
     assert_true(back.evicted);
-    assert_int_equal(record_format(&back), 5);
     free(bytes);
 }
 

@@ -214,8 +214,7 @@ static void run(struct fixture *f, struct script *c, struct store *s, uint64_t s
 struct counts {
     uint64_t digest, tombstones, parts, live_bytes, live[2], expiring[2], flushed[2], trimming,
         removing;
-    uint64_t tombstone_bytes, stamp_max, tombstone_min, flushes,
-        format; /* twins can differ in these */
+    uint64_t tombstone_bytes, stamp_max, tombstone_min, flushes; /* twins can differ in these */
 };
 
 static struct counts counts_of(struct store *s)
@@ -233,8 +232,7 @@ static struct counts counts_of(struct store *s)
                            store_tombstone_bytes(s),
                            store_partition_stamp_max(s, PARTITION),
                            store_partition_tombstone_min(s, PARTITION),
-                           store_flushes(s),
-                           store_format(s)};
+                           store_flushes(s)};
 }
 
 static uint64_t hash_of(const struct record *rec)

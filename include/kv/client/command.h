@@ -166,7 +166,7 @@ const struct command *command_find(const struct command_index *index, struct byt
 /* Finds a command by the name in its table, even if it is renamed or turned off. Reads all rows. */
 const struct command *command_find_original(const struct command_index *index, struct bytes name);
 
-/* True if HEXPIRE works on a port: all members can store deadlines, and --rmw reject does not apply. */
+/* True if HEXPIRE works on a port: --rmw reject does not apply. */
 bool command_fields_expire(const struct clients *clients, bool of_leader_port);
 
 const char *command_redis_version(const struct clients *clients, bool of_leader_port);
@@ -293,9 +293,6 @@ bool command_refuse_over_disk(struct command_call *call);
 
 /* If fewer peers are there than min-replicas-to-write demands, replies with an error and returns true. */
 bool command_refuse_few_replicas(struct command_call *call);
-
-/* If a member cannot store records of this format, replies with an error and returns true. */
-bool command_refuse_format(struct command_call *call, unsigned format);
 
 /* With --rmw reject: replies with an error and returns true. For commands that read first only with
  * some options. For COMMAND_READS_FIRST, the gate checks this. */

@@ -27,7 +27,7 @@ enum shard_stance {
     STANCE_OLD, /* nothing: it runs 0.3.0 or 0.4.0 */
     STANCE_UNSURE, /* it does not lead, or its map is not committed */
     STANCE_PLANS, /* a hand-over is planned */
-    STANCE_MIXED, /* a member runs an older version, so the shard stores no map by itself */
+    STANCE_MIXED, /* from 0.5.0 and 0.6.0: a member is older, so the shard stores no map */
     STANCE_READY
 };
 

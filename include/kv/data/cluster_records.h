@@ -13,9 +13,6 @@
 #include "kv/base/moment.h"
 #include "kv/data/record.h"
 
-/* For versions_allow(). */
-#define CLUSTER_RECORDS_FORMAT 6u
-
 /* The stored map of a shard (client/migration.h), and its name in a backup. There it only says by which map the keys were
  * placed: a copy of an installation must not send its clients to the addresses of the original. */
 #define CLUSTER_RECORD_MAP        "shards"
@@ -66,7 +63,7 @@ struct bytes cluster_records_get(const struct store *s, const char *name);
  * the first record, and valid for the store's life. */
 const uint64_t *cluster_records_changes(const struct store *s);
 
-/* Writes a record with replica_write(), and returns its result. The caller must have asked versions_allow(). Commands call
+/* Writes a record with replica_write(), and returns its result. Commands call
  * command_write_cluster_record() instead. value: copied; must not point into the store. */
 int cluster_records_write(struct replica *r, struct moment now, const char *name,
                           struct bytes value);

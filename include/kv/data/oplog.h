@@ -33,9 +33,6 @@
 /* Every node keeps so much of what it has merged. So most elections need no delta. */
 #define OPLOG_KEPT_BYTES (1u << 20)
 
-/* Older nodes cannot read the bits 62 and 61. */
-#define OPLOG_MEMOS_FORMAT 7u
-
 /* A term: 16 bits that mark it (all 1), a count (28), and random bits that tell two candidates apart (20). */
 #define OPLOG_TERM_MARK   (UINT64_MAX << 48)
 #define OPLOG_RANDOM_BITS 20u
@@ -90,7 +87,7 @@ bool oplog_read(struct bytes from, struct oplog_entry *e);
 /* Checks an entry from a peer or a disk. Does not verify the checksums of its records. */
 bool oplog_is_valid(const struct oplog_entry *e);
 
-/* Writes the head that the entry has for nodes before OPLOG_MEMOS_FORMAT. Only its records or its roster follow that head. */
+/* Writes the head that the entry has without its memos. Only its records or its roster follow that head. */
 void oplog_plain_head(const struct oplog_entry *e, uint8_t head[OPLOG_HEAD_BYTES]);
 
 /* What a node must not forget in a crash. */
@@ -136,7 +133,6 @@ struct oplog {
     struct buffer memos; /* of the entry that is being written, like the next two */
     uint64_t author; /* the guest that they name last, if no receipt has followed */
     bool lacks_memos; /* it will not be complete */
-    bool writes_memos; /* all members can read them */
     bool has_guests;
     bool is_open; /* the store has the tail: one span for each entry */
     bool must_close; /* the store could not roll the tail back yet */

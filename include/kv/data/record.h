@@ -104,9 +104,8 @@ static inline bool record_is_deadline_share(const struct record *rec)
     return rec->kind == RECORD_FIELD && rec->share != 0 && rec->share % 2 == 0;
 }
 
-/* The cluster record with the stored users: acl_record.h. 0.4.0 could store it, but would ignore its users. */
-#define RECORD_ACL_NAME   "acl"
-#define RECORD_ACL_FORMAT 7u
+/* The cluster record with the stored users: acl_record.h. */
+#define RECORD_ACL_NAME "acl"
 
 static inline bool record_is_acl(const struct record *rec)
 {
@@ -116,24 +115,6 @@ static inline bool record_is_acl(const struct record *rec)
 static inline bool record_has_users(const struct record *rec)
 {
     return record_is_acl(rec) && rec->value.size > 0;
-}
-
-/* Returns the oldest format that can have the record, if that is 4 or more: see peer/versions.h. */
-static inline unsigned record_format(const struct record *rec)
-{
-    if (rec->kind == RECORD_KEY && !rec->evicted) /* every SET gets here */
-        return 1;
-    if (record_is_deadline_share(rec))
-        return 7;
-    if (record_has_users(rec))
-        return RECORD_ACL_FORMAT;
-    if (rec->kind == RECORD_FIELD && rec->expires_ms != 0)
-        return 6;
-    bool has_witness = rec->kind == RECORD_EXPIRY && rec->value.size > EXPIRY_VALUE_BYTES;
-    bool has_two_times = rec->kind == RECORD_XCONSUMER && rec->value.size > XCONSUMER_BYTES;
-    return rec->evicted || rec->first || has_witness || has_two_times
-               ? 5
-               : record_kinds[rec->kind].format;
 }
 
 /* A record that was made from another one can have `evicted` without the rest. */

@@ -24,45 +24,44 @@
     X(EVICTION, "maxmemory-policy", TEXT, CODE,                                                    \
       TRANSLATED(BECOMES(SAME, MAX_MEMORY_POLICY, NULL)), .is_always_shared = true)                \
     X(ACL_LOG, "acllog-max-len", NUMBER, CONFIG(acl_log_length), DIRECT,                           \
-      .most = 10000, .usual = 128, .format = 7)                                                    \
+      .most = 10000, .usual = 128)                                                                 \
     X(FSYNC, "appendfsync", WORD, CODE, TRANSLATED(KEPT(FSYNC, "always|everysec|no")),             \
-      .words = "always, everysec, no", .most = STORAGE_SYNC_NO, .usual = STORAGE_SYNC_EVERYSEC,    \
-      .format = 6)                                                                                 \
+      .words = "always, everysec, no", .most = STORAGE_SYNC_NO, .usual = STORAGE_SYNC_EVERYSEC)    \
     X(SCRIPT_TIMEOUT, "busy-reply-threshold", NUMBER, CONFIG(script_timeout_ms),                   \
       TRANSLATED(AT_MOST(SAME, SCRIPT_TIMEOUT, "0=1d")),                                           \
-      .alias = "lua-time-limit", .most = INT64_MAX, .usual = 5000, .format = 6)                    \
+      .alias = "lua-time-limit", .most = INT64_MAX, .usual = 5000)                                 \
     X(OUTPUT_LIMIT, "client-output-buffer-limit", TEXT, CODE, TRANSLATED(SPECIAL(OUTPUT_LIMIT)),   \
-      .format = 7)                                                                                 \
+      .alias = NULL)                                                                               \
     X(MAX_QUERY, "client-query-buffer-limit", SIZE, CONFIG(max_query_bytes),                       \
       TRANSLATED(AT_MOST(SIZE, MAX_QUERY, NULL)),                                                  \
-      .least = SETTING_MIB, .most = SETTING_MIB << 20, .usual = 1024 * SETTING_MIB, .format = 6)   \
+      .least = SETTING_MIB, .most = SETTING_MIB << 20, .usual = 1024 * SETTING_MIB)                \
     X(LATENCY, "latency-monitor-threshold", NUMBER, SLOWLOG(latency_threshold_ms), DIRECT,         \
       .most = INT64_MAX)                                                                           \
     X(LOG_LEVEL, "loglevel", WORD, CONFIG(verbosity),                                              \
       TRANSLATED(BECOMES(SAME, LOG_LEVEL, "verbose=info|notice=info|warning=warn|nothing=error")), \
       .words = "debug, verbose, notice, warning, nothing", .most = VERBOSITY_NOTHING,              \
-      .usual = VERBOSITY_NOTICE, .format = 6)                                                      \
+      .usual = VERBOSITY_NOTICE)                                                                   \
     X(MAX_CLIENTS, "maxclients", NUMBER, CONFIG(max_clients),                                      \
       TRANSLATED(AT_MOST(SAME, MAX_CLIENTS, NULL)),                                                \
-      .least = 1, .most = 1000000, .usual = 10000, .format = 6)                                    \
+      .least = 1, .most = 1000000, .usual = 10000)                                                 \
     X(MAX_MEMORY, "maxmemory", SIZE, CONFIG(max_memory_bytes),                                     \
       TRANSLATED(BECOMES(SIZE, MAX_MEMORY, NULL)), .most = INT64_MAX)                              \
     X(REPLICAS_LAG, "min-replicas-max-lag", NUMBER, CONFIG(min_replicas_lag_s), DIRECT,            \
-      .alias = "min-slaves-max-lag", .most = INT32_MAX, .usual = 10, .format = 7)                  \
+      .alias = "min-slaves-max-lag", .most = INT32_MAX, .usual = 10)                               \
     X(MIN_REPLICAS, "min-replicas-to-write", NUMBER, CONFIG(min_replicas), DIRECT,                 \
-      .alias = "min-slaves-to-write", .most = INT32_MAX, .format = 7)                              \
+      .alias = "min-slaves-to-write", .most = INT32_MAX)                                           \
     X(MAX_VALUE, "proto-max-bulk-len", SIZE, CONFIG(max_value_bytes),                              \
       TRANSLATED(AT_MOST(SIZE, MAX_VALUE, NULL)),                                                  \
-      .least = SETTING_MIB, .most = 512 * SETTING_MIB, .usual = 16 * SETTING_MIB, .format = 6)     \
-    X(SAVE, "save", TEXT, CODE, TRANSLATED(SPECIAL(SAVE)), .format = 0)                            \
+      .least = SETTING_MIB, .most = 512 * SETTING_MIB, .usual = 16 * SETTING_MIB)                  \
+    X(SAVE, "save", TEXT, CODE, TRANSLATED(SPECIAL(SAVE)), .alias = NULL)                          \
     X(SLOWER_THAN, "slowlog-log-slower-than", NUMBER, SLOWLOG(threshold_us), DIRECT,               \
       .least = -1, .most = INT64_MAX, .usual = 10000)                                              \
     X(SLOWLOG_LENGTH, "slowlog-max-len", NUMBER, SLOWLOG(length_max), DIRECT,                      \
       .most = 10000, .usual = 128)                                                                 \
     X(KEEPALIVE, "tcp-keepalive", NUMBER, CONFIG(keepalive_s), DIRECT,                             \
-      .most = INT16_MAX /* the limit of Linux */, .usual = 300, .format = 6)                       \
+      .most = INT16_MAX /* the limit of Linux */, .usual = 300)                                    \
     X(IDLE_TIMEOUT, "timeout", NUMBER, CONFIG(idle_timeout_s), DIRECT,                             \
-      .most = INT32_MAX, .format = 6)                                                              \
+      .most = INT32_MAX)                                                                           \
     X(TRACKED_KEYS, "tracking-table-max-keys", NUMBER, CONFIG(tracked_keys_max),                   \
       TRANSLATED(AT_MOST(SAME, TRACKED_KEYS, NULL)), .most = UINT32_MAX, .usual = 1000000)
 
@@ -103,9 +102,6 @@ struct setting_row {
     int64_t least, most; /* for CONFIG SET; an option has its own limits */
     int64_t usual; /* the default */
     enum setting_kind kind;
-    /* The RECORD_FORMAT of the first version that follows the setting. The leader port refuses a change while a member is
-     * older. 0 = it never does, because programs for 0.3.0 set it. */
-    unsigned format;
     bool is_direct; /* its conf is DIRECT */
     bool is_always_shared; /* a change on the local port also holds for all nodes */
 };

@@ -8,9 +8,6 @@
 #include "kv/data/oplog.h"
 #include "kv/peer/frame.h"
 
-/* Nodes with this format know checkpoints. */
-#define CHECKPOINT_FORMAT 7u
-
 #define CHECKPOINT_BYTES           38u
 #define CHECKPOINT_STATE_BYTES_MAX (1u << 20)
 #define TICKET_BYTES_MAX           (48 + CHECKPOINT_BYTES + CHECKPOINT_STATE_BYTES_MAX)
@@ -30,7 +27,7 @@ enum obstacle {
     OBSTACLE_SCRIPT, /* the next leader lacks a script */
     OBSTACLE_REPEAT, /* a command that acts outside the log may have run */
     OBSTACLE_MESSAGE, /* a subscriber may have missed a message */
-    OBSTACLE_VERSION, /* one of the leaders is older than 0.5.0 */
+    OBSTACLE_VERSION, /* no longer occurs; frames and metrics keep its place */
     OBSTACLE_NO_LEADER,
     OBSTACLE_NO_ROOM, /* --max-clients, or out of memory */
     OBSTACLE_ENDED, /* the client has gone, or the connection was about to end */

@@ -12,9 +12,7 @@
 
 #include "kv/peer/frame.h"
 
-/* The oldest format whose nodes send these times. */
-#define DISTANCE_FORMAT 6u
-#define DISTANCE_BYTES  4u
+#define DISTANCE_BYTES 4u
 
 /* The zones of one region are nearer than this. */
 #define DISTANCE_FAR_MS 10u

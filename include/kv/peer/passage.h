@@ -33,7 +33,6 @@ struct passage {
     uint64_t repeated; /* as in struct ticket */
     uint64_t waits_mono_ms; /* since when the first unanswered command waits */
     uint64_t cut_mono_ms;
-    bool has_ticket; /* its leader knows checkpoints */
     bool is_resuming; /* since the cut, no leader has accepted it */
     bool has_yielded; /* the leader has said that `term` is over */
     bool input_ended;
@@ -65,9 +64,9 @@ void passage_receive(struct passage *p, struct moment now, struct buffer *out, b
 
 /* --- the next leader --- */
 
-/* True if a cut passage may go to the leader of this term. If not, it waits for another leader, or has ended.
- * resumes: that leader knows checkpoints. The caller must also make sure that the client is still there. */
-bool passage_may_resume(struct passage *p, uint64_t term, bool resumes);
+/* True if a cut passage may go to the leader of this term. If not, it waits for another leader.
+ * The caller must also make sure that the client is still there. */
+bool passage_may_resume(struct passage *p, uint64_t term);
 
 /* Opens the tunnel of a new or a cut passage. committed: a position of the log that is. The caller sets the tunnel's owner and
  * addresses. False if out of memory: the passage has ended. */

@@ -6,9 +6,6 @@
 #include "kv/data/oplog.h"
 #include "kv/peer/forced_removals.h"
 
-/* The oldest format whose nodes keep the voters in the log. */
-#define PROFILE_FORMAT 6u
-
 #define PROFILE_BYTES_MAX                                                                          \
     (58 + ROSTER_NAME_BYTES + IDENTITY_BYTES_MAX + 2 * ROSTER_BYTES_MAX + 16 * FORCED_REMOVALS_MAX)
 
@@ -37,7 +34,7 @@ struct profile {
 /* Sends this node's profile, if it has changed and the other end has a use for it. */
 void profile_send(struct link *l);
 
-/* Call it when a node of 0.3.0 has linked, or one that follows the rules of 0.3.0. */
+/* Call it when a node has linked that follows the rules of 0.3.0. */
 void profile_meet_legacy(struct mesh *mesh);
 
 /* Returns the voters of a node that is its own voter. Their position is before that of every entry. */

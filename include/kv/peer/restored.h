@@ -18,14 +18,9 @@
 
 #include "kv/peer/link.h"
 
-/* The oldest format whose nodes judge these entries. */
-#define RESTORED_FORMAT 7u
-
 /* Judges the vector of a HELLO, before the other end becomes a member. Returns why it may not, or 0.
- *
- * is_unaware  the other end has data, and runs a version that does not judge this node's entries
- * reason      out: LINK_REASON_BYTES */
-enum refusal restored_judge_hello(struct link *l, struct bytes name, bool is_unaware, char *reason);
+ * reason: out, LINK_REASON_BYTES */
+enum refusal restored_judge_hello(struct link *l, struct bytes name, char *reason);
 
 /* Judges the vector with which a member asks for a delta, or begins one. So a new node that is linked to both sides carries
  * no records from one to the other. Returns false if the link has ended. */

@@ -43,7 +43,7 @@ struct tunnel {
     void *owner; /* set by the caller; NULL = the other end has just opened it */
     struct buffer in; /* has arrived; the owner removes it with tunnel_take() */
     struct buffer out; /* to be sent; the owner appends, and calls tunnel_send() */
-    struct buffer ticket; /* for or from TUNNEL_OPEN; empty = the other end is older than 0.5.0 */
+    struct buffer ticket; /* for or from TUNNEL_OPEN */
     struct checkpoint_news checkpoint; /* the leader's follows `out`; the entrance's has arrived */
     struct oplog_position
         condition; /* the owner sets it: `out` is delegated, and depends on this entry */
@@ -75,7 +75,6 @@ struct tunnels {
     struct list *changed; /* for tunnels_next_changed() */
     struct link *link; /* NULL = the connection of a gateway */
     bool at_leader;
-    bool resumes; /* the other end knows checkpoints. The caller sets it */
     struct tunnel *all; /* uthash head */
     struct list sending; /* those that have something to send, in turn */
     struct list holding; /* those with held frames */

@@ -22,8 +22,6 @@
 #define CANDIDATE_REACH_SHIFT 8u
 _Static_assert(1 + MEMBERS_MAX <= UINT8_MAX, "a reach has 8 bits");
 
-/* CANDIDATE has healthy_voters only between nodes of this format. */
-#define HEALTHY_VOTERS_FORMAT  7u
 #define HEALTHY_VOTERS_UNKNOWN UINT16_MAX
 
 /* Flags of VOTE. */
@@ -71,7 +69,6 @@ struct vote_answer {
 struct entry_flow {
     uint64_t session; /* of what this end sends; 0 = it sends nothing */
     uint64_t offset; /* in the log, of the next byte to send */
-    uint64_t body_end, entry_end; /* for a node that gets no memos: of the entry at `offset` */
     bool begins; /* the next frame begins the flow, or begins it again */
     struct buffer in; /* entries that have arrived. The last one can be incomplete */
 };

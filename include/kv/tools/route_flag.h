@@ -3,7 +3,6 @@
  *     backup HOST:PORT                           writes one backup of all shards to standard output
  *     restore HOST:PORT [OPTION…] -- NAME PATH…  sends the keys of these backups to their shards
  *     restore - [OPTION…] -- NAME PATH…          writes them to standard output, for a cluster without shards
- *     old-header                                 prints a header for the backup on standard input, of the oldest format that fits
  *
  * `backup` reads the backup that it replaces from standard input, and names each shard that has lost almost all its keys.
  * HOST:PORT is the local port of any node. NAME stands for its PATH in messages. The options are those of kv-cli.sh restore:

@@ -15,9 +15,6 @@
 
 #define BUS_CHANNEL "__simple-kv__:bus"
 
-/* Members with an older format do not know envelopes. */
-#define BUS_FORMAT 6u
-
 #define BUS_GREETING_BYTES_MAX 1024u
 #define BUS_MESSAGE_BYTES_MAX  (RECORD_VALUE_BYTES_MAX + 2 * TOPIC_NAME_BYTES_MAX)
 
@@ -88,7 +85,7 @@ static int take_envelope(struct clients *clients, struct bus_reader *reader, str
     reader->number = e.number;
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct member *m = mesh->members.list[i];
-        if (m->format >= BUS_FORMAT && (e.digest != map->digest || !map_lists(map, m)))
+        if (e.digest != map->digest || !map_lists(map, m))
             messages_send_to(m, now, &whole);
     }
     return 0;

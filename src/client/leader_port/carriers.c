@@ -141,7 +141,6 @@ bool carrier_begin(struct session *s, struct moment now, carrier_greet_fn *greet
         return false;
     tunnels_init(&c->tunnels, &s->out, &clients->mesh->tunnels_changed, true);
     c->tunnels.allocator = clients->replica->allocator;
-    c->tunnels.resumes = true;
     c->greet = greet;
     c->began = clients->mesh->election.began;
     c->tick_mono_ms = c->greeted_mono_ms = now.mono_ms;

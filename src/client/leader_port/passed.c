@@ -162,9 +162,9 @@ bool passed_resume(struct route *r, struct moment now)
     if (p->state != PASSAGE_CUT)
         return true;
     struct link *l = election_way_to_leader(clients->mesh, now);
-    bool goes_on = l != NULL ? passage_may_resume(p, l->candidacy.request.term, l->tunnels.resumes)
+    bool goes_on = l != NULL ? passage_may_resume(p, l->candidacy.request.term)
                              : resumption_may_begin(clients, now) &&
-                                   passage_may_resume(p, clients->mesh->election.term, true);
+                                   passage_may_resume(p, clients->mesh->election.term);
     if (goes_on && client_has_gone(r->session))
         passage_give_up(p, OBSTACLE_ENDED);
     else if (goes_on && l != NULL)

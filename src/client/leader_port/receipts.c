@@ -6,7 +6,6 @@
 #include "kv/client/logged_messages.h"
 #include "kv/data/cluster_records.h"
 #include "kv/data/replica_log.h"
-#include "kv/peer/versions.h"
 
 /* The id, the checkpoint, and the size of the news of the state. */
 #define RECEIPT_HEAD_BYTES (8 + CHECKPOINT_BYTES + 4)
@@ -177,13 +176,11 @@ static void write_receipts(struct clients *clients, struct moment now)
 static void record_kill(struct clients *clients, struct moment now)
 {
     const struct oplog *log = &clients->replica->log;
-    char reason[NODE_REASON_BYTES];
     uint8_t position[KILL_BYTES];
     put_u64(position, log->term);
     put_u64(position + 8, log->last);
-    if (versions_allow(clients->mesh, CLUSTER_RECORDS_FORMAT, reason, sizeof reason))
-        (void)cluster_records_write(clients->replica, now, CLUSTER_RECORD_KILL,
-                                    bytes_of(position, sizeof position));
+    (void)cluster_records_write(clients->replica, now, CLUSTER_RECORD_KILL,
+                                bytes_of(position, sizeof position));
 }
 
 /* The guest becomes an author without a receipt. The reply to CLIENT KILL waits for the commit of that entry, which does

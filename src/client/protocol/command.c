@@ -9,7 +9,6 @@
 #include "kv/data/replica.h"
 #include "kv/disk/storage.h"
 #include "kv/peer/mesh.h"
-#include "kv/peer/versions.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -168,9 +167,7 @@ void command_help(const struct command_index *index, struct buffer *out, const s
 
 bool command_fields_expire(const struct clients *clients, bool of_leader_port)
 {
-    const struct record field = {.kind = RECORD_FIELD, .expires_ms = 1};
-    return (of_leader_port || !clients->replica->config.rmw_reject) &&
-           versions_allow(clients->mesh, record_format(&field), NULL, 0);
+    return of_leader_port || !clients->replica->config.rmw_reject;
 }
 
 const char *command_redis_version(const struct clients *clients, bool of_leader_port)
@@ -277,9 +274,8 @@ void command_refuse_unknown(struct command_call *call)
     }
     reply_known_error(call->reply, known, "unknown command '%.*s'; %s",
                       name.size < 64 ? (int)name.size : 64, (const char *)name.data,
-                      call->command == NULL
-                          ? "HELP lists the commands"
-                          : "fields cannot expire with --rmw reject, or while a member runs 0.3.0");
+                      call->command == NULL ? "HELP lists the commands"
+                                            : "fields cannot expire with --rmw reject");
 }
 
 void command_refuse_arity(struct command_call *call)
@@ -317,15 +313,6 @@ void subcommand_refuse(struct command_call *call)
     reply_error(call->reply,
                 "unknown subcommand or wrong number of arguments for '%.*s'. Try %s HELP.",
                 shown(word), (const char *)word.data, call->command->name);
-}
-
-bool command_refuse_format(struct command_call *call, unsigned format)
-{
-    char reason[NODE_REASON_BYTES];
-    if (versions_allow(call->clients->mesh, format, reason, sizeof reason))
-        return false;
-    reply_error(call->reply, "%s", reason);
-    return true;
 }
 
 bool command_refuse_rmw(struct command_call *call)
@@ -407,15 +394,11 @@ bool command_refuse_few_replicas(struct command_call *call)
 
 bool command_write_cluster_record(struct command_call *call, const char *name, struct bytes value)
 {
-    char reason[NODE_REASON_BYTES];
     if (command_refuse_unwritable(call))
         return false;
-    if (!versions_allow(call->clients->mesh, CLUSTER_RECORDS_FORMAT, reason, sizeof reason))
-        reply_error(call->reply, "%s", reason);
-    else if (cluster_records_write(call->replica, call->now, name, value) != 0)
-        reply_error(call->reply, "out of memory, or the disk takes no writes");
-    else
+    if (cluster_records_write(call->replica, call->now, name, value) == 0)
         return true;
+    reply_error(call->reply, "out of memory, or the disk takes no writes");
     return false;
 }
 

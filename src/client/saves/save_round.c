@@ -16,9 +16,6 @@
 #define ROUND_PATIENCE_MS     60000u
 #define ROUND_PATIENCE_FACTOR 10u
 
-/* Nodes with an older format write no dump, and would never answer. */
-#define ROUND_FORMAT 6u
-
 enum round_type { ROUND_SAVE = 1, ROUND_SAVED, ROUND_FAILED };
 enum { AT_ID = 1, AT_ORIGIN = 9, AT_TERM = 17, AT_STAMP = 25, ROUND_TEXT_BYTES = 33 };
 
@@ -95,8 +92,7 @@ void save_round_receive(struct clients *clients, struct moment now, struct bytes
 
 static bool round_awaits(const struct save_round *r, const struct member *m)
 {
-    return m->sender != NULL && m->receiver != NULL && m->format >= ROUND_FORMAT &&
-           !has_answered(r, m->origin);
+    return m->sender != NULL && m->receiver != NULL && !has_answered(r, m->origin);
 }
 
 /* Counts only peers whose vote has all flags of `with`, and none of `without`. */

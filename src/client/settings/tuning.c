@@ -5,7 +5,6 @@
 #include "kv/data/replica.h"
 #include "kv/disk/storage.h"
 #include "kv/peer/mesh.h"
-#include "kv/peer/versions.h"
 #include "output_limit.h"
 
 #include <inttypes.h>
@@ -168,10 +167,7 @@ bool tuning_check(const struct command_call *call, enum setting_id id, struct by
     char text[TUNING_TEXT_BYTES];
     if (bytes_equal(value, bytes_text(tuning_print(call->clients, id, text))))
         return true; /* also if only an option can set this value */
-    return tuning_fits(call->clients, id, value, reason) &&
-           (!call->session->of_leader_port || SETTING_ROWS[id].format == 0 ||
-            versions_allow(call->clients->mesh, SETTING_ROWS[id].format, reason,
-                           TUNING_REASON_BYTES));
+    return tuning_fits(call->clients, id, value, reason);
 }
 
 static void tuning_keep_option(struct clients *clients, enum setting_id id)

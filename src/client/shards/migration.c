@@ -10,7 +10,6 @@
 #include "kv/data/replica.h"
 #include "kv/leader/election.h"
 #include "kv/peer/mesh.h"
-#include "kv/peer/versions.h"
 
 #define ASK_AGAIN_MS 1000u
 
@@ -164,8 +163,7 @@ enum shard_stance migration_stance(const struct clients *clients)
         return STANCE_UNSURE;
     if (m->planned.epoch != 0)
         return STANCE_PLANS;
-    return versions_allow(clients->mesh, SHARD_CONSENT_FORMAT, NULL, 0) ? STANCE_READY
-                                                                        : STANCE_MIXED;
+    return STANCE_READY;
 }
 
 enum shard_past migration_past(const struct clients *clients)
@@ -427,8 +425,7 @@ static bool may_store_file(const struct clients *clients)
         if (container_of(item, struct session, all)->moves_keys)
             return false;
     }
-    return !clients->migration.is_outdated &&
-           versions_allow(clients->mesh, SHARD_CONSENT_FORMAT, NULL, 0);
+    return !clients->migration.is_outdated;
 }
 
 /* True if the foreign slots have at least half of their share of a sample of the keys. Strays are fewer. */

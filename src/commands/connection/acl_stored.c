@@ -74,8 +74,6 @@ bool acl_stored_write(struct command_call *call, const struct buffer *table, uin
         refuse_size(call, buffer_size(table));
         return false;
     }
-    if (command_refuse_format(call, RECORD_ACL_FORMAT))
-        return false;
     if (buffer_failed(table) ||
         stored_users_write(call->clients, call->now, version, buffer_bytes(table)) != 0) {
         reply_error(call->reply, "out of memory, or the disk takes no writes");

@@ -9,13 +9,11 @@
 #include "kv/data/replica.h"
 #include "kv/db/keyspace.h"
 #include "kv/peer/mesh.h"
-#include "kv/peer/versions.h"
 
 #include <inttypes.h>
 
-#define RESHARD_SWEEP_KEYS   1000u
-#define RESHARD_WAIT_MS_MAX  UINT32_MAX
-#define RESHARD_REASON_BYTES 400u
+#define RESHARD_SWEEP_KEYS  1000u
+#define RESHARD_WAIT_MS_MAX UINT32_MAX
 
 /* The leader port of a member that is away may not be known. */
 static uint32_t count_possible_leaders(const struct mesh *mesh)
@@ -32,13 +30,11 @@ static uint32_t count_possible_leaders(const struct mesh *mesh)
 static void open_all_slots(struct command_call *call)
 {
     const struct shard_map *map = call->clients->shards;
-    char reason[RESHARD_REASON_BYTES];
     struct buffer text;
     call->session->is_sharded = false;
     call->session->moves_keys = true;
     buffer_init(&text, call->replica->allocator);
-    if (versions_allow(call->clients->mesh, CLUSTER_RECORDS_FORMAT, reason, sizeof reason))
-        buffer_append_text(&text, "live:yes\n");
+    buffer_append_text(&text, "live:yes\n");
     buffer_printf(
         &text, "shard:%s\nepoch:%" PRIu64 "\nmay_lead:%" PRIu32 "\npolicy:%s\nwith_slots:",
         map->shards[map->own].name, map->version.epoch, count_possible_leaders(call->clients->mesh),
@@ -63,13 +59,10 @@ static void open_all_slots(struct command_call *call)
 /* Replies only with an error. */
 static bool record_step(struct command_call *call, enum migration_step step)
 {
-    char reason[RESHARD_REASON_BYTES];
-    const char *refusal = reason;
     if (!gate_state_allows(call, COMMAND_WRITE))
         return false;
-    if (versions_allow(call->clients->mesh, CLUSTER_RECORDS_FORMAT, reason, sizeof reason))
-        refusal =
-            migration_write(call->clients, call->now, step, call->words[call->word_count - 1]);
+    const char *refusal =
+        migration_write(call->clients, call->now, step, call->words[call->word_count - 1]);
     if (refusal != NULL)
         reply_error(call->reply, "%s", refusal);
     return refusal == NULL;

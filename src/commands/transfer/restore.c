@@ -8,7 +8,6 @@
 #include "kv/commands/table.h"
 #include "kv/data/libraries.h"
 #include "kv/data/replica.h"
-#include "kv/peer/versions.h"
 #include "kv/script/functions.h"
 
 #include <errno.h>
@@ -202,10 +201,7 @@ static int write_value(struct restore *b, struct replica *r, struct moment now, 
 static void try_shown(struct restore *b, struct moment now, struct record rec)
 {
     bool is_first = rec.kind != RECORD_CLUSTER && !b->begun;
-    char reason[NODE_REASON_BYTES];
     struct replica *scratch;
-    if (!versions_allow(b->clients->mesh, record_format(&rec), reason, sizeof reason))
-        trial_object_once(&b->trial, TRIAL_FORMAT, reason);
     if (is_first)
         trial_note_key(&b->trial, now, &rec, b->reader.header.created_ms);
     if (trial_take(&b->trial, now, &rec, is_first, &scratch) != 0 ||
@@ -267,8 +263,6 @@ static void write_shown(struct restore *b, struct moment now, struct record rec)
     } else if (rec.database >= clients->replica->config.databases) {
         fail(b, "the backup has keys in database %u, which this node does not have (--databases)",
              (unsigned)rec.database);
-    } else if (!versions_allow(clients->mesh, record_format(&rec), reason, sizeof reason)) {
-        fail(b, "%s", reason);
     } else if (!make_room_for(clients->replica, &rec) && !frees_memory(b, now, &rec)) {
         fail(b, "memory is full at %" PRIu64 " bytes (--max-memory) at offset %" PRIu64,
              clients->replica->config.max_memory_bytes, b->reader.offset);
@@ -441,7 +435,7 @@ static void refuse_value(struct restore *b, const struct record *rec, uint64_t o
                    offset, b->clients->replica->config.max_value_bytes,
                    restore_key_text(rec->key, rec->database, key));
     if (b->is_trial)
-        trial_object_once(&b->trial, TRIAL_VALUE, text);
+        trial_object_to_value(&b->trial, text);
     else
         fail(b, "%s", text);
 }

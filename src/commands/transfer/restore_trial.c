@@ -62,11 +62,11 @@ void trial_object(struct restore_trial *t, const char *text)
     buffer_printf(&t->obstacles, "obstacle:%s\n", text);
 }
 
-void trial_object_once(struct restore_trial *t, enum trial_limit kind, const char *text)
+void trial_object_to_value(struct restore_trial *t, const char *text)
 {
-    if ((t->named & kind) == 0)
+    if (!t->has_long_value)
         trial_object(t, text);
-    t->named |= kind;
+    t->has_long_value = true;
 }
 
 /* --- what is overwritten --------------------------------------------------------------------- */

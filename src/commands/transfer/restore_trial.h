@@ -8,13 +8,10 @@
 
 #define RESTORE_KEY_TEXT_BYTES 160u
 
-/* A kind of obstacle that many records can meet is named once. */
-enum trial_limit { TRIAL_VALUE = 1, TRIAL_FORMAT = 2 };
-
 struct restore_trial {
     struct replica *replica; /* borrowed */
     struct buffer obstacles; /* lines of the reply */
-    unsigned named; /* enum trial_limit */
+    bool has_long_value;
     bool has_deletes; /* the backup; set by the caller */
     unsigned databases; /* that the records need */
     uint64_t overwritten, newer; /* keys; those of them that were written after the backup */
@@ -41,8 +38,8 @@ void trial_close(struct restore_trial *t);
 /* Notes an obstacle: one line. */
 void trial_object(struct restore_trial *t, const char *text);
 
-/* The same, unless an obstacle of this kind is noted. */
-void trial_object_once(struct restore_trial *t, enum trial_limit kind, const char *text);
+/* The same for a value over --max-value. Only the first one is noted. */
+void trial_object_to_value(struct restore_trial *t, const char *text);
 
 /* Takes each record before it would be written. is_first: of its key.
  * *into    out: where the caller must write the record, and then call trial_measure(); NULL = nowhere

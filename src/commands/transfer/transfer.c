@@ -16,7 +16,6 @@
 #include "kv/db/keyspace.h"
 #include "kv/peer/barrier.h"
 #include "kv/peer/mesh.h"
-#include "kv/peer/versions.h"
 
 #include <inttypes.h>
 
@@ -382,15 +381,6 @@ static void transfer_begin(struct command_call *call, uint64_t token, enum barri
 
 /* --- the subcommands ------------------------------------------------------------------------- */
 
-static void transfer_begin_closing(struct command_call *call, transfer_stage *first)
-{
-    char reason[NODE_REASON_BYTES];
-    if (versions_allow(call->clients->mesh, CLUSTER_RECORDS_FORMAT, reason, sizeof reason))
-        transfer_begin(call, 0, BARRIER_NEEDS_ALL, first);
-    else
-        reply_error(call->reply, "%s", reason);
-}
-
 static void transfer_begin_of_run(struct command_call *call, transfer_stage *first)
 {
     if (call->session->transfer_token != 0)
@@ -412,7 +402,7 @@ static void cmd_transfer_fill(struct command_call *call)
         reply_error(call->reply, "a move cannot fill a shard; fill a cluster without --shards, or "
                                  "use ./kv-cli.sh import");
     else
-        transfer_begin_closing(call, transfer_fill);
+        transfer_begin(call, 0, BARRIER_NEEDS_ALL, transfer_fill);
 }
 
 static bool transfer_has_all_slots(const struct shard_map *map)
@@ -426,7 +416,7 @@ static void cmd_transfer_fence(struct command_call *call)
         reply_error(call->reply, "a move would take only the keys of this shard; use ./kv-cli.sh "
                                  "export --all-shards");
     else
-        transfer_begin_closing(call, transfer_fence);
+        transfer_begin(call, 0, BARRIER_NEEDS_ALL, transfer_fence);
 }
 
 static void cmd_transfer_note(struct command_call *call)
@@ -455,11 +445,6 @@ static void cmd_transfer_sources(struct command_call *call)
              command_write_cluster_record(call, TRANSFER_SOURCES_RECORD,
                                           call->word_count == 3 ? call->words[2] : bytes_text("")))
         reply_ok(call->reply);
-}
-
-static bool transfer_is_old(const struct member *m)
-{
-    return m->format != 0 && m->format < CLUSTER_RECORDS_FORMAT;
 }
 
 static bool transfer_is_absent(const struct member *m)
@@ -493,7 +478,7 @@ static void cmd_transfer_status(struct command_call *call)
     struct bytes sources = cluster_records_get(call->replica->store, TRANSFER_SOURCES_RECORD);
     if (sources.size > 0)
         buffer_printf(&text, "sources:%.*s\n", (int)sources.size, (const char *)sources.data);
-    transfer_list(&text, "old_nodes", call->clients->mesh, transfer_is_old);
+    buffer_append_text(&text, "old_nodes:\n");
     transfer_list(&text, "absent_nodes", call->clients->mesh, transfer_is_absent);
     buffer_printf(&text, "all_slots:%s\n",
                   transfer_has_all_slots(call->clients->shards) ? "yes" : "no");

@@ -162,7 +162,7 @@ static void transfer_users_with(struct command_call *call, struct bytes table)
     } else if (call->word_count != 4) {
         reply_error_syntax(call->reply);
     } else if (acl_stored_may_run(call, "SETUSER") && acl_stored_may_run(call, "DELUSER") &&
-               acl_stored_may_change(call) && !command_refuse_format(call, RECORD_ACL_FORMAT)) {
+               acl_stored_may_change(call)) {
         replace_stored_users(call, table);
     }
 }

@@ -4,8 +4,7 @@
 struct buffer *memos_begin(struct oplog *log, enum memo_kind kind, size_t body_bytes)
 {
     size_t size = MEMO_HEAD_BYTES + body_bytes;
-    bool fits = log->writes_memos && !log->lacks_memos &&
-                buffer_size(&log->memos) + size <= MEMOS_BYTES_MAX;
+    bool fits = !log->lacks_memos && buffer_size(&log->memos) + size <= MEMOS_BYTES_MAX;
     uint8_t *at = fits ? buffer_reserve(&log->memos, size) : NULL;
     if (at == NULL) {
         log->lacks_memos = true;

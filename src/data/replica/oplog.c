@@ -244,7 +244,7 @@ static void forget_memos(struct oplog *log)
 static uint64_t append_memos(struct oplog *log)
 {
     struct bytes memos = buffer_bytes(&log->memos);
-    if (!log->writes_memos || log->lacks_memos)
+    if (log->lacks_memos)
         return 0;
     if (memos.size == 0 && !log->has_guests)
         return COMPLETE_MARK;
@@ -291,9 +291,8 @@ struct bytes oplog_add_voters(struct oplog *log, struct bytes roster)
     if (oplog_reserve(log, roster.size) == NULL)
         return bytes_of(NULL, 0);
     buffer_append(&log->entries, roster);
-    struct bytes whole =
-        seal_with_marks(log, (roster.size == 0 ? 0 : VOTERS_MARK) |
-                                 (log->writes_memos && !log->lacks_memos ? COMPLETE_MARK : 0));
+    struct bytes whole = seal_with_marks(log, (roster.size == 0 ? 0 : VOTERS_MARK) |
+                                                  (log->lacks_memos ? 0 : COMPLETE_MARK));
     take_voters(log, &log->voters, &(struct oplog_entry){.at = log->now.end, .roster = roster});
     log->now.voters = log->voters.at;
     return whole;

@@ -213,7 +213,6 @@ int store_merge_cluster(struct store *s, const struct record *rec)
         return -ENOMEM;
     }
     struct partition *p = &s->partitions[STORE_FLUSH_PARTITION];
-    store_note_format(s, rec);
     store_undo_counts(s, p, 0);
     p->digest += cluster_digest(fresh) - cluster_digest(old);
     if (!undo_pointer(&s->undo, UNDO_CLUSTER, old, NULL))

@@ -38,11 +38,6 @@ uint64_t store_steps(const struct store *s)
     return s->steps;
 }
 
-unsigned store_format(const struct store *s)
-{
-    return s->format;
-}
-
 struct store_database store_database(const struct store *s, uint8_t database)
 {
     const struct store_database *d = &s->databases[database];

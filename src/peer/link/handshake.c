@@ -5,7 +5,6 @@
 #include "kv/base/check.h"
 #include "kv/peer/clocks.h"
 #include "kv/peer/restored.h"
-#include "kv/peer/versions.h"
 #include "strangers.h"
 
 #include <inttypes.h>
@@ -18,9 +17,9 @@
 #define HELLO_KEEPS_DISK 1u
 #define HELLO_REFILLING  2u
 #define HELLO_IS_NEW     4u
-#define HELLO_NO_OFFER   8u /* it offers no skew: clocks.h. For 0.3.0, a part of HELLO_FORMAT_4 */
+#define HELLO_NO_OFFER   8u /* it offers no skew: clocks.h */
 #define HELLO_SEARCHES   16u
-#define HELLO_FORMAT_4   (32u | 64u | 128u) /* can store these records: versions.h */
+#define HELLO_FORMAT_4   (32u | 64u | 128u) /* can store these records */
 #define HELLO_FORMAT_5   256u
 #define HELLO_FORMAT_6   1024u
 #define HELLO_EXPANDS    2048u /* accepts COMPRESSED */
@@ -47,13 +46,6 @@ struct hello {
     uint64_t raise_ms; /* what this node adds to its own skew if it accepts the link */
 };
 
-static bool hello_offers_skew(const struct link *l, struct moment now)
-{
-    const struct member *m = l->role == LINK_SENDER ? l->address->member : l->member;
-    return (m == NULL || m->format == 0 || m->format >= PROFILE_FORMAT) &&
-           clocks_offers_skew(l->mesh, now);
-}
-
 void link_send_hello(struct link *l, struct moment now)
 {
     /* Raise this node's entry to the time of its stamps: a peer that will refuse them then refuses
@@ -73,7 +65,7 @@ void link_send_hello(struct link *l, struct moment now)
                   (uint16_t)((l->replica->config.keeps_disk ? HELLO_KEEPS_DISK : 0) |
                              (l->replica->refilling ? HELLO_REFILLING : 0) |
                              (l->mesh->is_new ? HELLO_IS_NEW : 0) |
-                             (hello_offers_skew(l, now) ? 0 : HELLO_NO_OFFER) |
+                             (clocks_offers_skew(l->mesh, now) ? 0 : HELLO_NO_OFFER) |
                              (l->searches_told ? HELLO_SEARCHES : 0) | HELLO_FORMAT_4 |
                              HELLO_FORMAT_5 | HELLO_FORMAT_6 | HELLO_FORMAT_7 | HELLO_OF_0_6 |
                              (has_tail ? HELLO_HAS_TAIL : 0) |
@@ -136,16 +128,6 @@ static bool handshake_read_hello(struct link *l, struct frame_reader *payload, s
            (h->region.size == 0 || roster_name_is_valid(h->region));
 }
 
-/* Returns the newest format that the other end's version can store. */
-static unsigned handshake_format(const struct hello *h)
-{
-    if ((h->flags & HELLO_FORMAT_5) == 0)
-        return 4;
-    if ((h->flags & HELLO_FORMAT_6) == 0)
-        return 5;
-    return (h->flags & HELLO_FORMAT_7) != 0 ? 7 : 6;
-}
-
 /* Returns by how many ms the other end's clock, or a stamp in its vector, is ahead; 0 = neither. */
 static uint64_t clock_ahead_ms(const struct link *l, const struct hello *h, struct moment now)
 {
@@ -194,10 +176,6 @@ static enum refusal handshake_judge(const struct link *l, const struct hello *h,
                  (int)h->name.size, (const char *)h->name.data);
         return REFUSED_STRANGER;
     }
-    if (handshake_format(h) < PROFILE_FORMAT && strangers_has_answered(l, h->name)) {
-        strangers_describe(l->address, h->name, reason);
-        return REFUSED_STRANGER;
-    }
     const struct member *m = members_find(&mesh->members, h->name);
     bool alive = m != NULL && (is_heard(m->sender, now) || is_heard(m->receiver, now));
     if (bytes_equal(h->name, bytes_text(l->replica->config.name)) ||
@@ -211,8 +189,13 @@ static enum refusal handshake_judge(const struct link *l, const struct hello *h,
         link_clock_reason(l, h->name, ahead_ms, reason);
         return REFUSED_CLOCK;
     }
-    if (!versions_fit(mesh, h->name, handshake_format(h), reason, size))
+    if ((h->flags & HELLO_FORMAT_7) == 0) {
+        snprintf(reason, size,
+                 "%.*s runs simple-kv before 0.5.0: upgrade all nodes to 0.6.0 first, or stop all "
+                 "nodes and upgrade them together",
+                 (int)h->name.size, (const char *)h->name.data);
         return REFUSED_VERSION;
+    }
     return 0;
 }
 
@@ -293,10 +276,9 @@ static bool handshake_admit(struct link *l, struct moment now, const struct hell
         m->refusals = 0;
         mesh_note_newcomer(mesh, m, now);
     }
-    l->tunnels.resumes = handshake_format(h) >= CHECKPOINT_FORMAT;
-    if (m->run != h->origin || m->format != handshake_format(h)) {
+    if (m->run != h->origin || m->format != RECORD_FORMAT) {
         members_meet_run(&mesh->members, m, h->origin, vector_get(&l->vector, h->origin));
-        m->format = handshake_format(h);
+        m->format = RECORD_FORMAT;
         mesh->members.generation++;
     }
     handshake_note_flags(m, h);
@@ -309,14 +291,12 @@ static bool handshake_admit(struct link *l, struct moment now, const struct hell
     l->member = m;
     l->origin = h->origin;
     l->floor = h->floor;
-    l->is_of_0_6 = (h->flags & HELLO_OF_0_6) != 0 && (h->flags & HELLO_FORMAT_7) != 0;
+    l->is_of_0_6 = (h->flags & HELLO_OF_0_6) != 0;
     mesh->members.generation += m->is_of_0_6 != l->is_of_0_6;
     m->is_of_0_6 = l->is_of_0_6;
     l->compression.is_accepted = (h->flags & HELLO_EXPANDS) != 0;
     l->state = LINK_HOLD;
     l->replica->acks_arrived = l->replica->has_peers = l->replica->marks_first = true;
-    if (m->format < PROFILE_FORMAT)
-        profile_meet_legacy(mesh);
     if (l->role == LINK_RECEIVER && m->sender == NULL)
         members_dial_now(&mesh->members, m);
     return true;
@@ -352,9 +332,8 @@ void link_on_hello(struct link *l, struct moment now, struct frame_reader *paylo
     enum refusal code = handshake_judge(l, &h, now, reason);
     if (l->state == LINK_CLOSED)
         return; /* this node's clock has jumped ahead: all links end */
-    bool is_unaware = handshake_format(&h) < RESTORED_FORMAT && (h.flags & HELLO_IS_NEW) == 0;
     if (code == 0)
-        code = restored_judge_hello(l, h.name, is_unaware, reason);
+        code = restored_judge_hello(l, h.name, reason);
     if (code == 0)
         code = wiped_judge_hello(l->mesh, h.known_names, reason);
     if (code == 0 && !handshake_admit(l, now, &h)) {

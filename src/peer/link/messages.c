@@ -6,7 +6,7 @@
 /* SUBSCRIBERS: kind (2), clients (4), name (text)
  * MESSAGE:     kind (2), channel (text), then the message up to the end of the frame */
 
-#define MESSAGE_OF_LOG 0x100u /* in the kind, since OPLOG_MEMOS_FORMAT */
+#define MESSAGE_OF_LOG 0x100u /* in the kind */
 
 /* --- sending --------------------------------------------------------------------------------- */
 
@@ -63,8 +63,7 @@ bool messages_send_to(const struct member *member, struct moment now, const stru
         return false;
     }
     size_t begun = frame_begin(&l->messages);
-    bool of_log = m->of_log && member->format >= OPLOG_MEMOS_FORMAT;
-    frame_put_u16(&l->messages, (uint16_t)(m->kind | (of_log ? MESSAGE_OF_LOG : 0)));
+    frame_put_u16(&l->messages, (uint16_t)(m->kind | (m->of_log ? MESSAGE_OF_LOG : 0)));
     frame_put_text(&l->messages, m->channel);
     buffer_append(&l->messages, m->text);
     frame_end(&l->messages, begun, FRAME_MESSAGE);

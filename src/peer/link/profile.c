@@ -67,9 +67,8 @@ void profile_send(struct link *l)
     if (l->profile_told == generation || (l->state != LINK_HOLD && l->state != LINK_LIVE))
         return;
     l->profile_told = generation;
-    if (l->member->format >= PROFILE_FORMAT &&
-        (mesh->election.self.leader_port != 0 || l->member->leader_port != 0 ||
-         oplog_knows_voters(log)))
+    if (mesh->election.self.leader_port != 0 || l->member->leader_port != 0 ||
+        oplog_knows_voters(log))
         put_profile(l);
 }
 

@@ -148,39 +148,11 @@ static enum refusal judge_restores(struct link *l, const struct vector *theirs, 
     return REFUSED_NOT;
 }
 
-static bool has_earlier_run(const struct link *l, uint64_t restored)
+enum refusal restored_judge_hello(struct link *l, struct bytes name, char *reason)
 {
-    for (uint32_t i = 0; i < l->vector.count; i++) {
-        if (is_earlier_write(&l->replica->vector, l->vector.entries[i], restored))
-            return true;
-    }
-    return false;
-}
-
-/* This node cannot see the peer's records, so it assumes earlier writes. A dump names no runs, so a peer that has run
- * before the restore may be related, too. */
-static enum refusal judge_for_unaware(struct link *l, struct bytes name, bool is_related,
-                                      char *reason)
-{
-    struct replica *r = l->replica;
-    const struct vector_entry *e;
-    for (uint32_t at = r->vector.count; (e = next_restore(&r->vector, &at)) != NULL;) {
-        if (vector_get(&l->vector, e->origin) != RESTORE_UNKNOWN)
-            continue;
-        if (e->stamp == RESTORE_IN_USE && (is_related || has_earlier_run(l, restore_stamp(r, e))))
-            return restored_refusal(name, reason);
-        if (e->stamp == RESTORE_FRESH)
-            note_merged(r, e->origin, name);
-    }
-    return REFUSED_NOT;
-}
-
-enum refusal restored_judge_hello(struct link *l, struct bytes name, bool is_unaware, char *reason)
-{
-    bool is_related = shares_a_run(&l->replica->vector, &l->vector);
-    enum refusal code = is_unaware ? judge_for_unaware(l, name, is_related, reason) : REFUSED_NOT;
-    is_related = is_related || members_find(&l->mesh->members, name) != NULL;
-    return code != REFUSED_NOT ? code : judge_restores(l, &l->vector, name, is_related, reason);
+    bool is_related = shares_a_run(&l->replica->vector, &l->vector) ||
+                      members_find(&l->mesh->members, name) != NULL;
+    return judge_restores(l, &l->vector, name, is_related, reason);
 }
 
 bool restored_allows_delta(struct link *l, struct moment now, const struct vector *theirs)

@@ -9,7 +9,6 @@
 static void put_copy(struct link *l, const struct script_copy *c)
 {
     if (l == NULL || (l->state != LINK_HOLD && l->state != LINK_LIVE) ||
-        l->member->format < CHECKPOINT_FORMAT ||
         buffer_size(&l->messages) > MESSAGES_WAITING_BYTES / 2)
         return;
     size_t begun = frame_begin(&l->messages);

@@ -69,11 +69,6 @@ bool strangers_recognize(struct link *l, struct bytes name)
            members_release_address(&l->mesh->members, bytes_text(address));
 }
 
-bool strangers_has_answered(const struct link *l, struct bytes name)
-{
-    return dials_familiar_address(l) && members_find(&l->mesh->members, name) == NULL;
-}
-
 void strangers_describe(const struct address *a, struct bytes name, char *reason)
 {
     char address[ADDRESS_TEXT_BYTES];

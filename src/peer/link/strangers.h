@@ -16,10 +16,6 @@ bool strangers_has_misdialled(const struct mesh *mesh, struct bytes name, struct
  * address lists no names. */
 bool strangers_recognize(struct link *l, struct bytes name);
 
-/* True if this node has dialled a familiar address, and does not know the name that answers. Versions before 0.4.0 do not
- * refuse such a link by themselves. */
-bool strangers_has_answered(const struct link *l, struct bytes name);
-
 /* Says what has happened at the address, and what to do. reason: LINK_REASON_BYTES. */
 void strangers_describe(const struct address *a, struct bytes name, char *reason);
 

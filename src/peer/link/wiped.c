@@ -82,7 +82,7 @@ bool wiped_accepts_voters(struct link *l, struct bytes roster)
 /* The other end may not send a profile: see profile_send(). */
 static bool awaits_profile(const struct link *l)
 {
-    return l->profile.identity.name_count == 0 && l->member->format >= PROFILE_FORMAT &&
+    return l->profile.identity.name_count == 0 &&
            (l->mesh->election.self.leader_port != 0 || l->member->leader_port != 0);
 }
 

@@ -84,8 +84,7 @@ void link_send_heartbeat(struct link *l, struct moment now)
     frame_put_u16(&l->out, (uint16_t)(replica_refusals(l->replica, now) | state));
     put_changes(l, &l->replica->vector, &l->told, &l->out);
     put_changes(l, &l->replica->durable, &l->told_durable, &l->out);
-    if (l->member->format >= DISTANCE_FORMAT)
-        distance_put(&l->distance, now.mono_ms, &l->out);
+    distance_put(&l->distance, now.mono_ms, &l->out);
     frame_end(&l->out, begun, FRAME_HEARTBEAT);
 }
 

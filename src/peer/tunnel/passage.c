@@ -88,7 +88,7 @@ bool passage_send(struct passage *p, struct moment now, struct bytes bytes)
         buffer_append(&p->kept, bytes);
         return !buffer_failed(&p->kept);
     }
-    bool keeps = p->has_ticket && buffer_size(&p->kept) + bytes.size <= PASSAGE_KEPT_BYTES;
+    bool keeps = buffer_size(&p->kept) + bytes.size <= PASSAGE_KEPT_BYTES;
     if (keeps)
         buffer_append(&p->kept, bytes);
     if (!keeps || buffer_failed(&p->kept))
@@ -139,8 +139,6 @@ static enum obstacle obstacle_at_cut(const struct passage *p)
     enum obstacle told = p->last.point.obstacle;
     bool may_pass = told == OBSTACLE_TRANSACTION || told == OBSTACLE_UNFINISHED ||
                     told == OBSTACLE_NEWEST_ENTRY;
-    if (!p->has_ticket)
-        return OBSTACLE_VERSION;
     if (p->input_ended)
         return OBSTACLE_ENDED;
     if (p->marked != 0)
@@ -198,14 +196,12 @@ void passage_receive(struct passage *p, struct moment now, struct buffer *out, b
 /* --- the next leader ------------------------------------------------------------------------- */
 
 /* An earlier term cannot know what a later one has run. */
-bool passage_may_resume(struct passage *p, uint64_t term, bool resumes)
+bool passage_may_resume(struct passage *p, uint64_t term)
 {
     CHECK(p->state == PASSAGE_CUT);
     if (term == p->term && term != 0 && p->has_yielded)
         return false;
-    if (!resumes)
-        passage_give_up(p, OBSTACLE_VERSION);
-    return p->state == PASSAGE_CUT && (term >= p->term || !is_in_doubt(p));
+    return term >= p->term || !is_in_doubt(p);
 }
 
 struct ticket passage_ticket(const struct passage *p, struct moment now, uint64_t term)
@@ -230,7 +226,7 @@ bool passage_open(struct passage *p, struct moment now, struct tunnels *carrier,
     struct ticket ticket = passage_ticket(p, now, term);
     CHECK(ticket.doubt_term <= term && (ticket.doubt_term != 0) == is_in_doubt(p));
     struct tunnel *t = p->tunnel = tunnel_open(carrier);
-    if (t != NULL && carrier->resumes)
+    if (t != NULL)
         ticket_put(&t->ticket, &ticket);
     if (p->state == PASSAGE_NEW)
         p->last.point.position = committed;
@@ -243,6 +239,5 @@ bool passage_open(struct passage *p, struct moment now, struct tunnels *carrier,
     }
     p->state = PASSAGE_OPEN;
     p->term = term;
-    p->has_ticket = carrier->resumes;
     return true;
 }

@@ -185,7 +185,7 @@ static unsigned last_flags(const struct tunnel *t)
         flags |= TUNNEL_CHECKPOINT | (t->checkpoint.replaces ? TUNNEL_REPLACES : 0);
     if (!t->released)
         return flags;
-    if (t->carrier->at_leader && t->carrier->resumes)
+    if (t->carrier->at_leader)
         flags |= (t->yields ? TUNNEL_YIELDS : 0) | (t->refusal != 0 ? TUNNEL_REFUSES : 0);
     return flags | TUNNEL_CLOSES;
 }
@@ -384,7 +384,7 @@ void tunnels_tell_progress(struct tunnels *carrier, struct oplog_position positi
 {
     struct buffer *out = carrier->out;
     size_t bytes = 16;
-    if (!carrier->resumes || !oplog_is_before(carrier->progress, position))
+    if (!oplog_is_before(carrier->progress, position))
         return;
     size_t begun = frame_begin(out);
     frame_put_u64(out, position.term);

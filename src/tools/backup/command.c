@@ -152,7 +152,7 @@ static int find_all_shards(struct tool *t, struct pull *p)
     struct current_shard shard;
     if (t->named == NULL)
         choose_answering_node(t);
-    int status = current_require_shard(t, "--all-shards", true, &shard);
+    int status = current_require_shard(t, true, &shard);
     p->of_all_shards = shard.name[0] != '\0';
     return status;
 }

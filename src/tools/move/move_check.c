@@ -53,7 +53,7 @@ static void check_nodes(struct move *m)
     struct bytes absent = remote_field(node, "absent_nodes");
     if (remote_field(node, "old_nodes").size > 0)
         steps_object(&m->steps, STATUS_FAILED, node->name,
-                     "a live move needs simple-kv 0.4.0 or later on all nodes");
+                     "a live move needs simple-kv 0.5.0 or later on all nodes");
     if (absent.size > 0)
         steps_object(&m->steps, STATUS_FAILED, node->name,
                      "a move needs all nodes. Start or forget these: %.*s", (int)absent.size,
@@ -90,10 +90,8 @@ static void check_room(struct move *m, const struct move_contents *source, bool 
     uint64_t most = empty + source->bytes / 100 * (in ? IN_MOST_PERCENT : BACK_MOST_PERCENT);
     move_read_record(m);
     struct bytes owner = in ? remote_field(m->node, "lowest_node") : bytes_text("Redis");
-    if (in && owner.size > 0)
+    if (in)
         limit = remote_number(m->node, "lowest_maxmemory");
-    else if (in) /* before 0.5.0, a node tells only its own limit */
-        owner = bytes_text("this node");
     if (limit != 0 && limit < least)
         steps_object(&m->steps, STATUS_FAILED, target->name,
                      "it needs at least %" PRIu64 " KiB for the keys, so it would %s some. Raise "

@@ -21,7 +21,9 @@ void move_connect_like(struct move *m, struct remote *r, const struct remote *li
     if (is_node && r->status == 0) {
         remote_query(r, "TRANSFER STATUS");
         if (remote_refused_with(r, "ERR unknown command"))
-            upstream_fail(&r->io, "a live move needs simple-kv 0.4.0 or later on all nodes");
+            upstream_fail(&r->io, REMOTE_TOO_OLD);
+        else if (remote_field(r, "lowest_maxmemory").size == 0) /* since 0.5.0 */
+            remote_fail(r, STATUS_FAILED, REMOTE_TOO_OLD);
     }
 }
 

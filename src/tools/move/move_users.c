@@ -302,8 +302,6 @@ static void plan_user(struct user_lists *l, const struct user *u)
             warn_of_user(l, m->node, u->name, loss, "Change or delete it in the nodes' files");
         else
             warn_of_gain(l, u, of_file);
-    } else if (!l->node.is_known) {
-        object_to_user(l, m->redis, u->name, "cannot move to a node of 0.4.0", "Upgrade the nodes");
     } else if (stored != NULL && has_equal_rules(l, u, stored)) {
         follow_user(l, u->name);
     } else if (stored == NULL || drop_stored(l, stored, "differs from that of Redis")) {
@@ -440,7 +438,7 @@ static void compare_users(struct move *m, bool is_check)
         user_comparison_init(m->users.comparison, m->redis);
     }
     node_users_read(&l.node, m->node);
-    if (l.node.is_known || m->request.is_inward)
+    if (m->node->status == 0 || m->request.is_inward)
         judge_lists(&l);
     node_users_close(&l.node);
     user_table_close(&l.redis);

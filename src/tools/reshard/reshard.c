@@ -101,7 +101,7 @@ static int check_all(struct reshard *r)
     return steps_go_ahead(&r->steps, r->messages);
 }
 
-/* With a stored map, no file can change the slots of a node of 0.4.0, and all nodes know the addresses of a new shard. */
+/* With a stored map, no file can change the slots, and all nodes know the addresses of a new shard. */
 static int store_map(struct reshard *r)
 {
     bool is_missing = r->current.version.epoch == 0, moves = !reshard_map_is_in_force(r);

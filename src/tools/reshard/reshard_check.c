@@ -35,9 +35,6 @@ void reshard_check_policies(struct reshard *r, uint32_t from, uint32_t to)
 static void check_shard(struct reshard *r, struct plan *p, uint32_t shard)
 {
     struct remote *n = &r->leaders[shard];
-    if (p->gets[shard] && !remote_field_is(n, "policy", "noeviction") &&
-        !remote_field_is(n, "fills_caches", "yes"))
-        remote_fail(n, STATUS_FAILED, "a cache of 0.4.0 cannot get slots; upgrade first");
     remote_query(n, "TRANSFER STATUS");
     eviction_policy_parse(remote_field(n, "policy"), &r->policies[shard]);
     struct bytes absent = remote_field(n, "absent_nodes");

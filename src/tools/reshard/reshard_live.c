@@ -131,7 +131,7 @@ static bool hold_other_shards(struct slot_move *move, uint64_t hold_ms)
         if (i != move->from && i != move->to)
             remote_run(&r->leaders[i], "RESHARD HOLD %" PRIu64, hold_ms);
     }
-    enum eviction_policy policy = r->policies[move->to]; /* 0.4.0 takes none */
+    enum eviction_policy policy = r->policies[move->to];
     return remote_run(&move->mirror.target, "RESHARD HOLD %" PRIu64 " %s", hold_ms,
                       policy == EVICTION_NONE ? "" : eviction_policy_name(policy));
 }

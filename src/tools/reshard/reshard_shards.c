@@ -49,6 +49,8 @@ void reshard_open(struct reshard *r, struct remote *n, uint32_t shard)
 static void check_leader(struct reshard *r, struct remote *n)
 {
     struct bytes own = remote_field(n, "shard"), others = remote_field(n, "with_slots");
+    if (!remote_field_is(n, "fills_caches", "yes")) /* since 0.5.0 */
+        remote_fail(n, STATUS_FAILED, REMOTE_TOO_OLD);
     if (!bytes_equal(own, bytes_text(n->name)))
         remote_fail(n, STATUS_USAGE, "the map lists it for shard %s, but its --shard is %.*s",
                     n->name, (int)own.size, own.data);
@@ -71,8 +73,6 @@ static void check_leader(struct reshard *r, struct remote *n)
                         "list it with - as its slots",
                         (int)name.size, name.data);
     }
-    r->has_backup_map |= remote_field(n, "backup_map").size > 0;
-    r->backup_differs |= remote_field_is(n, "backup_map", "differs");
 }
 
 void reshard_connect(struct reshard *r)

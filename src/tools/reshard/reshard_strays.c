@@ -293,12 +293,12 @@ static void run_pass(struct pass *p)
 void reshard_check_strays(struct reshard *r)
 {
     struct pass p = {.r = r};
-    if (r->step == RESHARD_DROP_STRAYS && (r->backup_differs || !reshard_map_is_in_force(r)))
-        steps_object(&r->steps, STATUS_FAILED, NULL, "--drop-strays needs the map %s",
-                     r->backup_differs ? "of the newest backup on all nodes" : "that is in force");
+    if (r->step == RESHARD_DROP_STRAYS && !reshard_map_is_in_force(r))
+        steps_object(&r->steps, STATUS_FAILED, NULL,
+                     "--drop-strays needs the map that is in force");
     run_pass(&p);
     uint64_t missing = p.found[FATE_MISSING], conflicts = p.found[FATE_CONFLICT];
-    bool has_moved = r->current.version.epoch > 1 || r->has_backup_map;
+    bool has_moved = r->current.version.epoch > 1;
     r->owners_may_have_deleted = r->step == RESHARD_DROP_STRAYS || missing == 0 ||
                                  (has_moved && conflicts + p.found[FATE_EQUAL] > 0);
     const char *advice = NULL;

@@ -39,10 +39,7 @@ bool reshard_has_slots(const struct reshard *r, uint32_t shard)
 
 static void check_room_for_users(struct remote *n, const struct node_users *users)
 {
-    if (users->is_known)
-        node_users_replace(n, users->version, buffer_bytes(&users->stored));
-    else
-        remote_fail(n, STATUS_FAILED, "a shard of 0.4.0 cannot get stored users; upgrade first");
+    node_users_replace(n, users->version, buffer_bytes(&users->stored));
 }
 
 void reshard_check_users(struct reshard *r)

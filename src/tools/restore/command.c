@@ -204,10 +204,7 @@ static void tell_overwrites(const struct delivery_facts *f)
 static void describe_write(const struct order *o, const struct delivery_facts *f,
                            char phrase[PHRASE_BYTES])
 {
-    if (f->is_old)
-        add_to_phrase(phrase, "the keys over what ");
-    else
-        add_to_phrase(phrase, "%" PRIu64 " keys over what ", f->keys);
+    add_to_phrase(phrase, "%" PRIu64 " keys over what ", f->keys);
     for (size_t i = 0; i < o->shard_count; i++)
         add_to_phrase(phrase, "%sshard %s", i > 0 ? " and " : "", o->shards[i]);
     add_to_phrase(phrase, "%s now",

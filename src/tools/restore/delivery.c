@@ -6,7 +6,7 @@
 #include "../shared/current.h"
 #include "../shared/info_text.h"
 #include "cargo.h"
-#include "old_nodes.h"
+#include "copies.h"
 #include "recipient.h"
 
 #include <errno.h>
@@ -83,8 +83,10 @@ static int probe_node(struct delivery *d)
     if (stream != NULL)
         fclose(stream);
     note_refusals(&d->early, d->node->name, remote_read(node.remote, '$').text, NO_BACKUP);
-    d->facts.is_old = remote_refused_with(node.remote, "ERR " NO_BACKUP);
-    return d->facts.is_old ? 0 : take_failure(d, node.remote, NULL);
+    if (remote_refused_with(node.remote, "ERR " NO_BACKUP))
+        return tool_fail(d->tool, STATUS_FAILED, "%s (%s): " REMOTE_TOO_OLD, d->node->name,
+                         d->node->address);
+    return take_failure(d, node.remote, NULL);
 }
 
 static uint32_t ask_databases(struct delivery *d)
@@ -109,9 +111,8 @@ int delivery_open(struct tool *t, enum delivery_reach reach, struct delivery **o
     d->node = t->node;
     d->fanout->allocator = t->allocator;
     d->fanout->entrance = t->node->address;
-    int status =
-        reach == DELIVERY_TO_ALL ? current_require_shard(t, t->command->name, false, &shard) : 0;
-    d->facts.has_shards = shard.shows_map;
+    int status = reach == DELIVERY_TO_ALL ? current_require_shard(t, false, &shard) : 0;
+    d->facts.has_shards = shard.count > 0;
     if (status == 0 && !d->facts.has_shards) {
         shard_map_init_whole(&d->fanout->map, "-");
         status = probe_node(d);
@@ -177,12 +178,6 @@ static int copy_file(struct delivery *d, FILE *stream, struct meter *meter)
     meter->total_bytes = (uint64_t)ftello(d->file);
     if (fseeko(d->file, 0, SEEK_SET) != 0)
         return -errno;
-    if (d->facts.is_old) {
-        int error = old_nodes_header(d->file, piece, &d->tool->allocator);
-        if (error != 0 || fseeko(d->file, SEGMENT_HEADER_BYTES, SEEK_SET) != 0)
-            return error != 0 ? error : -errno;
-        fwrite(piece, 1, SEGMENT_HEADER_BYTES, stream);
-    }
     for (size_t size = sizeof piece; size == sizeof piece;) {
         size = fread(piece, 1, sizeof piece, d->file);
         if (ferror(d->file))
@@ -285,10 +280,9 @@ static void try_recipients(struct delivery *d)
             tell_shard_trial(d, r->name, trial, is_empty[i]);
         note_refusals(&d->tool->steps, r->name, trial, NULL);
         take_failure(d, r,
-                     !d->facts.has_shards ? "nothing was written"
-                     : remote_refused_with(r, "ERR " NO_BACKUP)
-                         ? "its leader is older than 0.5.0; upgrade it"
-                         : NULL);
+                     !d->facts.has_shards                       ? "nothing was written"
+                     : remote_refused_with(r, "ERR " NO_BACKUP) ? REMOTE_TOO_OLD
+                                                                : NULL);
     }
 }
 
@@ -323,8 +317,7 @@ int delivery_check(struct delivery *d, const struct parcel *parcels, size_t coun
     static const struct delivery_wishes NO_WISHES;
     struct tool *t = d->tool;
     const struct delivery_facts f = d->facts;
-    d->facts = (struct delivery_facts){
-        .has_shards = f.has_shards, .is_old = f.is_old, .databases = f.databases};
+    d->facts = (struct delivery_facts){.has_shards = f.has_shards, .databases = f.databases};
     wishes = wishes != NULL ? wishes : &NO_WISHES;
     drop_parcels(d);
     int status = f.has_shards ? 0 : choose_file(d, parcels, count, wishes->is_partial);
@@ -333,8 +326,6 @@ int delivery_check(struct delivery *d, const struct parcel *parcels, size_t coun
     memset(&d->early, 0, sizeof d->early);
     if (f.has_shards)
         check_shards(d, parcels, count, wishes);
-    else if (f.is_old)
-        old_nodes_check_majority(t, d->node);
     else
         try_recipients(d);
     if (t->steps.status != 0)
@@ -398,7 +389,7 @@ int delivery_write(struct delivery *d)
         status = take_failure(d, r, advice_after_write(d, r));
     }
     status = t->steps.status != 0 ? tool_go_ahead(t) : status;
-    if (status != 0 || d->facts.has_shards)
-        return status;
-    return old_nodes_await_majority(t, d->node, d->facts.is_old);
+    if (status == 0 && !d->facts.has_shards)
+        copies_await_majority(t, d->node);
+    return status;
 }

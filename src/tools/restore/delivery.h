@@ -27,8 +27,6 @@ struct delivery_wishes {
 struct delivery_facts {
     /* After delivery_open(): */
     bool has_shards; /* and the reach is DELIVERY_TO_ALL */
-    bool
-        is_old; /* the node is older than 0.5.0: it cannot delete keys, or count the numbers below */
     uint32_t databases;
     /* After delivery_check(), for all shards together: */
     uint64_t keys, overwritten_keys, overwritten_libraries;

@@ -3,7 +3,6 @@
 
 #include "../shards/fanout.h"
 #include "cargo.h"
-#include "old_nodes.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -24,16 +23,6 @@ static int route_flag_back_up(struct tool *t, const char *address)
         pour_close(&r->sources[i]);
     free(r);
     return status;
-}
-
-static int route_flag_old_header(struct tool *t)
-{
-    uint8_t header[SEGMENT_HEADER_BYTES];
-    int error = old_nodes_header(stdin, header, &t->allocator);
-    if (error != 0)
-        return tool_fail(t, STATUS_FAILED, "standard input: %s", cargo_error_text(error));
-    fwrite(header, sizeof header, 1, stdout);
-    return 0;
 }
 
 struct route_flag_request {
@@ -107,12 +96,10 @@ static int route_flag_choose_task(struct tool *t)
         count++;
     if (count == 2 && strcmp(words[0], "backup") == 0)
         return route_flag_back_up(t, words[1]);
-    if (count == 1 && strcmp(words[0], "old-header") == 0)
-        return route_flag_old_header(t);
     if (count >= 5 && strcmp(words[0], "restore") == 0)
         return route_flag_restore(t, words + 1, count - 1);
     return tool_fail(t, STATUS_USAGE,
-                     "--route takes backup HOST:PORT, old-header, or restore HOST:PORT [OPTION…] "
+                     "--route takes backup HOST:PORT, or restore HOST:PORT [OPTION…] "
                      "-- NAME PATH…");
 }
 

@@ -42,14 +42,7 @@ static int open_cluster(struct rewinding *w, enum delivery_reach reach)
     current_choose_node(t);
     tool_await_joined(t);
     int status = require_majority(t);
-    if (status == 0)
-        status = delivery_open(t, reach, &w->delivery);
-    if (status == 0 && delivery_facts(w->delivery)->is_old)
-        return tool_fail(
-            t, STATUS_FAILED,
-            "%s is older than 0.5.0, and cannot rewind. Upgrade the nodes, or use restore",
-            t->node->name);
-    return status;
+    return status != 0 ? status : delivery_open(t, reach, &w->delivery);
 }
 
 static bool spans_shards(const struct places *nodes, const char *shard)
@@ -79,7 +72,7 @@ static int choose_shards(struct rewinding *w)
     struct tool *t = w->tool;
     const struct place *lone = find_lone_shard(w);
     t->node = lone != NULL ? lone->node : t->node;
-    int status = current_require_shard(t, "rewind", true, &w->shard);
+    int status = current_require_shard(t, true, &w->shard);
     if (status != 0 || w->shard.name[0] == '\0')
         return status;
     w->is_for_all_shards = t->named == NULL && lone == NULL &&

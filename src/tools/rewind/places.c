@@ -92,13 +92,7 @@ static void try_directory(struct place *p, const char *directory, uint64_t origi
 /* r->info has the node's fields. */
 static bool keeps_history(struct place *p, const struct remote *r)
 {
-    struct bytes version = remote_field(r, "version");
-    if (remote_field(r, "history_oldest_ms").size == 0 &&
-        bytes_compare(version, bytes_text("0.5")) < 0)
-        snprintf(p->lack, sizeof p->lack,
-                 "it runs simple-kv %.*s, and only 0.5.0 or later keeps a history",
-                 (int)version.size, version.data);
-    else if (!remote_field_is(r, "data_dir", "yes"))
+    if (!remote_field_is(r, "data_dir", "yes"))
         strcpy(p->lack, "it has its data in memory only; a history needs --data-dir");
     else if (remote_number(r, "history_oldest_ms") == 0)
         strcpy(p->lack, "it keeps no history: it runs with --history 0, or its log says why not");

@@ -24,7 +24,7 @@ static enum currency fetch_from_peers(struct tool *t, struct remote *node)
     }
     node->io.timeout_s *= DOWNLOAD_PATIENCE;
     remote_run(node, "TRANSFER CONFIRM");
-    /* Before 0.5.0, only the links can tell. */
+    /* If rename-command has removed it, only the links can tell. */
     bool is_current = node->status == 0 || remote_refused_with(node, "ERR unknown");
     bool lacks_right = remote_refused_with(node, "NOPERM");
     if (remote_refused_with(node, ""))
@@ -183,13 +183,14 @@ struct current current_choose_node(struct tool *t)
     bool answers = tool_look(t, t->node, &r) == 0;
     copy_shard_name(&r, k.shard);
     /* A node that refuses runs, and the tool gets its own answer. */
-    bool is_down = !answers && !remote_refused_with(&r, "");
+    bool is_down = !answers && !remote_refused_with(&r, "") && !tool_is_too_old(&r);
     enum currency currency = answers                             ? catch_up(t, &r)
                              : remote_refused_with(&r, "NOPERM") ? catch_up_without_info(t)
                                                                  : IS_CURRENT;
     struct current c = {.is_stale = currency != IS_CURRENT,
                         .is_behind = currency == IS_BEHIND,
                         .majority_lost_data = currency == IS_UNPROVEN};
+    c.is_too_old = tool_is_too_old(&r);
     c.is_empty = answers && remote_field_is(&r, "keys", "0");
     if (c.is_stale) {
         remote_close(&r); /* it may still be waiting */
@@ -209,38 +210,6 @@ struct current current_choose_node(struct tool *t)
 }
 
 /* --- shards ----------------------------------------------------------------------------------- */
-
-/* If the node has another port than the one in KV_NODES, it is in a container. */
-static uint64_t leader_port_from_outside(const struct remote *node)
-{
-    uint64_t port = remote_number(node, "leader_port");
-    bool is_published = !remote_field_is(node, "tcp_port", node->address.port) &&
-                        remote_field(node, "leader_port_published").size > 0;
-    return port != 0 && is_published ? remote_number(node, "leader_port_published") : port;
-}
-
-/* Before 0.5.0, only the leader port shows the other shards. */
-static void count_old_shards(struct tool *t, uint64_t leader_port, struct current_shard *s)
-{
-    struct tool_node leader = *t->node;
-    struct remote r;
-    if (leader_port == 0) {
-        s->name[0] = '\0';
-        return;
-    }
-    int host_bytes = (int)(strrchr(t->node->address, ':') - t->node->address);
-    snprintf(leader.address, sizeof leader.address, "%.*s:%" PRIu64, host_bytes, t->node->address,
-             leader_port);
-    tool_connect(t, &leader, &r);
-    remote_query(&r, "RESHARD");
-    bool has_own = false;
-    struct bytes names = remote_field(&r, "with_slots");
-    for (struct bytes name; (name = bytes_take_word(&names)).size > 0; s->count++)
-        has_own |= bytes_equal(name, bytes_text(s->name));
-    if (s->count == 1 && has_own)
-        s->name[0] = '\0';
-    remote_close(&r);
-}
 
 /* After the version, each shard has a line with its name and nodes. With only --cluster-enabled, it has no nodes. */
 static uint32_t count_shards_with_nodes(struct bytes map)
@@ -262,18 +231,10 @@ static struct current_shard ask_for_shard(struct tool *t, struct remote *r)
         copy_shard_name(r, s.name);
     if (s.name[0] == '\0')
         return s;
-    uint64_t leader_port = leader_port_from_outside(r);
     remote_query(r, "RESHARD MAP");
-    /* The replies of 0.3.0 and 0.4.0. */
-    if (remote_refused_with(r, "ERR wrong number") ||
-        remote_refused_with(r, "ERR This instance has cluster support") ||
-        remote_refused_with(r, "ERR slots move only")) {
-        r->status = 0;
-        count_old_shards(t, leader_port, &s);
-    } else if (r->status == 0) {
+    if (r->status == 0) {
         s.count = count_shards_with_nodes(buffer_bytes(&r->info));
-        s.shows_map = s.count > 0;
-        if (!s.shows_map)
+        if (s.count == 0)
             s.name[0] = '\0';
     }
     return s;
@@ -291,7 +252,7 @@ bool current_find_slots(struct tool *t, uint8_t slots[SHARD_SLOTS])
 {
     struct remote r;
     struct current_shard s = ask_for_shard(t, &r);
-    struct shard_map *map = s.shows_map ? calloc(1, sizeof *map) : NULL;
+    struct shard_map *map = s.count > 0 ? calloc(1, sizeof *map) : NULL;
     bool is_known = map != NULL && remote_read_map(&r, map);
     uint32_t own = is_known ? shard_map_index(map, bytes_text(s.name)) : 0;
     for (uint32_t slot = 0; slot < SHARD_SLOTS; slot++)
@@ -301,18 +262,13 @@ bool current_find_slots(struct tool *t, uint8_t slots[SHARD_SLOTS])
     return memchr(slots, 0, SHARD_SLOTS) != NULL;
 }
 
-int current_require_shard(struct tool *t, const char *what, bool insists, struct current_shard *s)
+int current_require_shard(struct tool *t, bool insists, struct current_shard *s)
 {
     struct remote r;
     int status = 0;
     *s = ask_for_shard(t, &r);
     if (r.status != 0 && (insists || s->name[0] != '\0' || !remote_refused_with(&r, "")))
         status = tool_complain(t, t->node, &r);
-    else if (s->name[0] != '\0' && !s->shows_map)
-        status = tool_fail(t, STATUS_FAILED,
-                           "%s belongs to shard %s, and is older than 0.5.0, so %s could miss "
-                           "keys; upgrade the nodes first",
-                           t->node->name, s->name, what);
     remote_close(&r);
     return status;
 }

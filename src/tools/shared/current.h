@@ -10,6 +10,7 @@ struct current {
     bool is_behind; /* and that although it reaches a majority */
     bool majority_lost_data; /* or because nodes of that majority have lost their data */
     bool is_empty; /* it has no keys */
+    bool is_too_old; /* see tool_is_too_old() */
 };
 
 /* Waits until t->node has the writes that its peers have now. If it is down or stays stale, and -n has not named it, sets
@@ -19,7 +20,6 @@ struct current current_choose_node(struct tool *t);
 struct current_shard {
     char name[SHARD_NAME_BYTES + 1]; /* "" = there are no shards */
     uint32_t count; /* of all shards; 0 = unknown */
-    bool shows_map; /* a node before 0.5.0 does not */
 };
 
 /* Asks t->node, and says nothing. If the node does not tell, the result has what is known. */
@@ -30,9 +30,8 @@ bool current_find_slots(struct tool *t, uint8_t slots[SHARD_SLOTS]);
 
 /* Like current_find_shard(), but fails unless there are no shards, or the node shows its map. Returns the exit status.
  *
- * what       needs to know, such as "restore"
  * insists    also fail if the node refuses INFO. Otherwise it then counts as a node without shards, so that the tool's
  *            own command gets its own answer. */
-int current_require_shard(struct tool *t, const char *what, bool insists, struct current_shard *s);
+int current_require_shard(struct tool *t, bool insists, struct current_shard *s);
 
 #endif

@@ -6,18 +6,13 @@ void node_users_read(struct node_users *users, struct remote *node)
     buffer_init(&users->of_files, node->info.allocator);
     buffer_init(&users->stored, node->info.allocator);
     remote_ask(node, "TRANSFER USERS", 0, NULL);
-    struct upstream_reply a = remote_read_any(node);
-    struct bytes text = a.text;
-    if (bytes_equal(bytes_take_until(&text, '\''), bytes_text("ERR unknown subcommand ")))
-        return;
-    remote_check(node, a);
+    remote_check(node, remote_read_any(node));
     users->version = (uint64_t)remote_read(node, ':').number;
     users->is_open = remote_read(node, ':').number != 0;
     buffer_append(&users->of_files, remote_read(node, '$').text);
     buffer_append(&users->stored, remote_read(node, '$').text);
     if (buffer_failed(&users->of_files) || buffer_failed(&users->stored))
         remote_fail(node, STATUS_FAILED, "this program is out of memory");
-    users->is_known = node->status == 0;
 }
 
 void node_users_close(struct node_users *users)

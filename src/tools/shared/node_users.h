@@ -6,7 +6,6 @@
 #include "remote.h"
 
 struct node_users {
-    bool is_known; /* false = the node is older than 0.5.0, or has failed; all else is then empty */
     bool is_open; /* clients need no login */
     uint64_t version; /* of `stored`; 0 = the cluster has never had stored users */
     struct buffer of_files, stored; /* lists; `stored` is sorted by name */

@@ -32,11 +32,21 @@ static bool lacks_fields_of_node(struct remote *r)
     return r->status == 0 && remote_field(r, "peers_linked").size == 0;
 }
 
+bool tool_is_too_old(const struct remote *node)
+{
+    struct bytes version = remote_field(node, "version");
+    uint64_t minor;
+    return bytes_equal(bytes_take_until(&version, '.'), bytes_text("0")) &&
+           bytes_parse_u64(bytes_take_until(&version, '.'), &minor) && minor < 5;
+}
+
 int tool_look(struct tool *t, const struct tool_node *node, struct remote *r)
 {
     tool_connect(t, node, r);
     if (lacks_fields_of_node(r))
         remote_fail(r, STATUS_SERVER, NO_NODE);
+    if (tool_is_too_old(r))
+        remote_fail(r, STATUS_FAILED, REMOTE_TOO_OLD);
     return r->status;
 }
 
@@ -57,10 +67,7 @@ static bool is_other_server(const struct remote *refused)
 
 bool tool_reaches_majority(const struct remote *node)
 {
-    if (remote_field(node, "reaches_majority").size > 0)
-        return remote_field_is(node, "reaches_majority", "1");
-    /* Before 0.5.0, a node does not say so itself. */
-    return 2 * remote_number(node, "peers_linked") >= remote_number(node, "peers_expected");
+    return remote_field_is(node, "reaches_majority", "1");
 }
 
 bool tool_majority_lost_data(const struct remote *node)

@@ -12,8 +12,6 @@
 /* It is clearly a mistake to replace keys by none, or at least so many by less than a tenth of them. */
 #define MANY_KEYS 100u
 
-#define CONFIRM_MS 30000u
-
 static void add_line(char lines[STEPS_TEXT_BYTES], const char *who, const char *text)
 {
     char line[LINE_BYTES], shown[LINE_BYTES + 1];
@@ -108,17 +106,5 @@ uint64_t steps_undo_ms(struct remote *node)
 
 bool steps_confirm(struct remote *node)
 {
-    struct upstream_reply reply = remote_try(node, "TRANSFER CONFIRM");
-    struct bytes text = reply.text;
-    if (!bytes_equal(bytes_take_until(&text, '\''), bytes_text("ERR unknown subcommand "))) {
-        remote_check(node, reply);
-        return node->status == 0;
-    }
-    /* Before 0.5.0, only WAIT can tell. */
-    remote_query(node, "INFO simple-kv");
-    /* With the node itself, half of its peers are a majority. */
-    uint64_t needed = (remote_number(node, "peers_expected") + 1) / 2;
-    if (remote_try(node, "WAIT %" PRIu64 " %u", needed, CONFIRM_MS).number < (int64_t)needed)
-        remote_fail(node, STATUS_FAILED, "most nodes have not confirmed the keys");
-    return node->status == 0;
+    return remote_run(node, "TRANSFER CONFIRM");
 }

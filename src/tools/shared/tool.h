@@ -121,6 +121,9 @@ int tool_connect(struct tool *t, const struct tool_node *node, struct remote *r)
 /* The same, and then r->info has the fields that kv-cli.sh calls INFO, such as "state" and "peers_linked". */
 int tool_look(struct tool *t, const struct tool_node *node, struct remote *r);
 
+/* True if tool_look() has failed because the node is older than 0.5.0. */
+bool tool_is_too_old(const struct remote *node);
+
 /* These two take a node after tool_look(). The second also demands that it has finished joining. */
 bool tool_reaches_majority(const struct remote *node);
 bool tool_has_all_writes(const struct remote *node);

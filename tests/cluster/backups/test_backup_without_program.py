@@ -15,7 +15,7 @@ import pytest
 from backupfile import File
 from clitest import CLI, CONNECT, MISSING, USAGE, Cli, fails
 from kvtest import REPOSITORY
-from released import COMMITS, released_program
+from released import PEER_VERSIONS, released_program
 from resp import Resp
 
 VERIFIER = REPOSITORY / "src/cli/verify.pl"
@@ -71,7 +71,7 @@ def forward(backup):
             thread.join()
 
 
-@pytest.mark.parametrize("version", [None, *COMMITS])
+@pytest.mark.parametrize("version", [None, *PEER_VERSIONS])
 def test_backup_and_restore_work_with_each_version(kv, machine, tmp_path, version):
     node = filled(kv.node(binary=version and released_program(version)))
     cli, expected = machine([node]), File(backup_of(node)).live()

@@ -10,7 +10,7 @@ import pytest
 from backuptest import backup_of, restore
 from kvtest import BINARY, eventually
 from leadertest import connect, start_cluster, wait_leader
-from released import released_program
+from released import REFUSED_VERSIONS, released_program
 from resp import Resp, encode
 from seeds import one_seed
 from shardbackuptest import HALVES, KEYS, OF_A, OF_B, Installation
@@ -206,14 +206,13 @@ def test_only_whole_backups_are_compared(kv):
         assert done.returncode == 1 and words in done.stderr and done.stdout == b""
 
 
-@pytest.mark.parametrize("version", ["0.3.0", "0.4.0"])
+@pytest.mark.parametrize("version", REFUSED_VERSIONS)
 def test_an_older_node_refuses_changes_and_its_backup_can_be_compared(kv, version):
     node = kv.node(binary=released_program(version))
     node.cmd("SET", "new", "v")
     data, summary = changes(kv, backup_of(node), imported({"key": "old", "value": "v"}))
     assert (summary["returning"], summary["deleted"]) == (1, 1)
-    header = program("--route", "old-header", stdin=data).stdout
-    assert "another format version" in restore(node, header + data[len(header):])
+    assert "another format version" in restore(node, data)
     assert node.lines("KEYS", "*") == ["new"]
 
 

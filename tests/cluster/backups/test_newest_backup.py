@@ -2,9 +2,7 @@
 
 import shutil
 
-import pytest
-
-from clitest import SERVER, USAGE, Cli, fails
+from clitest import USAGE, Cli, fails
 from kvtest import BINARY, eventually
 from leadertest import connect, wait_leader
 from released import released_program
@@ -154,27 +152,3 @@ def test_a_backup_of_all_shards_saves_the_rest_and_fails_if_it_lacks_strays(kv):
     shards.flush()
     shards.must("restore", "--yes", backup)
     assert shards.ask("GET", OF_B[0]) == b"stray"
-
-
-@pytest.mark.parametrize("version", ["0.3.0", "0.4.0"])
-def test_an_old_node_takes_all_data_that_its_format_can_have(kv, version):
-    old, new = (Cli([node], KV_BINARY=str(BINARY))
-                for node in (kv.node("old", binary=released_program(version)), kv.node("new")))
-    lines, file = b'{"key":"h","hash":{"f":"1"}}\n{"key":"k","value":"v"}\n', kv.directory / "new.backup"
-    for cli in old, new:
-        assert cli("import", stdin=lines).stdout == b"OK 2 keys\n"
-    assert new("set", "k", "w").returncode == 0 and new("backup", file).returncode == 0
-    assert old("restore", "--yes", file).stdout == b"OK 2 keys\n" and old.out("get", "k") == b"w\n"
-
-    assert new("call", "HEXPIRE", "h", "9999", "FIELDS", "1", "f").returncode == 0
-    assert new("backup", file).returncode == 0
-    done = old("restore", "--yes", file)
-    if version == "0.3.0":
-        fails(done, SERVER, "0 keys were written", "upgrade the nodes first")
-    else:
-        assert done.returncode == 0 and int(old.out("call", "HTTL", "h", "FIELDS", "1", "f")) > 0
-
-    shards = Installation(kv, HALVES)
-    shards.fill("v")
-    done = old("restore", "--yes", shards.back_up("all", "--all-shards"))
-    assert done.stdout == b"OK 100 keys\n" or (version == "0.3.0" and b"upgrade the nodes first" in done.stderr), done

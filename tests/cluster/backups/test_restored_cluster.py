@@ -8,17 +8,15 @@ import pytest
 from kvtest import BINARY, Clock, Cluster, eventually
 from leadertest import ask, prepare_nodes, wait_voters
 from olddata import backup_of
-from released import released_program
 
 REFUSAL = "node3 has writes from before the others were restored.*start it empty.*start the others empty"
 IN_USE = "the restored data is in use"
 MISTAKES = {"FLUSHALL": "NOT_FOUND", "DEL order": "NOT_FOUND", "SET order wrong": "wrong"}
 
 
-def cluster_after(kv, mistake, **options):
+def cluster_after(kv, mistake):
     """Returns the nodes, and a backup from before the mistake. No node has the tombstone of a DEL any more."""
     nodes = prepare_nodes(kv, max_clock_drift="500ms")
-    nodes[2].binary = options.get("third", BINARY)
     cluster = Cluster([node.start() for node in nodes]).wait_linked()
     wait_voters(nodes)
     assert ask(nodes[0], "SET", "order", "paid") == b"OK"
@@ -113,14 +111,6 @@ def test_a_second_restore_from_the_same_backup_is_safe_too(kv):
         node.stop().log_path.write_text("")
         node.start()
     restore_two(cluster, backup)
-    cluster[2].start()
-    assert_apart(cluster, "FLUSHALL")
-
-
-@pytest.mark.parametrize("name", ["b", "dump.rdb"])
-def test_the_restored_nodes_refuse_a_node_of_0_4_0(kv, name):
-    cluster, backup = cluster_after(kv, "FLUSHALL", third=released_program("0.4.0"))
-    restore_two(cluster, backup, name)
     cluster[2].start()
     assert_apart(cluster, "FLUSHALL")
 

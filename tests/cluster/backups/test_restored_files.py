@@ -13,7 +13,7 @@ from kvtest import BINARY, Cluster, eventually
 from leadertest import ask, prepare_nodes, start_cluster, wait_leader
 from likeredis import like_redis
 from olddata import backup_of
-from released import released_program
+from released import REFUSED_VERSIONS, released_program
 from resp import Resp, encode
 from shardtest import Shards, slot_of
 
@@ -334,7 +334,7 @@ def test_a_save_that_is_killed_after_its_rename_leaves_a_known_dump(kv):
     assert order_after_start(node) == "newest"
 
 
-@pytest.mark.parametrize("version", ["0.3.0", "0.4.0"])
+@pytest.mark.parametrize("version", REFUSED_VERSIONS)
 def test_an_upgrade_starts_as_before(kv, version):
     path = kv.directory / "data"
     path.mkdir()

@@ -10,7 +10,6 @@ import pytest
 from clitest import SERVER, USAGE, Cli, fails
 from kvtest import BINARY, SLOWNESS, Clock, eventually, free_ports
 from leadertest import ask, followers, start_cluster, wait_leader
-from released import released_program
 
 LINE = b'{"key":"k","value":"v"}\n'
 END_BYTES = 8  # without them, a backup is not complete
@@ -261,20 +260,3 @@ def test_restore_says_what_it_would_overwrite(kv):
     assert (node.cmd("DEL", "k0"), node.cmd("SET", "k2", "newer")) == ("1", "OK")
     fails(cli("restore", "-", stdin=backup), USAGE,
           'overwritten: 2; written after the backup was made: 1; for example "k2" in database 0')
-
-
-@pytest.mark.parametrize("version", ["0.3.0", "0.4.0"])
-def test_older_nodes_without_leader_ports_need_no_majority_either(kv, version):
-    old = kv.node(binary=released_program(version))
-    new = kv.node(peers=old.address)
-    eventually(lambda: old.number("peers_linked") == new.number("peers_linked") == 1, 15, "they are linked")
-    assert cli_of(new).out("import", stdin=LINE) == b"OK 1 keys\n"
-    cli, restore = cli_of(old), ("restore", "--yes", "-")
-    backup = cli.out("backup", "-")
-    assert old.cmd("SET", "k", "changed") == "OK"
-    assert cli.out(*restore, stdin=backup) == b"OK 1 keys\n" and new.cmd("GET", "k") == "v"
-    new.kill()
-    old.wait_let_go(new.name)
-    assert old.cmd("DEL", "k") == "1"
-    done = cli(*restore, stdin=backup)
-    assert done.returncode == 0 and b"warning: only 1 of the 2 nodes" in done.stderr and old.cmd("COUNT") == "1"

@@ -32,7 +32,7 @@ def test_a_node_that_was_away_or_is_new_does_not_decide(kv, tmp_path):
 
 
 @pytest.mark.parametrize("options, why", [({"data_dir": None}, "in memory only"), ({"history": 0}, "--history 0"),
-                                          ({"binary": "0.4.0"}, "only 0.5.0 or later")])
+                                          ({"binary": "0.4.0"}, "before 0.5.0: upgrade")])
 def test_a_node_without_history_says_why(kv, tmp_path, options, why):
     if "binary" in options:
         options = {"binary": released_program(options["binary"])}

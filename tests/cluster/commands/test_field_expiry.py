@@ -7,12 +7,11 @@ from contextlib import ExitStack, closing
 
 import pytest
 
-from kvtest import BINARY, Cluster, eventually
+from kvtest import BINARY, eventually
 from leadertest import followers, leader_port, start_cluster
 from likeredis import convert, directory_with
 from movetest import AT_ONCE, World
 from rediscommands import Some, changed, command
-from released import released_program
 from resp import RedisServer, Resp, conda_server, encode
 from seeds import one_seed
 
@@ -124,38 +123,6 @@ def offers_expiry(port):
 def test_with_rmw_reject_only_the_leader_port_is_7_4(kv):
     for node in start_cluster(kv, rmw="reject"):
         assert offers_expiry(leader_port(node)) and not offers_expiry(node.port)
-
-
-def test_a_cluster_is_7_4_after_its_last_upgrade(kv):
-    payload = tell(kv.node(), f"HSETEX h PXAT {LATER} FIELDS 1 f v", "DUMP h")
-    new = kv.node()
-    old = kv.node(binary=released_program("0.3.0"), peers=new.address)
-    nodes = Cluster([new, old]).wait_linked()
-    assert not offers_expiry(new.port)
-    with connect(new) as conn:
-        assert b"0.3.0" in conn.ask("RESTORE", "h", 0, payload).raw
-        old.stop().binary = BINARY
-        assert not offers_expiry(new.port)
-        old.start()
-        nodes.wait_linked()
-        assert offers_expiry(new.port) and offers_expiry(old.port)
-        conn.value("RESTORE", "h", 0, payload)
-    eventually(lambda: hashes_of(old) == {(b"h", b"f"): (b"v", LATER)}, 10, "the deadline has arrived")
-
-
-def test_a_counter_gets_its_deadline_in_a_cluster_with_0_4_0(kv):
-    new = kv.node()
-    old = kv.node(binary=released_program("0.4.0"), peers=new.address)
-    nodes = Cluster([new, old]).wait_linked()
-    for field in "before", "after":
-        tell(new, f"HINCRBY h {field} 5", f"HPEXPIREAT h {LATER} FIELDS 1 {field}")
-        eventually(lambda field=field: hashes_of(old).get((b"h", field.encode())) == (b"5", LATER), 10, "it arrives")
-        old.stop().binary = BINARY
-        old.start()
-        nodes.wait_linked()
-    old.stop().binary = released_program("0.4.0")
-    old.start()
-    eventually(lambda: "runs simple-kv 0.4.0, which cannot store" in new.log(), 15, "the old version is refused")
 
 
 # --- in and out -------------------------------------------------------------------------------------

@@ -14,7 +14,6 @@ from kvtest import BINARY, Cluster, eventually
 from leadertest import ask, followers, start_cluster, wait_leader
 from likeredis import directory_with
 from movetest import AT_ONCE, World, url
-from released import released_program
 from resp import RedisServer, Resp, conda_server, encode
 
 
@@ -262,11 +261,3 @@ def test_a_cancelled_move_leaves_no_library(kv):
         conn.value("TRANSFER", "FILL", "1", "redis")
         conn.value("FUNCTION", "LOAD", library("a"))
     assert say(node, "TRANSFER", "OPEN") == b"OK" and codes(node) == []
-
-
-def test_libraries_wait_for_the_upgrade_of_all_members(kv):
-    old = kv.node(binary=released_program("0.3.0"))
-    node = kv.node(peers=old.address)
-    Cluster([old, node]).wait_linked()
-    assert b"upgrade it" in say(node, "FUNCTION", "LOAD", library("a"))
-    assert say(node, "FUNCTION", "FLUSH") == b"OK" and codes(node) == []

@@ -1,14 +1,19 @@
 """The programs of released versions. tests/run.sh runs this file, to build them before its tests begin."""
 
+import os
 import subprocess
 from pathlib import Path
 
 from shortrun import skip_in_short_run
 
 REPOSITORY = Path(__file__).resolve().parents[3]
-# The versions with which this one replicates.
 COMMITS = {"0.3.0": "3f2658f8", "0.4.0": "e0135020", "0.5.0": "173fbff4"}
 LAST = "0.5.0"
+# The versions with which this one replicates.
+PEER_VERSIONS = ["0.5.0"]
+# This version refuses their nodes, but reads their files. Only `tests/run.sh --long` builds 0.3.0.
+REFUSED_VERSIONS = ["0.3.0", "0.4.0"] if os.environ.get("KV_LONG") else ["0.4.0"]
+BUILT_VERSIONS = REFUSED_VERSIONS + PEER_VERSIONS
 
 
 def unpack_release(version, directory, *paths):
@@ -33,5 +38,5 @@ def released_program(version):
 
 
 if __name__ == "__main__":
-    for released in COMMITS:
+    for released in BUILT_VERSIONS:
         print(released_program(released))

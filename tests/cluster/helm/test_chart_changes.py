@@ -11,7 +11,7 @@ import pytest
 
 from chart import Pod, Pods, Refused, Release, needs_helm, render
 from kvtest import KvError, eventually
-from released import released_program, unpack_release
+from released import LAST, released_program, unpack_release
 from securitytest import PASSWORD
 
 pytestmark = needs_helm
@@ -93,15 +93,13 @@ def test_the_pods_of_a_shrink_that_was_given_up_are_restarted_and_vote_again(net
     assert all(pods.passes(name, "livenessProbe") for name in NAMES[:3])
 
 
-def test_a_release_of_0_3_0_is_upgraded_pod_by_pod_and_keeps_its_local_port_without_a_quorum(network, kv, tmp_path):
+def test_the_chart_of_0_3_0_is_upgraded_pod_by_pod_and_keeps_its_local_port_without_a_quorum(network, kv, tmp_path):
     unpack_release("0.3.0", tmp_path, "docker/chart")
     pods, values = Pods(kv, network), {"password": PASSWORD}
     with Release(tmp_path, "cache") as cache:
-        pods.apply(cache.install(tmp_path / "docker/chart", values), binary=released_program("0.3.0"))
+        pods.apply(cache.install(tmp_path / "docker/chart", values), binary=released_program(LAST))
         upgraded = cache.upgrade(values=values)
     with load(pods):
-        with pytest.raises(Refused, match="upgrade first"):
-            pods.apply(render({**values, "nodes": 1}, "cache"))
         pods.apply(upgraded, rolls=True)
         wait_voters(pods)
     first, *others = (f"cache-{name}" for name in NAMES[:3])

@@ -8,12 +8,13 @@ from clitest import USAGE, Cli, fails
 from kvtest import BINARY, MIB, eventually, free_ports
 from leadertest import connect, wait_leader
 from olddata import everything_of
-from released import COMMITS, released_program, unpack_release
+from released import BUILT_VERSIONS, COMMITS, released_program, unpack_release
 from resp import Resp
 from rewindcli import Rewinder
 
 LIBRARY = b"#!lua name=%s\nredis.register_function('%s', function() return 1 end) -- %s"
 TRAP = ',"hash_expires_ms":{"a":1}'
+UNKNOWN_TO_0_3_0 = ("library", "hash_expires_ms", "hash_base64_expires_ms")
 COMMANDS = [
     ["FUNCTION", "LOAD", LIBRARY % (b"text", b"f", b"")], ["FUNCTION", "LOAD", LIBRARY % (b"binary", b"g", b"\xff")],
     ["SET", "library", TRAP], ["SET", TRAP, "x", "EX", 1000], ["RPUSH", "list", "a", b"\xff"], ["SADD", "set", "a"],
@@ -32,7 +33,7 @@ def content(lines, without=()):
     return sorted(json.dumps(line, sort_keys=True) for line in found if line)
 
 
-@pytest.mark.parametrize("version", COMMITS)
+@pytest.mark.parametrize("version", BUILT_VERSIONS)
 def test_a_released_version_imports_what_was_exported_for_it(kv, tmp_path, version):
     new, old = kv.node(), kv.node(binary=released_program(version))
     with Resp(new.host, new.port) as conn:
@@ -45,11 +46,20 @@ def test_a_released_version_imports_what_was_exported_for_it(kv, tmp_path, versi
     done = cli("export", "--for", version, tmp_path / "all.jsonl")
     assert done.returncode == 0, done
     assert old_cli.out("import", tmp_path / "all.jsonl") == b"OK 13 keys\n"
-    lost = ("library", "hash_expires_ms", "hash_base64_expires_ms") if version == "0.3.0" else ()
+    lost = UNKNOWN_TO_0_3_0 if version == "0.3.0" else ()
     assert content(old_cli.out("export")) == content(cli.out("export"), lost)
     for words in b"left out: 2", b'\n"session"\n', b'\n"large"\n', b'\n"/g=="\n':
         assert done.stderr.count(words) == bool(lost), done.stderr
     assert b"lasting" not in done.stderr
+
+
+def test_an_export_for_0_3_0_leaves_out_libraries_and_the_expiries_of_fields(kv):
+    node = kv.node()
+    with Resp(node.host, node.port) as conn:
+        for words in COMMANDS:
+            conn.value(*words)
+    cli = Cli([node], KV_BINARY=BINARY)
+    assert content(cli("export", "--for", "0.3.0").stdout) == content(cli.out("export"), UNKNOWN_TO_0_3_0)
 
 
 def test_0_5_0_reads_the_data_directory_the_history_and_the_backup(kv, tmp_path):

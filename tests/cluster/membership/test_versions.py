@@ -13,13 +13,13 @@ import pytest
 
 import olddata
 from applications import Application, content, wait_for_visits
-from clitest import Cli
+from clitest import Cli, fails
 from disktest import TINY, Ledger, Writer, check
 from documentpeer import checksum
 from histories import Histories
 from kvtest import BINARY, MIB, Clock, Cluster, eventually, free_ports
-from leadertest import LONG, connect, start_cluster, wait_voters
-from released import COMMITS, LAST, released_program
+from leadertest import LONG, connect, prepare_nodes, start_cluster, wait_leader, wait_voters
+from released import LAST, PEER_VERSIONS, REFUSED_VERSIONS, released_program
 from resp import RedisServer, Resp
 from rewindcli import Rewinder
 from seeds import one_seed
@@ -172,7 +172,7 @@ def test_a_node_of_0_5_0_keeps_its_user_its_setting_and_its_history(kv, tmp_path
 
 # --- one cluster ------------------------------------------------------------------------------------
 
-@pytest.fixture(scope="module", params=COMMITS)
+@pytest.fixture(scope="module", params=PEER_VERSIONS)
 def version(request):
     return request.param
 
@@ -349,13 +349,11 @@ def redis(tmp_path):
 
 
 @pytest.mark.parametrize("order", [(0, 1, 2), (2, 1, 0)])
-def test_the_leader_port_stays_linearizable_during_an_upgrade(kv, version, released, order):
+def test_the_leader_port_stays_linearizable_during_an_upgrade(kv, released, order):
     cluster = start_cluster(kv, binary=released, **TINY)
     with Histories(cluster, one_seed()) as histories:
         for node in (cluster[number] for number in order):
             histories.wait_progress(cluster)
-            if version == "0.3.0":
-                assert {one.info().get("voters_state") for one in cluster} <= {None, "upgrading"}
             node.stop().binary = BINARY
             histories.wait_progress([other for other in cluster if other is not node])
             node.start()
@@ -365,22 +363,7 @@ def test_the_leader_port_stays_linearizable_during_an_upgrade(kv, version, relea
     histories.check()
 
 
-@pytest.mark.parametrize("at_once", [1, 3])
-def test_an_upgrade_from_0_3_0_can_give_the_nodes_new_names(kv, at_once):
-    cluster = start_cluster(kv, binary=released_program("0.3.0"))
-    eventually(lambda: all((node.options["data_dir"] / "members").read_text().count(" 5\n") == 2 for node in cluster),
-               10, "the members are on disk")
-    for at in range(0, 3, at_once):
-        for node in [node.stop() for node in cluster[at:at + at_once]]:
-            node.name = node.options["name"] = f"new-{node.name}"
-            node.binary = BINARY
-            node.start()
-        cluster.wait_linked()
-        eventually(lambda: all(node.number("leader_nodes_needed") == 2 for node in cluster), 15, "three nodes count")
-    wait_voters(cluster)
-
-
-@pytest.mark.parametrize("old", [pytest.param(old, marks=() if old == LAST else LONG) for old in COMMITS])
+@pytest.mark.parametrize("old", [pytest.param(old, marks=() if old == LAST else LONG) for old in PEER_VERSIONS])
 def test_a_cluster_is_upgraded_node_by_node_under_load(kv, tmp_path, old, redis):
     cluster = Upgrade(kv, tmp_path, released_program(old), redis)
     for number in range(3):
@@ -393,26 +376,59 @@ def test_a_cluster_is_upgraded_node_by_node_under_load(kv, tmp_path, old, redis)
     cluster.check_logs()
 
 
-def test_0_3_0_refuses_newer_files_and_fetches_all_data_from_its_peers(kv, tmp_path):
-    released = released_program("0.3.0")
-    nodes = kv.cluster(2)
-    nodes[0].write_many((f"key{i}", i) for i in range(100))
-    node = nodes[1].stop()
-    node.options["data_dir"] = data = tmp_path / "data"
-    node.start().wait_ready().stop()
-    done = subprocess.run([released, "--check", data], capture_output=True, text=True, check=False)
-    assert "was written by another version of simple-kv, whose format this one does not know" in done.stderr
-    data.rename(tmp_path / "newer")
-    node.binary = released
-    node.start()
-    nodes.wait_linked()
-    assert nodes.wait_equal() == 100
+# --- versions before 0.5.0 ------------------------------------------------------------------------
+
+@pytest.mark.parametrize("old", REFUSED_VERSIONS)
+def test_old_nodes_are_refused_until_all_are_upgraded(kv, old):
+    cluster = start_cluster(kv, binary=released_program(old))
+    first, *others = cluster
+    first.stop().binary = BINARY
+    first.start()
+    for node in cluster:
+        node.wait_log("before 0.5.0: upgrade all nodes to 0.6.0 first, or stop all nodes and upgrade them together", 30)
+    assert first.number("peers_linked") == 0
+    with connect(wait_leader(others)) as conn:
+        conn.value("SET", "key", "meanwhile")
+    for node in [node.stop() for node in others]:
+        node.binary = BINARY
+        node.start()
+    with connect(wait_voters(cluster.wait_linked())) as conn:
+        assert conn.value("GET", "key") == b"meanwhile"
+    assert cluster.wait_equal() == 1
 
 
-def test_0_3_0_links_with_a_node_that_has_a_region_and_compresses(kv):
-    new = kv.node(region="eu", link_compression="on")
-    nodes = Cluster([new, kv.node(binary=released_program("0.3.0"), peers=new.address)]).wait_linked()
-    for node in nodes:
-        node.write_many((f"{node.name}:{i}", i) for i in range(100))
-    assert nodes.wait_equal() == 200
-    assert new.peer(compressed="0") and "ended" not in new.log()
+@pytest.mark.parametrize("old", REFUSED_VERSIONS)
+def test_the_tools_refuse_an_old_node_but_the_script_saves_it_with_the_old_program(kv, tmp_path, old):
+    node, backup = kv.node(binary=released_program(old)), tmp_path / "backup"
+    cli, with_old_program = Cli([node], KV_BINARY=BINARY), Cli([node], KV_BINARY=str(node.binary))
+    node.cmd("SET", "key", "saved")
+    with_old_program.out("backup", backup)
+    node.cmd("SET", "key", "later")
+    for words in ["backup", backup], ["export"], ["import"], ["restore", "--yes", backup]:
+        fails(cli(*words, stdin=b'{"key":"key","value":"v"}\n'), 1, "before 0.5.0: upgrade it first")
+    fails(with_old_program("restore", "--yes", backup), 1, "before 0.5.0: upgrade it first")
+    assert node.cmd("GET", "key") == "later" and exported(backup) == {b"key": b"saved"}
+
+
+def test_a_disk_of_0_3_0_turns_on_its_election_until_all_nodes_are_there(kv):
+    files, nodes = olddata.DATA / "format5", prepare_nodes(kv)
+    shutil.copytree(files, nodes[0].options["data_dir"], dirs_exist_ok=True,
+                    ignore=shutil.ignore_patterns("backup", "*.json*", "members"))
+    two = [node.start() for node in nodes[:2]]
+    eventually(lambda: {node.info().get("voters_state") for node in two} == {"upgrading"}, 30, "both follow 0.3.0")
+    nodes[2].start()
+    assert olddata.all_types_of(wait_voters(nodes)) == json.loads((files / "expected.json").read_text())
+
+
+@LONG
+def test_an_upgrade_from_0_3_0_can_give_the_nodes_new_names(kv):
+    cluster = start_cluster(kv, binary=released_program("0.3.0"))
+    eventually(lambda: all((node.options["data_dir"] / "members").read_text().count(" 5\n") == 2 for node in cluster),
+               10, "the members are on disk")
+    for node in [node.stop() for node in cluster]:
+        node.name = node.options["name"] = f"new-{node.name}"
+        node.binary = BINARY
+        node.start()
+    cluster.wait_linked()
+    eventually(lambda: all(node.number("leader_nodes_needed") == 2 for node in cluster), 15, "three nodes count")
+    wait_voters(cluster)

@@ -225,10 +225,10 @@ def test_a_shard_moves_back_only_if_it_has_all_slots(kv, world):
 
 
 def test_nodes_of_earlier_releases_move_or_are_refused(kv, world):
-    redis, node = world.redis(), kv.node("node1", binary=released_program("0.4.0"))
+    redis, node = world.redis(), kv.node("node1", binary=released_program("0.5.0"))
     moving_back(world, redis, node)
     world.move(node, redis, *AT_ONCE).ends()
-    world.move(redis, kv.node("node2", binary=released_program("0.3.0")), *AT_ONCE).ends(SERVER).says("0.4.0 or later")
+    world.move(redis, kv.node("node2", binary=released_program("0.4.0")), *AT_ONCE).ends(1).says("before 0.5.0")
     assert data_of(redis) == {b"key": b"newest"}
 
 

@@ -9,7 +9,6 @@ from clitest import SERVER, USAGE, Cli
 from kvtest import BINARY, Cluster, eventually
 from leadertest import ask, followers, prepare_nodes, start_cluster
 from movetest import AT_ONCE, World, tell, url
-from released import released_program
 from resp import Resp, conda_server, encode
 from securitytest import PASSWORD, SafeLab
 
@@ -163,18 +162,13 @@ def test_a_redis_that_hides_its_users_moves_without_them(world, node, how):
     world.move(node, redis, *AT_ONCE).ends(SERVER).says("ACL LIST")
 
 
-@pytest.mark.parametrize("cluster_has, message", [("no leader port", "--leader-port"), ("an old peer", "runs .* 0.4.0"),
-                                                  ("an old node", "node of 0.4.0")])
-def test_a_cluster_that_cannot_store_users_is_refused_before_it_changes(kv, world, cluster_has, message):
-    nodes = prepare_nodes(kv, 2, **({"leader_port": None} if cluster_has == "no leader port" else {}))
-    if cluster_has != "no leader port":
-        nodes[cluster_has == "an old peer"].binary = released_program("0.4.0")
-        nodes[0].options["leader_priority"], nodes[1].options["leader_priority"] = 100, 1
+def test_a_cluster_that_cannot_store_users_is_refused_before_it_changes(kv, world):
+    nodes = prepare_nodes(kv, 2, leader_port=None)
     Cluster([one.start() for one in nodes]).wait_linked()
     redis = with_users(world.redis(), app=APP)
     move = world.move(redis, nodes[0], *AT_ONCE)
     assert move.process.wait(120) in (1, SERVER)
-    move.says(message)
+    move.says("--leader-port")
     assert "state:open" in tell(nodes[0], "TRANSFER STATUS")
     world.move(redis, nodes[0], "--skip-user", "app", *AT_ONCE).ends()
 

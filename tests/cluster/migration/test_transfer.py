@@ -9,7 +9,6 @@ from clitest import Cli
 from disktest import Faults
 from kvtest import BINARY, eventually, fields, free_ports
 from leadertest import ask, connect, followers, prepare_nodes, start_cluster, wait_leader, wait_voters
-from released import released_program
 from resp import Resp, encode
 
 CLOSED = "LOADING this cluster is closed"
@@ -138,13 +137,3 @@ def test_a_cache_evicts_only_after_the_switch_which_survives_a_crash(kv, tmp_pat
     assert node.cmd("SET", "more", "x" * 100000) == "OK"
     node.kill()
     assert node.start().wait_ready().cmd("EXISTS", "more") == "1"
-
-
-def test_no_move_begins_while_a_node_runs_0_3_0(kv):
-    old = kv.node("old", binary=released_program("0.3.0"))
-    node = kv.node(peers=old.address)
-    with local(node) as tool:
-        assert status(tool)["old_nodes"] == "old"
-        for step in "FILL", "FENCE":
-            assert b"old runs simple-kv 0.3.0" in tool.ask("TRANSFER", step, "run", "other").raw
-        assert tool.value("TRANSFER", "OPEN") == b"OK"

@@ -7,10 +7,9 @@ import signal
 import pytest
 
 from backuptest import backup_of, restore
-from kvtest import BINARY, Cluster, eventually
+from kvtest import eventually
 from leadertest import ask, connect, followers, leader_port, prepare_nodes, start_cluster, wait_leader, wait_voters
 from likeredis import like_redis
-from released import released_program
 from resp import Resp, encode
 from securitytest import PASSWORD, replace_text, user_line
 
@@ -181,30 +180,6 @@ def test_a_single_node_shares_its_users_with_new_peers_but_does_not_replace_thos
     single.stop().options["peers"] = nodes[0].address
     wait_users([single.start(), *nodes], "first", "second")
     assert b"--leader-port" in tell(single, "ACL", "DELUSER", "first")
-
-
-@pytest.mark.parametrize("version", ["0.3.0", "0.4.0"])
-def test_users_need_all_members_upgraded(kv, version):
-    nodes = prepare_nodes(kv)
-    old = nodes[2]
-    old.binary = released_program(version)
-    cluster = Cluster([node.start() for node in nodes]).wait_linked()
-    eventually(lambda: ask(nodes[0], "SET", "k", "v") == b"OK", 30, "a node leads")
-    if wait_leader(cluster) is old:
-        old.stop()
-        wait_leader(nodes[:2])
-    refusal = f"node3 runs simple-kv {version}, which cannot store this write: upgrade it".encode()
-    assert refusal in ask(nodes[0], "ACL", "SETUSER", "app", *RULES)
-    if old.running:
-        old.stop()
-    old.binary = BINARY
-    old.start()
-    wait_voters(nodes)
-    create(nodes[0], "app")
-    wait_users(cluster, "app")
-    wipe(old.stop()).binary = released_program(version)
-    old.start()
-    nodes[0].wait_log(f"node3 runs simple-kv {version}, which cannot store all records", 30)
 
 
 def test_files_win_and_a_hidden_user_can_be_deleted(kv):

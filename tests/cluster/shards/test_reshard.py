@@ -89,7 +89,7 @@ def old_shards(kv):
 
 # --- copy, a new file, finish ---------------------------------------------------------------------------------------
 
-@pytest.mark.parametrize("copier", ["today", "0.4.0", "none"])
+@pytest.mark.parametrize("copier", ["0.4.0", "none"])
 def test_a_third_shard_gets_keys_of_all_types(kv, copier):
     shards = Move(kv, max_value="100KiB", binary=released_program("0.4.0"))
     looks = {name: fill_with_all_types(shards, name, tag) for name, tag in (("a", FROM_A), ("b", FROM_B))}
@@ -98,13 +98,10 @@ def test_a_third_shard_gets_keys_of_all_types(kv, copier):
                *(["SETRANGE", f"{FROM_A}wide{i}", 100_000, "x"] for i in range(100)))
     shards.run("a", ["FUNCTION", "LOAD", "#!lua name=a\nredis.register_function('f', function() return 1 end)"])
     moving = shards.run("a", "DBSIZE") + shards.run("b", "DBSIZE") - 1
-    if copier == "today":
-        shards.must("copy")
-    elif copier == "0.4.0":
+    if copier == "0.4.0":
         shards.copy_as_0_4_0()
     shards.install(NEW)
-    if copier == "0.4.0":
-        shards.upgrade()
+    shards.upgrade()
     shards.must("finish")
     assert {name: [shards.run("c", look) for look in looks[name]] for name in looks} == before
     assert [node.number("keys") for node in shards.nodes] == [1, 0, moving] and shards.run("c", "FCALL f 0") == 1
@@ -123,8 +120,7 @@ def fill_with_ones(shards, *more):
     shards.run("a", *(f"SET {FROM_A}{name} 1" for name in ["same", "old-set", "old-del", "old-ttl", "expired", *more]))
 
 
-def test_after_copy_a_file_moves_no_slot_and_no_write_is_lost(old_shards):
-    shards = old_shards
+def test_after_copy_a_file_moves_no_slot_and_no_write_is_lost(shards):
     fill_with_ones(shards)
     shards.must("copy")
     assert shards.numbers("c") == {}
@@ -151,6 +147,7 @@ def test_writes_on_both_shards_after_a_copy_of_0_4_0_are_not_lost(old_shards):
     shards.run("a", f"INCR {FROM_A}both")
     shards.install(NEW)
     shards.run("c", f"SET {FROM_A}new-set 3", f"DEL {FROM_A}new-del", f"SET {FROM_A}new-add 3", f"INCR {FROM_A}both")
+    shards.upgrade()
     done = shards.reshard("finish")
     assert done.returncode == UNFINISHED and b"--keep-new" in done.stderr
     assert done.stdout.decode().startswith(f"kept on a, differs from its owner c: {FROM_A}both\nkeys copied")
@@ -168,6 +165,7 @@ def test_the_notes_of_a_finished_move_delete_no_key(old_shards):
     shards.copy_as_0_4_0()
     notes = shards.run("c", "RESHARD", "DUMP simple-kv:reshard")
     shards.install(NEW)
+    shards.upgrade()
     shards.must("finish")
     shards.run("c", "RESHARD", ["RESTORE", "simple-kv:reshard", 0, notes])
     assert shards.reshard().returncode == UNFINISHED
@@ -291,10 +289,9 @@ def test_no_key_moves_to_a_shard_that_could_evict_it_or_has_no_room(shards):
     assert [shards.run(name, "DBSIZE") for name in OLD] == [50, 0, 0]
 
 
-def test_a_cache_of_0_4_0_is_refused_before_the_move(old_shards):
-    for name in OLD:
-        limit(old_shards, name, "allkeys-lru")
-    fails(old_shards.reshard(), UNFINISHED, "shard c", "upgrade first")
+def test_every_step_refuses_shards_before_0_5_0(old_shards):
+    for words in [], ["copy"], ["finish"]:
+        fails(old_shards.reshard(*words), UNFINISHED, "shard a", "shard c", "before 0.5.0: upgrade")
 
 
 # --- other obstacles ------------------------------------------------------------------------------------------------

@@ -14,7 +14,6 @@ from clitest import CONNECT, SERVER, Cli, fails
 from disktest import Faults
 from kvtest import BINARY, eventually, free_ports
 from leadertest import LONG, connect, leader_port, wait_leader
-from released import released_program
 from reshardtest import FROM_A, FROM_B, NEW, OLD, STAYS, UNFINISHED, fill_with_all_types
 from resp import Resp, encode
 from securitytest import Meddler
@@ -354,27 +353,6 @@ def test_shards_that_are_all_restored_with_an_old_file_miss_no_key(kv, shards, r
     assert shards.run("c" if remedy == "file" else "a", f"GET {FROM_A}") == shards.run("a", f"GET {STAYS}") == b"1"
 
 
-def test_backups_of_0_4_0_from_before_and_after_a_move_bring_no_deleted_key_back(kv, meddler):
-    shards = Live(kv, meddler, binary=released_program("0.4.0"), leader_timeout="60s")
-    a, b, c = shards.nodes
-    shards.run("a", f"SET {FROM_A} 1", f"SET {FROM_A}deleted 1")
-    backups = {a: back_up(a)}
-    shards.must()
-    shards.run("c", f"DEL {FROM_A}deleted")
-    backups |= {node: back_up(node) for node in (b, c)}
-    for node in shards.nodes:
-        node.stop()
-    for node, backup in backups.items():
-        wipe(node, backup)
-    eventually(lambda: b"missed a move" in shards.run("a", f"GET {FROM_A}"), 15, "a learns of the later backups")
-    fails(shards.reshard("finish", "--drop-strays", slots=OLD), UNFINISHED, "newest backup")
-    for node in shards.nodes:
-        give_map(node, shards.text(NEW))
-    for words in ["finish"], ["finish", "--drop-strays"]:
-        assert f"kept on a, missing on its owner c: {FROM_A}deleted" in shards.reshard(*words).stdout.decode()
-    assert shards.run("c", f"MGET {FROM_A} {FROM_A}deleted") == [b"1", None] and a.number("keys") == 1
-
-
 def test_a_move_waits_for_the_local_writes_of_a_node_that_is_away(kv, meddler):
     shards = Live(kv, meddler, {"a": 3}, leader_timeout="60s")
     *others, away = shards["a"]
@@ -411,18 +389,6 @@ def test_a_wiped_new_shard_sends_no_clients_back_to_the_old_one(shards):
     shards.must()
     wipe(shards["c"][0])
     eventually(lambda: b"missed a move" in shards.run("c", f"GET {FROM_A}"), 15, "c sees that it has lost the map")
-
-
-def test_with_a_node_of_0_3_0_every_step_refuses(kv, meddler):
-    shards = Live(kv, meddler, {"a": 2}, binary=released_program("0.3.0"), leader_timeout="60s")
-    for node in shards.nodes[1:-1]:
-        node.stop().binary = BINARY
-        node.start().wait_ready()
-    shards.wait_ready()
-    shards.run("a", f"SET {FROM_A} 1")
-    for words in [], ["copy"], ["finish"]:
-        fails(shards.reshard(*words), UNFINISHED, "shard a runs 0.3.0", "shard c runs 0.3.0", "upgrade first")
-    assert shards.run("a", f"GET {FROM_A}") == b"1" and shards["c"][0].number("keys") == 0
 
 
 def test_long_rounds_that_do_not_shrink_show_progress_and_end_soon(shards):

@@ -12,7 +12,7 @@ import pytest
 from clitest import CONNECT, SERVER, USAGE, Cli, fails
 from kvtest import BINARY, SLOWNESS, eventually
 from leadertest import connect, leader_port, wait_leader
-from released import released_program
+from released import REFUSED_VERSIONS, released_program
 from securitytest import PASSWORD, Authority, Client, SafeLab, password_of, user_line
 from shardbackuptest import HALVES, KEYS, OF_A, OF_B, ONLY_A, REFUSED, UNEVEN, HandOver, Installation
 from shardtest import slot_of
@@ -197,7 +197,7 @@ def test_an_import_writes_nothing_if_a_leader_has_just_lost_its_majority(kv):
     assert done.returncode != 0 and b"shard b: " in done.stderr and shards["a"][0].number("keys") == 0, done
 
 
-@pytest.mark.parametrize("version", ["0.3.0", "0.4.0"])
+@pytest.mark.parametrize("version", REFUSED_VERSIONS)
 def test_old_shards_are_refused_and_their_backups_are_routed(kv, version):
     shards = Installation(kv, ONLY_A if version == "0.4.0" else HALVES, binary=released_program(version))
     shards.fill("old")
@@ -207,7 +207,7 @@ def test_old_shards_are_refused_and_their_backups_are_routed(kv, version):
     shards.cli.env["KV_BINARY"] = str(BINARY)
     shards.flush()
     for words in ("restore", "--yes", *files), ("backup", "--all-shards", kv.directory / "all"):
-        fails(shards.cli(*words), REFUSED, "older than 0.5.0")
+        fails(shards.cli(*words), REFUSED, "before 0.5.0")
     for node in shards.nodes:
         node.stop()
         node.binary = BINARY

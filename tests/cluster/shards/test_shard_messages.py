@@ -7,7 +7,7 @@ from contextlib import ExitStack
 import pytest
 
 from kvtest import BINARY, REPOSITORY, SLOWNESS, eventually, free_ports
-from leadertest import ask, connect, followers, leader_port, wait_leader
+from leadertest import LONG, ask, connect, followers, leader_port, wait_leader
 from released import released_program
 from resp import Resp, encode
 from securitytest import PASSWORD, Authority, Client, Meddler, SafeLab, password_of, user_line
@@ -176,7 +176,8 @@ def test_only_shards_with_the_password_exchange_messages(tmp_path, listen):
         assert bob.value("PING") == [b"pong", b""]
 
 
-def test_a_shard_of_the_released_version_is_not_harmed(kv, listen):
+@LONG
+def test_a_shard_of_0_3_0_is_not_harmed(kv, listen):
     shards = Shards(kv, HALVES, binary=released_program("0.3.0"))
     a, b = shards.nodes
 

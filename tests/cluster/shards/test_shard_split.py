@@ -7,7 +7,7 @@ import pytest
 from clitest import Cli
 from kvtest import BINARY, eventually
 from leadertest import connect, wait_leader, wait_voters
-from released import released_program
+from released import REFUSED_VERSIONS, released_program
 from shardtest import Shards, leader_address
 
 WHOLE = {"a": "0-16383", "b": "-"}
@@ -99,8 +99,8 @@ def test_only_the_shard_with_all_slots_can_drop_shards(kv, options):
     assert ask(a, "SET", OF_B, 1) == OK and LACKS_FILE in ask(b, "SET", OF_B, 1)
 
 
-@pytest.mark.parametrize("size, disk, version", [(1, True, None), (3, False, None), (3, False, "0.4.0"),
-                                                 (1, True, "0.3.0")])
+@pytest.mark.parametrize("size, disk, version", [(1, True, None), (3, False, None),
+                                                 *((1, True, version) for version in REFUSED_VERSIONS)])
 def test_a_first_map_hides_no_key(kv, size, disk, version):
     split = Split(kv, HALVES, size, disk, released_program(version) if version else BINARY)
     a, b = split.nodes[-2:]

@@ -7,7 +7,7 @@ import pytest
 from clitest import SERVER, Cli, fails
 from kvtest import BINARY, eventually, free_ports
 from leadertest import connect, wait_leader
-from released import released_program
+from released import REFUSED_VERSIONS, released_program
 from shardtest import Shards, give_map
 
 WHOLE = {"a": "0-16383", "b": "-"}
@@ -161,8 +161,8 @@ def test_a_single_shard_waits_for_nothing(kv):
     assert ask(shards.nodes[0], "SET", OF_A, 1) == OK
 
 
-@pytest.mark.parametrize("version", ["0.3.0", "0.4.0"])
-def test_an_upgraded_shard_serves_on_and_stores_the_map_after_the_last_node(kv, version):
+@pytest.mark.parametrize("version", REFUSED_VERSIONS)
+def test_an_upgraded_shard_serves_on_and_stores_the_map_after_the_last_shard(kv, version):
     shards = Shards(kv, HALVES, {"b": 2}, binary=released_program(version))
     a, b1, b2 = shards.nodes
     assert ask(a, "SET", OF_A, 1) == OK
@@ -172,14 +172,15 @@ def test_an_upgraded_shard_serves_on_and_stores_the_map_after_the_last_node(kv, 
     assert ask(a, "SET", OF_A, 2) == OK, "it needs no other shard"
     for node in b1, b2:
         node.start()
-    upgrade(b1.wait_ready())
     wait_leader(shards["b"].wait_linked(), 30)
     shards.wait_ready()
     eventually(lambda: a.number("shards_down") == 0, 30, "a has probed b")
     start_empty(a)
-    eventually(lambda: ask(a, "SET", OF_A, 3) == OK, 30, "the mixed shard consents")
+    eventually(lambda: ask(a, "SET", OF_A, 3) == OK, 30, "the old shard consents")
     assert a.number("shards_epoch") == b1.number("shards_epoch") == 0
-    upgrade(b2)
+    for node in b1.stop(), b2.stop():
+        node.binary = BINARY
+        node.start()
     shards.wait_stored()
     assert ask(a, "GET", OF_A) == b"$1\r\n3\r\n"
 
