@@ -113,7 +113,7 @@ spec:
               app: simple-kv
       containers:
         - name: simple-kv
-          image: simple-kv:0.6.0        # the name of the image in your registry
+          image: simple-kv:0.7.0        # the name of the image in your registry
           imagePullPolicy: IfNotPresent
           env:
             - name: KV_NAME

@@ -16,15 +16,9 @@ HERE = Path(__file__).resolve()
 TODAY = HERE.parents[1]
 # Tests of the last release that demand a fault, or an internal. Empty this list after a release.
 OUTDATED = {
-    # backup installs zstd without asking
-    "test_cli_backup.py::test_zstd_is_installed_or_asked_for",
-    # restore and import fail without a majority, although the cluster has no leader ports
-    "test_cli_majority.py::test_a_majority_that_is_lost_meanwhile_is_an_error",
-    "test_cli_majority.py::test_a_peer_with_a_full_disk_does_not_count",
-    "test_cli_majority.py::test_all_obstacles_are_named_together",
-    "test_cli_majority.py::test_older_nodes_need_a_majority_too",
-    # the script syncs the saved file with the program `sync`; test_cli_rewind_safety.py has this test now
-    "test_cli_rewind_places.py::test_a_failed_rewind_says_how_to_complete_it",
+    # the tools work with nodes before 0.5.0
+    "test_cli_majority.py::test_older_nodes_without_leader_ports_need_no_majority_either",
+    "test_cli_rewind_places.py::test_a_node_without_history_says_why",
 }
 
 

@@ -15,6 +15,7 @@ These directories have other contents:
     format5        0.3.0: the same, written under two leaders
     format6        0.4.0: the same, with fields that expire and with libraries. expected.json is from everything_of()
     format7        0.5.0: the same, as node1. Also a history with a flush, a stored user, and a setting in `members`
+    format7-0.6.0  0.6.0: the same. Also trimmed collections, renewed keys, and a counter that expires
 """
 
 import json
@@ -32,7 +33,7 @@ from resp import Resp
 
 DATA = Path(__file__).resolve().parents[1] / "data"
 IN_2100_MS = 4102444800000
-AFTER_FORMAT7_S = 1798564800  # a minute after its last write
+AFTER_LAST_WRITE_S = {"format7": 1798564800, "format7-0.6.0": 1798773761}  # about a minute later
 LONG = "x" * 1024  # in a key: then one tombstone exceeds the least --tombstone-memory
 BINARY_WORD = bytes(range(256))
 

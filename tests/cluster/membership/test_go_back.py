@@ -8,7 +8,7 @@ from clitest import USAGE, Cli, fails
 from kvtest import BINARY, MIB, eventually, free_ports
 from leadertest import connect, wait_leader
 from olddata import everything_of
-from released import BUILT_VERSIONS, COMMITS, released_program, unpack_release
+from released import BUILT_VERSIONS, COMMITS, PEER_VERSIONS, released_program, unpack_release
 from resp import Resp
 from rewindcli import Rewinder
 
@@ -62,7 +62,8 @@ def test_an_export_for_0_3_0_leaves_out_libraries_and_the_expiries_of_fields(kv)
     assert content(cli("export", "--for", "0.3.0").stdout) == content(cli.out("export"), UNKNOWN_TO_0_3_0)
 
 
-def test_0_5_0_reads_the_data_directory_the_history_and_the_backup(kv, tmp_path):
+@pytest.mark.parametrize("version", PEER_VERSIONS)
+def test_a_released_version_reads_the_data_directory_the_history_and_the_backup(kv, tmp_path, version):
     data = tmp_path / "data"
     node = kv.node(data_dir=data, leader_port=free_ports(1)[0])
     wait_leader([node])
@@ -79,12 +80,12 @@ def test_0_5_0_reads_the_data_directory_the_history_and_the_backup(kv, tmp_path)
     assert expected != before_flush
     backup = Cli([node], KV_BINARY=BINARY).out("backup", "-")
 
-    node.stop().binary = released_program("0.5.0")
+    node.stop().binary = released_program(version)
     assert everything_of(node.start().wait_ready()) == expected
     with Resp(node.host, node.port) as conn:
         assert conn.value("CONFIG", "GET", "maxmemory")[1] == b"%d" % (300 * MIB)
         assert conn.value("AUTH", "shop", "apples") == b"OK"
-    unpack_release("0.5.0", tmp_path / "old", "kv-cli.sh", "src/cli")
+    unpack_release(version, tmp_path / "old", "kv-cli.sh", "src/cli")
     old_cli = Rewinder([node], tmp_path, script=tmp_path / "old/kv-cli.sh", KV_BINARY=str(node.binary))
     old_cli.rewind("before-flush", "--yes")
     assert everything_of(node) == before_flush

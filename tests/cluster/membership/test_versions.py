@@ -115,7 +115,8 @@ later_formats = pytest.mark.parametrize("files, read", [
     pytest.param(olddata.DATA / "format4", olddata.all_types_of, id="0.2.0"),
     pytest.param(olddata.DATA / "format5", olddata.all_types_of, id="0.3.0"),
     pytest.param(olddata.DATA / "format6", olddata.everything_of, id="0.4.0"),
-    pytest.param(olddata.DATA / "format7", olddata.everything_of, id="0.5.0")])
+    pytest.param(olddata.DATA / "format7", olddata.everything_of, id="0.5.0"),
+    pytest.param(olddata.DATA / "format7-0.6.0", olddata.everything_of, id="0.6.0")])
 
 
 @later_formats
@@ -143,14 +144,15 @@ def test_the_backup_and_the_export_of_a_cluster_open_whole(kv, files, read, word
     assert read(node) == expected
 
 
-def test_a_node_of_0_5_0_keeps_its_user_its_setting_and_its_history(kv, tmp_path):
-    files, data = olddata.DATA / "format7", tmp_path / "data"
+@pytest.mark.parametrize("name, now_s", olddata.AFTER_LAST_WRITE_S.items())
+def test_a_node_keeps_its_user_its_setting_and_its_history(kv, tmp_path, name, now_s):
+    files, data = olddata.DATA / name, tmp_path / "data"
     shutil.copytree(files, data, ignore=shutil.ignore_patterns("backup", "*.json*"))
     members = (data / "members").read_bytes().rpartition(b"checksum=")[0]
     for old, port in zip((19132, 19133), free_ports(2)):  # another program may have the ports of its peers
         members = members.replace(b" %d " % old, b" %d " % port)
     (data / "members").write_bytes(members + b"checksum=%08x\n" % checksum(members))
-    clock = Clock(tmp_path / "clock", olddata.AFTER_FORMAT7_S - time.time())  # later, the history would be too old
+    clock = Clock(tmp_path / "clock", now_s - time.time())  # later, the history would be too old
     node = kv.prepare("node1", data_dir=data, clock=clock)
     for run in range(2):
         node.start().wait_ready()
@@ -233,7 +235,7 @@ class LeaderClient(threading.Thread):
 
 
 class Upgrade:
-    """Three nodes of the released version, which become this version one after the other. A client of each node
+    """Three nodes of the released version, which change their version one after the other. A client of each node
     sets and deletes keys meanwhile. Applications move between the nodes, and compare every reply with Redis.
     Each leader port has a client, too."""
 
@@ -283,10 +285,10 @@ class Upgrade:
             application.avoided = node
         wait_for_visits(self.applications, 2)
 
-    def replace(self, number):
+    def replace(self, number, binary):
         node = self.nodes[number]
         self.avoid(node)
-        node.stop().binary = BINARY
+        node.stop().binary = binary
         wait_for_visits(self.applications, 10)  # so the node has to catch up
         node.start()
         self.nodes.wait_linked()
@@ -364,11 +366,12 @@ def test_the_leader_port_stays_linearizable_during_an_upgrade(kv, released, orde
 
 
 @pytest.mark.parametrize("old", [pytest.param(old, marks=() if old == LAST else LONG) for old in PEER_VERSIONS])
-def test_a_cluster_is_upgraded_node_by_node_under_load(kv, tmp_path, old, redis):
+def test_a_cluster_is_upgraded_and_taken_back_node_by_node_under_load(kv, tmp_path, old, redis):
     cluster = Upgrade(kv, tmp_path, released_program(old), redis)
-    for number in range(3):
-        cluster.go_on()
-        cluster.replace(number)
+    for binary in BINARY, released_program(old):
+        for number in range(3):
+            cluster.go_on()
+            cluster.replace(number, binary)
     cluster.go_on()
     cluster.end()
     cluster.check_leader_ports()
@@ -402,7 +405,7 @@ def test_the_tools_refuse_an_old_node_but_the_script_saves_it_with_the_old_progr
     node, backup = kv.node(binary=released_program(old)), tmp_path / "backup"
     cli, with_old_program = Cli([node], KV_BINARY=BINARY), Cli([node], KV_BINARY=str(node.binary))
     node.cmd("SET", "key", "saved")
-    with_old_program.out("backup", backup)
+    assert with_old_program("backup", backup).returncode == 0
     node.cmd("SET", "key", "later")
     for words in ["backup", backup], ["export"], ["import"], ["restore", "--yes", backup]:
         fails(cli(*words, stdin=b'{"key":"key","value":"v"}\n'), 1, "before 0.5.0: upgrade it first")
