@@ -154,7 +154,7 @@ static void add_write(struct age *a, uint64_t origin, uint64_t ms)
     assert_true(vector_advance(&a->seen, origin, stamp_of_wall(ms)) >= 0);
 }
 
-/* As pour_survey() would. */
+/* As copy_survey() would. */
 static void describe(struct source *s, const struct file *f, struct allocator *allocator)
 {
     uint64_t written_ms = f->written_ms != 0 ? f->written_ms : 1;
@@ -237,7 +237,7 @@ TEST(restore_plan_accounts_for_each_slot_or_names_the_obstacles)
         bool fits = has_faults_of(p, row) && are_half(p->missing, row->missing) &&
                     (p->obstacle_count > 0 || gives_as_in(p, row));
         for (size_t i = 0; i < p->source_count; i++)
-            pour_close(&all->sources[i]);
+            copy_close(&all->sources[i]);
         free(all);
         if (!fits)
             fail_msg("wrong plan: %s", row->what);

@@ -1,6 +1,6 @@
 /* `backup` and `export`: all data into a file. */
-#include "conduit.h"
 #include "old_file.h"
+#include "pipe.h"
 #include "request.h"
 
 #include "kv/tools/exchange.h"
@@ -69,14 +69,14 @@ static int convert_backup(enum copy_form form, FILE *in, FILE *out, FILE *messag
 /* When one side fails, the other one does, too. So the converter's messages wait until the cause is known. */
 static int write_export(struct copy *c)
 {
-    struct conduit conduit = {.produce = pull_for_copy, .context = c};
+    struct pipe pipe = {.produce = pull_for_copy, .context = c};
     char *text = NULL;
     size_t text_bytes = 0;
     FILE *messages = open_memstream(&text, &text_bytes);
-    int error = messages == NULL ? ENOMEM : conduit_open(&conduit), status = 0, pulled = 0;
+    int error = messages == NULL ? ENOMEM : pipe_open(&pipe), status = 0, pulled = 0;
     if (error == 0) {
-        status = convert_backup(c->request.form, conduit.in, c->output.file, messages);
-        pulled = conduit_close(&conduit);
+        status = convert_backup(c->request.form, pipe.in, c->output.file, messages);
+        pulled = pipe_close(&pipe);
     }
     if (messages != NULL)
         fclose(messages);

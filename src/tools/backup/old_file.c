@@ -1,8 +1,8 @@
 #include "old_file.h"
 
-#include "../shards/pour.h"
-#include "conduit.h"
+#include "../shards/copy.h"
 #include "keep_rule.h"
+#include "pipe.h"
 
 #include "kv/tools/unpack.h"
 
@@ -34,14 +34,14 @@ static int count_in_backup(struct tool *t, struct old_file *old, FILE *backup)
         return -ENOMEM;
     s->name = "the old file";
     s->file = backup;
-    int error = pour_survey(s, &t->allocator);
+    int error = copy_survey(s, &t->allocator);
     memcpy(old->keys, s->keys, sizeof old->keys);
     old->has_other_shards = has_other_shards(s, old->new_slots);
     old->has_keys = s->database != 0;
     for (uint32_t slot = 0; slot < SHARD_SLOTS; slot++)
         old->has_keys |= s->keys[slot] > 0;
     s->file = NULL;
-    pour_close(s);
+    copy_close(s);
     free(s);
     return error == -ENOMEM ? error : 0;
 }
@@ -67,13 +67,13 @@ static int convert_old_export(void *file, FILE *out)
 /* Returns 0 or a negative errno. */
 static int count_in_export(struct tool *t, struct old_file *old, FILE *export)
 {
-    struct conduit c = {.produce = convert_old_export, .context = export};
+    struct pipe c = {.produce = convert_old_export, .context = export};
     rewind(export);
-    int error = -conduit_open(&c);
+    int error = -pipe_open(&c);
     if (error != 0)
         return error;
     error = count_in_backup(t, old, c.in);
-    int converted = conduit_close(&c);
+    int converted = pipe_close(&c);
     return error != 0 ? error : converted;
 }
 

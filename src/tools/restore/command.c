@@ -22,7 +22,7 @@ struct order {
     const char **shards; /* owned; up to a NULL */
     const char **paths; /* owned; up to a NULL. An import may have an address here */
     size_t shard_count, path_count;
-    struct parcel *parcels; /* owned; one for each path */
+    struct input *inputs; /* owned; one for each path */
     struct fetch_result redis; /* url: "" = the keys come from files */
 };
 
@@ -72,7 +72,7 @@ static int check_paths(struct tool *t, const struct order *o)
     if (o->path_count == 0 || (o->is_import && o->path_count > 1))
         return tool_misused(t, "%s takes the name of a file, or - for stdin", t->command->name);
     for (size_t i = 0; i < o->path_count && o->path_count > 1; i++) {
-        if (parcel_check_path(o->paths[i]) != 0)
+        if (input_check_path(o->paths[i]) != 0)
             add_to_phrase(unreadable, " %s", o->paths[i]);
     }
     if (unreadable[0] != '\0')
@@ -89,8 +89,8 @@ static int read_order(struct tool *t, struct order *o)
         most++;
     o->wishes.shards = o->shards = (const char **)calloc(most, sizeof *o->shards);
     o->paths = (const char **)calloc(most, sizeof *o->paths);
-    o->parcels = calloc(most, sizeof *o->parcels);
-    if (o->shards == NULL || o->paths == NULL || o->parcels == NULL) {
+    o->inputs = calloc(most, sizeof *o->inputs);
+    if (o->shards == NULL || o->paths == NULL || o->inputs == NULL) {
         tool_fail(t, STATUS_FAILED, "out of memory");
         return STATUS_FAILED;
     }
@@ -121,22 +121,22 @@ static int fetch_dump(struct tool *t, struct order *o, struct delivery *d, FILE 
     return tool_go_ahead(t);
 }
 
-static int fetch_parcel(struct tool *t, struct order *o, struct delivery *d,
-                        const struct unpacking *how)
+static int fetch_input(struct tool *t, struct order *o, struct delivery *d,
+                       const struct unpacking *how)
 {
     FILE *dump = tool_temporary_file();
     if (dump == NULL)
         return tool_cannot_copy(t, "the keys", errno, "; nothing was written");
     int status = fetch_dump(t, o, d, dump);
-    o->parcels->name = o->redis.url;
+    o->inputs->name = o->redis.url;
     if (status == 0 && fseeko(dump, 0, SEEK_SET) != 0)
         status = tool_cannot_copy(t, o->redis.url, errno, "; nothing was written");
-    status = status != 0 ? status : parcel_convert(t, dump, how, o->parcels);
+    status = status != 0 ? status : input_convert(t, dump, how, o->inputs);
     fclose(dump);
     return status;
 }
 
-static int make_parcels(struct tool *t, struct order *o, struct delivery *d)
+static int make_inputs(struct tool *t, struct order *o, struct delivery *d)
 {
     const struct delivery_facts *f = delivery_facts(d);
     struct unpacking how = {.takes_json = o->is_import,
@@ -146,9 +146,9 @@ static int make_parcels(struct tool *t, struct order *o, struct delivery *d)
     if (o->shard_count > 0 && !f->has_shards)
         return tool_misused(t, "--shard: %s is no node of a shard", t->node->name);
     if (tool_is_address(o->paths[0]))
-        return fetch_parcel(t, o, d, &how);
+        return fetch_input(t, o, d, &how);
     for (size_t i = 0; i < o->path_count && status == 0; i++)
-        status = parcel_open(t, o->paths[i], &how, &o->parcels[i]);
+        status = input_open(t, o->paths[i], &how, &o->inputs[i]);
     return status;
 }
 
@@ -167,13 +167,13 @@ static void warn_of_staleness(struct tool *t, struct order *o, const struct deli
     o->follows_move = has_keys && move_sources_exist(remote_try(&node, "TRANSFER STATUS").text);
     remote_close(&node);
     for (size_t i = 0; i < o->path_count && o->follows_move; i++) {
-        if (!o->parcels[i].is_of_redis)
+        if (!o->inputs[i].is_of_redis)
             continue;
         o->may_be_stale = true;
         tool_warn(t,
                   "this cluster has moved from a Redis. If %s has the data of that abandoned one, "
                   "it brings back old values and deleted keys",
-                  o->parcels[i].name);
+                  o->inputs[i].name);
     }
 }
 
@@ -282,8 +282,8 @@ static int carry_out(struct tool *t, struct order *o)
         tool_await_joined(t);
         status = delivery_open(t, DELIVERY_TO_ALL, &d);
     }
-    status = status != 0 ? status : make_parcels(t, o, d);
-    status = status != 0 ? status : delivery_check(d, o->parcels, o->path_count, &o->wishes);
+    status = status != 0 ? status : make_inputs(t, o, d);
+    status = status != 0 ? status : delivery_check(d, o->inputs, o->path_count, &o->wishes);
     if (status == 0)
         warn_of_staleness(t, o, delivery_facts(d));
     status = status != 0 ? status : show_plan(t, o, delivery_facts(d));
@@ -291,8 +291,8 @@ static int carry_out(struct tool *t, struct order *o)
         status = write_keys(t, o, d);
     delivery_close(d);
     for (size_t i = 0; i < o->path_count; i++)
-        parcel_close(&o->parcels[i]);
-    free(o->parcels);
+        input_close(&o->inputs[i]);
+    free(o->inputs);
     free((void *)o->paths);
     free((void *)o->shards);
     return status;

@@ -1,12 +1,12 @@
 /* Each recipient gets its keys twice: first as a trial, and then to be written. Without shards, the only recipient is the
- * node, and it gets one parcel as it is. */
+ * node, and it gets one input as it is. */
 #include "delivery.h"
 
 #include "../shards/fanout.h"
 #include "../shared/current.h"
 #include "../shared/info_text.h"
-#include "cargo.h"
 #include "copies.h"
+#include "payload.h"
 #include "recipient.h"
 
 #include <errno.h>
@@ -26,14 +26,14 @@ struct delivery {
     struct delivery_facts facts;
     struct steps early; /* the obstacles of the cluster, until a check names them again */
     struct fanout *fanout; /* owned: the map, and the connection to each recipient */
-    struct cargo *cargo; /* owned; only with shards */
-    FILE *file; /* without shards: the only parcel's, or that of `joined` */
-    struct parcel joined;
+    struct payload *payload; /* owned; only with shards */
+    FILE *file; /* without shards: the only input's, or that of `joined` */
+    struct input joined;
 };
 
 static bool is_recipient(const struct delivery *d, uint32_t shard)
 {
-    return !d->facts.has_shards || d->cargo->plan.is_concerned[shard];
+    return !d->facts.has_shards || d->payload->plan.is_concerned[shard];
 }
 
 static struct remote *connect_recipient(struct delivery *d, uint32_t shard)
@@ -147,11 +147,11 @@ const struct delivery_facts *delivery_facts(const struct delivery *d)
     return &d->facts;
 }
 
-static void drop_parcels(struct delivery *d)
+static void drop_inputs(struct delivery *d)
 {
-    cargo_free(d->cargo);
-    parcel_close(&d->joined);
-    d->cargo = NULL;
+    payload_free(d->payload);
+    input_close(&d->joined);
+    d->payload = NULL;
     d->file = NULL;
 }
 
@@ -159,7 +159,7 @@ void delivery_close(struct delivery *d)
 {
     if (d != NULL && d->fanout != NULL) {
         steps_go_ahead_as(&d->early, stderr, d->tool->speaker);
-        drop_parcels(d);
+        drop_inputs(d);
         remote_close(&d->fanout->entrance_node);
         for (uint32_t i = 0; i < SHARDS_MAX; i++)
             remote_close(&d->fanout->leaders[i]);
@@ -197,7 +197,7 @@ static void send_keys(struct delivery *d, bool is_trial)
         recipients[i] = (struct recipient){.remote = &d->fanout->leaders[i], .meter = &meter};
         streams[i] = is_recipient(d, i) ? recipient_begin(&recipients[i], is_trial) : NULL;
     }
-    int error = d->facts.has_shards  ? cargo_pour(d->cargo, streams, !is_trial)
+    int error = d->facts.has_shards  ? payload_copy(d->payload, streams, !is_trial)
                 : streams[0] != NULL ? copy_file(d, streams[0], &meter)
                                      : 0;
     for (uint32_t i = 0; i < count; i++) {
@@ -209,7 +209,7 @@ static void send_keys(struct delivery *d, bool is_trial)
     meter_end(&meter);
     if (error != 0)
         steps_object(&d->tool->steps, STATUS_FAILED, "cannot copy the keys", "%s",
-                     cargo_error_text(error));
+                     payload_error_text(error));
 }
 
 /* --- check ------------------------------------------------------------------------------------ */
@@ -235,7 +235,7 @@ static bool check_shard(struct delivery *d, struct remote *leader)
 static void tell_shard_trial(const struct delivery *d, const char *name, struct bytes trial,
                              bool is_empty)
 {
-    const struct source *oldest = d->cargo->sources;
+    const struct source *oldest = d->payload->sources;
     uint64_t overwritten = info_text_number(trial, "overwritten_keys");
     if (oldest->has_deletes)
         return;
@@ -286,32 +286,32 @@ static void try_recipients(struct delivery *d)
     }
 }
 
-static void check_shards(struct delivery *d, const struct parcel *parcels, size_t count,
+static void check_shards(struct delivery *d, const struct input *inputs, size_t count,
                          const struct delivery_wishes *wishes)
 {
     struct fanout *r = d->fanout;
-    d->cargo = cargo_new(d->tool, parcels, count);
-    if (d->cargo == NULL || !read_map(d))
+    d->payload = payload_new(d->tool, inputs, count);
+    if (d->payload == NULL || !read_map(d))
         return;
-    cargo_plan(d->cargo, &r->map, true, wishes);
+    payload_plan(d->payload, &r->map, true, wishes);
     try_recipients(d);
 }
 
 /* Sets d->file, and returns the exit status. */
-static int choose_file(struct delivery *d, const struct parcel *parcels, size_t count,
+static int choose_file(struct delivery *d, const struct input *inputs, size_t count,
                        bool is_partial)
 {
     if (count == 1) {
-        d->file = parcels->file;
+        d->file = inputs->file;
         return 0;
     }
     d->file = d->joined.file = tool_temporary_file();
     if (d->file == NULL)
         return tool_cannot_copy(d->tool, "the keys", errno, "; nothing was written");
-    return parcel_join(d->tool, parcels, count, is_partial, d->file);
+    return input_join(d->tool, inputs, count, is_partial, d->file);
 }
 
-int delivery_check(struct delivery *d, const struct parcel *parcels, size_t count,
+int delivery_check(struct delivery *d, const struct input *inputs, size_t count,
                    const struct delivery_wishes *wishes)
 {
     static const struct delivery_wishes NO_WISHES;
@@ -319,13 +319,13 @@ int delivery_check(struct delivery *d, const struct parcel *parcels, size_t coun
     const struct delivery_facts f = d->facts;
     d->facts = (struct delivery_facts){.has_shards = f.has_shards, .databases = f.databases};
     wishes = wishes != NULL ? wishes : &NO_WISHES;
-    drop_parcels(d);
-    int status = f.has_shards ? 0 : choose_file(d, parcels, count, wishes->is_partial);
+    drop_inputs(d);
+    int status = f.has_shards ? 0 : choose_file(d, inputs, count, wishes->is_partial);
     if (status != 0)
         return status;
     memset(&d->early, 0, sizeof d->early);
     if (f.has_shards)
-        check_shards(d, parcels, count, wishes);
+        check_shards(d, inputs, count, wishes);
     else
         try_recipients(d);
     if (t->steps.status != 0)

@@ -7,7 +7,7 @@
 #ifndef KV_TOOLS_RESTORE_DELIVERY_H
 #define KV_TOOLS_RESTORE_DELIVERY_H
 
-#include "parcel.h"
+#include "input.h"
 
 #define DELIVERY_EXAMPLE_BYTES     160u
 #define DELIVERY_DEFAULT_DATABASES 16u
@@ -20,7 +20,7 @@ enum delivery_reach {
 /* The options of `restore`. Zeroed = none. */
 struct delivery_wishes {
     const char *const *shards; /* borrowed: write only to these; up to a NULL. NULL = all */
-    bool is_partial; /* go on although no parcel has some of the slots */
+    bool is_partial; /* go on although no input has some of the slots */
     bool skips_unsupported; /* leave out the databases that shards lack */
 };
 
@@ -52,10 +52,10 @@ size_t delivery_connect(struct delivery *d, struct remote *nodes[SHARDS_MAX]);
 /* Borrowed until delivery_close(). */
 const struct delivery_facts *delivery_facts(const struct delivery *d);
 
-/* Plans which parcel gives which slots, and lets the nodes go through the keys without writing. Names all obstacles
- * together, and then says "nothing was written". Can be called again, with other parcels.
- * parcels: their names and files are borrowed until the next check, or the close. wishes: NULL = none. */
-int delivery_check(struct delivery *d, const struct parcel *parcels, size_t count,
+/* Plans which input gives which slots, and lets the nodes go through the keys without writing. Names all obstacles
+ * together, and then says "nothing was written". Can be called again, with other inputs.
+ * inputs: their names and files are borrowed until the next check, or the close. wishes: NULL = none. */
+int delivery_check(struct delivery *d, const struct input *inputs, size_t count,
                    const struct delivery_wishes *wishes);
 
 /* Writes what the last check has accepted. Succeeds when a majority of each shard has the keys. Without leader ports, a

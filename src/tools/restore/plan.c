@@ -153,7 +153,7 @@ static void check_superseded(struct plan *p, const struct source *s)
 
 static void check_rivals(struct plan *p, const struct source *s)
 {
-    const struct source *rival = pour_find_rival(s, p->sources, p->source_count, p->wanted);
+    const struct source *rival = copy_find_rival(s, p->sources, p->source_count, p->wanted);
     if (rival != NULL)
         object_to_pair(p, PLAN_RIVALS, s, rival);
 }

@@ -2,7 +2,7 @@
 #ifndef KV_TOOLS_RESTORE_PLAN_H
 #define KV_TOOLS_RESTORE_PLAN_H
 
-#include "../shards/pour.h"
+#include "../shards/copy.h"
 #include "delivery.h"
 
 #define PLAN_OBSTACLES_MAX 64u
@@ -31,7 +31,7 @@ struct plan {
     const struct shard_map *map; /* borrowed. `own` is the shard of the node that was asked */
     bool has_shards; /* else the map has one shard with all slots */
     struct delivery_wishes wishes;
-    struct source *sources; /* borrowed; after pour_survey() */
+    struct source *sources; /* borrowed; after copy_survey() */
     size_t source_count;
 
     uint8_t wanted[SHARD_SLOTS]; /* 1 = the restore stands for this slot */

@@ -2,7 +2,7 @@
 #include "kv/tools/route_flag.h"
 
 #include "../shards/fanout.h"
-#include "cargo.h"
+#include "payload.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -20,7 +20,7 @@ static int route_flag_back_up(struct tool *t, const char *address)
     for (uint32_t i = 0; i < SHARDS_MAX; i++)
         remote_close(&r->leaders[i]);
     for (size_t i = 0; i < r->source_count; i++)
-        pour_close(&r->sources[i]);
+        copy_close(&r->sources[i]);
     free(r);
     return status;
 }
@@ -29,7 +29,7 @@ struct route_flag_request {
     struct tool_node node;
     struct delivery_wishes wishes;
     bool only_tries;
-    struct parcel *parcels;
+    struct input *inputs;
     size_t count;
 };
 
@@ -38,7 +38,7 @@ static int route_flag_deliver(struct tool *t, const struct route_flag_request *q
     struct delivery *d = NULL;
     t->node = &q->node;
     int status = delivery_open(t, DELIVERY_TO_ALL, &d);
-    status = status != 0 ? status : delivery_check(d, q->parcels, q->count, &q->wishes);
+    status = status != 0 ? status : delivery_check(d, q->inputs, q->count, &q->wishes);
     if (status == 0 && !q->only_tries && (status = delivery_write(d)) == 0)
         printf("OK %" PRIu64 " keys\n", delivery_facts(d)->written_keys);
     delivery_close(d);
@@ -60,8 +60,8 @@ static int route_flag_read_words(struct tool *t, char **words, struct route_flag
             *shards++ = *words + strlen("--shard=");
     }
     for (words += *words != NULL; words[0] != NULL && words[1] != NULL; words += 2) {
-        struct parcel *p = &q->parcels[q->count++];
-        *p = (struct parcel){.name = words[0], .file = fopen(words[1], "rbe")};
+        struct input *p = &q->inputs[q->count++];
+        *p = (struct input){.name = words[0], .file = fopen(words[1], "rbe")};
         if (p->file == NULL)
             return tool_fail(t, STATUS_FAILED, "%s: %s", p->name, strerror(errno));
     }
@@ -70,20 +70,20 @@ static int route_flag_read_words(struct tool *t, char **words, struct route_flag
 
 static int route_flag_restore(struct tool *t, char **words, size_t count)
 {
-    struct route_flag_request q = {.parcels = calloc(count, sizeof *q.parcels)};
+    struct route_flag_request q = {.inputs = calloc(count, sizeof *q.inputs)};
     const char **shards = (const char **)calloc(count, sizeof *shards);
     int status = STATUS_FAILED;
-    if (q.parcels == NULL || shards == NULL)
+    if (q.inputs == NULL || shards == NULL)
         tool_fail(t, status, "out of memory");
     else
         status = route_flag_read_words(t, words, &q, shards);
     if (status == 0 && strcmp(*words, "-") == 0)
-        status = parcel_join(t, q.parcels, q.count, q.wishes.is_partial, stdout);
+        status = input_join(t, q.inputs, q.count, q.wishes.is_partial, stdout);
     else if (status == 0)
         status = route_flag_deliver(t, &q);
     for (size_t i = 0; i < q.count; i++)
-        parcel_close(&q.parcels[i]);
-    free(q.parcels);
+        input_close(&q.inputs[i]);
+    free(q.inputs);
     free((void *)shards);
     return status;
 }

@@ -134,7 +134,7 @@ static int check_changes(struct rewinding *w)
     return status != 0
                ? status
                : delivery_check(w->delivery,
-                                &(struct parcel){.name = "the changes", .file = w->changes.file}, 1,
+                                &(struct input){.name = "the changes", .file = w->changes.file}, 1,
                                 NULL);
 }
 

@@ -150,7 +150,7 @@ int earlier_list(struct rewinding *w)
 
 static int join_shards(struct rewinding *w)
 {
-    struct parcel parcels[SHARDS_MAX] = {0};
+    struct input inputs[SHARDS_MAX] = {0};
     char names[SHARDS_MAX][sizeof "the history of shard " + SHARD_NAME_BYTES];
     size_t count = 0;
     for (const struct recall_shard *s = w->recall.shards;
@@ -161,17 +161,17 @@ static int join_shards(struct rewinding *w)
             return tool_fail(w->tool, STATUS_FAILED, "the histories are of more than %u shards",
                              (unsigned)SHARDS_MAX);
         snprintf(names[count], sizeof *names, "the history of shard %s", s->name);
-        parcels[count] = (struct parcel){.name = names[count], .file = s->backup};
+        inputs[count] = (struct input){.name = names[count], .file = s->backup};
         count++;
     }
-    w->then = parcels[0].file;
+    w->then = inputs[0].file;
     if (count == 1)
         return 0;
     int status = scratch_begin(&w->joined, w->tool, &w->nodes, "the earlier data");
     w->then = w->joined.file;
     return status != 0 ? status
                        : scratch_end(&w->joined, w->tool,
-                                     parcel_join(w->tool, parcels, count, true, w->joined.writer));
+                                     input_join(w->tool, inputs, count, true, w->joined.writer));
 }
 
 int earlier_make(struct rewinding *w, uint32_t databases)
@@ -179,7 +179,7 @@ int earlier_make(struct rewinding *w, uint32_t databases)
     struct rewind_request *q = &w->request;
     if (q->is_file) {
         tool_say("==> Reading %s", q->when);
-        int status = parcel_open(
+        int status = input_open(
             w->tool, q->when,
             &(struct unpacking){.databases = databases, .most_bytes = tell_room(w)}, &w->given);
         w->then = w->given.file;
@@ -237,7 +237,7 @@ void earlier_close(struct rewinding *w)
 {
     changes_free(w->comparison);
     scratch_close(&w->joined);
-    parcel_close(&w->given);
+    input_close(&w->given);
     if (w->has_recall)
         recall_close(&w->recall);
     free(w->sources);

@@ -25,7 +25,7 @@ struct rewinding {
     size_t source_count;
     struct recall recall;
     bool has_recall;
-    struct parcel given;
+    struct input given;
     struct scratch joined;
     FILE *then; /* one of these; borrowed */
 

@@ -3,7 +3,7 @@
 #define KV_TOOLS_SHARDS_FANOUT_H
 
 #include "../shared/steps.h"
-#include "pour.h"
+#include "copy.h"
 
 struct fanout {
     struct allocator allocator;

@@ -37,7 +37,7 @@ static bool fetch_shard(struct joining *j, struct remote *n)
     if (!steps_take_failure(&r->steps, n, NULL) || end != DOWNLOAD_WHOLE)
         return false;
     fanout_object_to_error(r, "the temporary file in TMPDIR",
-                           pour_survey(&j->shard, &r->allocator));
+                           copy_survey(&j->shard, &r->allocator));
     if (r->steps.status == 0 && !j->shard.slots.are_stated)
         steps_object(
             &r->steps, STATUS_FAILED, n->name,
@@ -76,9 +76,9 @@ static void back_up_shard(struct joining *j, struct remote *n)
             r->missing[slot] ^= s->gives[slot];
         }
         tell_losses(j->b, s);
-        j->b->write_error = -pour(s, (uint8_t[SHARD_SLOTS]){0}, r->sinks, &r->allocator);
+        j->b->write_error = -copy_slots(s, (uint8_t[SHARD_SLOTS]){0}, r->sinks, &r->allocator);
     }
-    pour_close(s);
+    copy_close(s);
 }
 
 static void back_up_missing_slots(struct joining *j)
@@ -109,12 +109,12 @@ static void join_backups(struct joining *j)
     if (!fanout_read_map(r))
         return;
     uint64_t now_ms = remote_time_ms(&r->entrance_node);
-    j->b->write_error = -pour_begin(r->sinks, j->b->out, r->missing, now_ms, &r->allocator);
+    j->b->write_error = -copy_begin(r->sinks, j->b->out, r->missing, now_ms, &r->allocator);
     back_up_missing_slots(j);
     if (joining_goes_on(j))
-        j->b->write_error = -pour_end(r->sinks, 0);
+        j->b->write_error = -copy_end(r->sinks, 0);
     else
-        pour_end(r->sinks, -ECANCELED);
+        copy_end(r->sinks, -ECANCELED);
 }
 
 int fanout_join_backups(struct fanout_backup *b, struct steps *steps)
@@ -148,7 +148,7 @@ int fanout_back_up(struct fanout *r)
     struct fanout_backup b = {.entrance = r->entrance, .out = stdout, .keys_before = before->keys};
     *before = (struct source){.name = "the old file", .file = isatty(STDIN_FILENO) ? NULL : stdin};
     if (before->file != NULL)
-        pour_survey(before, &r->allocator); /* of a damaged file, the intact part counts */
+        copy_survey(before, &r->allocator); /* of a damaged file, the intact part counts */
     fanout_join_backups(&b, &r->steps);
     fanout_object_to_error(r, "the temporary file in TMPDIR", -b.temporary_error);
     fanout_object_to_error(r, "cannot write", -b.write_error);

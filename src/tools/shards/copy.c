@@ -1,5 +1,5 @@
 /* Records keep their stamps, so that the parts of a key mean what they have meant. */
-#include "pour.h"
+#include "copy.h"
 
 #include "kv/data/libraries.h"
 #include "kv/formats/flat_file.h"
@@ -20,7 +20,7 @@ static int open_source(struct flat_file *f, const struct source *s, struct alloc
     return error != 0 ? error : segment_file_header(&f->file);
 }
 
-static bool is_library_to_pour(const struct source *s, const struct record *rec)
+static bool is_library_to_copy(const struct source *s, const struct record *rec)
 {
     return s->has_deletes ? record_is_library(rec) : library_is_live(rec);
 }
@@ -39,7 +39,7 @@ static uint64_t count_key(struct source *s, struct bytes key)
     return hash_key(key);
 }
 
-int pour_survey(struct source *s, struct allocator *allocator)
+int copy_survey(struct source *s, struct allocator *allocator)
 {
     struct flat_file f;
     struct record rec;
@@ -53,7 +53,7 @@ int pour_survey(struct source *s, struct allocator *allocator)
     while (more >= 0 && (more = flat_file_next(&f, &rec)) > 0) {
         backup_slots_note(&s->slots, &rec);
         more = age_note_record(&s->age, &rec);
-        if (is_library_to_pour(s, &rec))
+        if (is_library_to_copy(s, &rec))
             memset(s->gives, 1, SHARD_SLOTS);
         else if (is_value_of_key(s, &rec) && rec.database != 0)
             s->database = rec.database;
@@ -73,7 +73,7 @@ int pour_survey(struct source *s, struct allocator *allocator)
     return more;
 }
 
-const struct source *pour_find_rival(const struct source *s, const struct source *all, size_t count,
+const struct source *copy_find_rival(const struct source *s, const struct source *all, size_t count,
                                      const uint8_t wanted[SHARD_SLOTS])
 {
     if (s->slots.are_named || s->slots.map.shard_count == 0)
@@ -88,14 +88,14 @@ const struct source *pour_find_rival(const struct source *s, const struct source
     return NULL;
 }
 
-void pour_close(struct source *s)
+void copy_close(struct source *s)
 {
     age_close(&s->age);
     if (s->file != NULL)
         fclose(s->file);
 }
 
-int pour_begin(struct sink *k, FILE *out, const uint8_t slots[SHARD_SLOTS], uint64_t created_ms,
+int copy_begin(struct sink *k, FILE *out, const uint8_t slots[SHARD_SLOTS], uint64_t created_ms,
                struct allocator *allocator)
 {
     new_backup_init(&k->made, out, allocator);
@@ -120,8 +120,8 @@ static void keep_library(const struct record *rec, const bool is_served[SHARDS_M
     }
 }
 
-int pour(const struct source *s, const uint8_t owners[SHARD_SLOTS], struct sink *sinks,
-         struct allocator *allocator)
+int copy_slots(const struct source *s, const uint8_t owners[SHARD_SLOTS], struct sink *sinks,
+               struct allocator *allocator)
 {
     struct flat_file f;
     struct record rec;
@@ -135,7 +135,7 @@ int pour(const struct source *s, const uint8_t owners[SHARD_SLOTS], struct sink 
                                                         &(struct record){.key = bytes_text("-")})
                             : 0;
     while (more >= 0 && (more = flat_file_next(&f, &rec)) > 0) {
-        if (is_library_to_pour(s, &rec))
+        if (is_library_to_copy(s, &rec))
             keep_library(&rec, is_served, sinks);
         /* A flush has taken effect in its own file, and must not reach the keys of another one. */
         if (rec.kind == RECORD_CLUSTER || rec.flush || backup_slots_hide(&s->slots, &rec))
@@ -172,7 +172,7 @@ static bool is_newest_library(const struct sink *k, const struct record *rec)
     return true;
 }
 
-int pour_end(struct sink *k, int error)
+int copy_end(struct sink *k, int error)
 {
     struct record rec;
     error = error == 0 && buffer_failed(&k->libraries) ? -ENOMEM : error;

@@ -1,5 +1,5 @@
 #define _GNU_SOURCE /* fopencookie */
-#include "parcel.h"
+#include "input.h"
 
 #include "kv/disk/segment.h"
 #include "kv/tools/unpack.h"
@@ -11,7 +11,7 @@
 
 /* Where the plain backup goes. A stream of its own keeps the reason of a failed write apart from the input's faults. */
 struct spool {
-    FILE *file; /* NULL = the input is only verified */
+    FILE *file; /* NULL = the file is only verified */
     uint64_t bytes, most_bytes;
     int error; /* errno */
 };
@@ -43,7 +43,7 @@ static int pass_on_messages(const struct tool *t, const char *name, struct bytes
                      line.data);
 }
 
-static int unpack_to_spool(struct tool *t, struct parcel *p, FILE *in, const struct unpacking *how,
+static int unpack_to_spool(struct tool *t, struct input *p, FILE *in, const struct unpacking *how,
                            struct spool *spool)
 {
     char *text = NULL;
@@ -73,7 +73,7 @@ static int unpack_to_spool(struct tool *t, struct parcel *p, FILE *in, const str
     return status;
 }
 
-int parcel_convert(struct tool *t, FILE *in, const struct unpacking *how, struct parcel *p)
+int input_convert(struct tool *t, FILE *in, const struct unpacking *how, struct input *p)
 {
     p->file = tool_temporary_file();
     if (p->file == NULL)
@@ -90,7 +90,7 @@ static bool begins_as_backup(FILE *file)
            memcmp(magic, SEGMENT_MAGIC, sizeof magic) == 0;
 }
 
-int parcel_check_path(const char *path)
+int input_check_path(const char *path)
 {
     struct stat file;
     if (strcmp(path, "-") == 0)
@@ -100,12 +100,12 @@ int parcel_check_path(const char *path)
     return S_ISDIR(file.st_mode) ? EISDIR : 0;
 }
 
-int parcel_open(struct tool *t, const char *path, const struct unpacking *how, struct parcel *p)
+int input_open(struct tool *t, const char *path, const struct unpacking *how, struct input *p)
 {
-    *p = (struct parcel){.name = path};
+    *p = (struct input){.name = path};
     if (strcmp(path, "-") == 0)
-        return parcel_convert(t, stdin, how, p);
-    int error = parcel_check_path(path);
+        return input_convert(t, stdin, how, p);
+    int error = input_check_path(path);
     FILE *in = error == 0 ? fopen(path, "rbe") : NULL;
     if (in == NULL)
         return tool_fail(t, STATUS_FAILED, "cannot read %s: %s", path,
@@ -114,12 +114,12 @@ int parcel_open(struct tool *t, const char *path, const struct unpacking *how, s
         p->file = in;
         return unpack_to_spool(t, p, in, how, &(struct spool){0});
     }
-    int status = parcel_convert(t, in, how, p);
+    int status = input_convert(t, in, how, p);
     fclose(in);
     return status;
 }
 
-void parcel_close(struct parcel *p)
+void input_close(struct input *p)
 {
     if (p->file != NULL)
         fclose(p->file);

@@ -1,6 +1,6 @@
-/* Pours the keys of some slots from backups (sources) into new ones (sinks). Functions return 0 or a negative errno. */
-#ifndef KV_TOOLS_SHARDS_POUR_H
-#define KV_TOOLS_SHARDS_POUR_H
+/* Copies the keys of some slots from backups (sources) into new ones (sinks). Functions return 0 or a negative errno. */
+#ifndef KV_TOOLS_SHARDS_COPY_H
+#define KV_TOOLS_SHARDS_COPY_H
 
 #include "ages.h"
 #include "kv/formats/new_backup.h"
@@ -8,7 +8,7 @@
 struct source {
     const char *name; /* borrowed, for messages */
     FILE *file; /* can seek */
-    /* Set by pour_survey(): */
+    /* Set by copy_survey(): */
     uint64_t created_ms;
     bool has_deletes;
     struct age age;
@@ -26,30 +26,30 @@ struct source {
 struct sink {
     struct new_backup made;
     struct buffer libraries; /* encoded records, which come last */
-    bool has_deletes; /* set by the caller before pour_begin() */
+    bool has_deletes; /* set by the caller before copy_begin() */
     bool is_quiet; /* about libraries with the same name */
 };
 
 /* Verifies a source, which is zeroed but for its name and file. Warns of keys outside the slots that it names. */
-int pour_survey(struct source *s, struct allocator *allocator);
+int copy_survey(struct source *s, struct allocator *allocator);
 
 /* A backup of 0.4.0 with keys of several shards does not show which of them are strays. So its age cannot decide between
  * it and another source. Returns a source of `all` that has a wanted slot in which such a backup `s` has keys, or NULL. */
-const struct source *pour_find_rival(const struct source *s, const struct source *all, size_t count,
+const struct source *copy_find_rival(const struct source *s, const struct source *all, size_t count,
                                      const uint8_t wanted[SHARD_SLOTS]);
 
 /* Also closes the file, if there is one. */
-void pour_close(struct source *s);
+void copy_close(struct source *s);
 
-/* Begins a backup that names these slots. out: borrowed, or NULL. Call pour_end() also after an error. */
-int pour_begin(struct sink *k, FILE *out, const uint8_t slots[SHARD_SLOTS], uint64_t created_ms,
+/* Begins a backup that names these slots. out: borrowed, or NULL. Call copy_end() also after an error. */
+int copy_begin(struct sink *k, FILE *out, const uint8_t slots[SHARD_SLOTS], uint64_t created_ms,
                struct allocator *allocator);
 
 /* Adds the keys that a source gives, and its libraries wherever it gives slots. owners: indexes in `sinks`. */
-int pour(const struct source *s, const uint8_t owners[SHARD_SLOTS], struct sink *sinks,
-         struct allocator *allocator);
+int copy_slots(const struct source *s, const uint8_t owners[SHARD_SLOTS], struct sink *sinks,
+               struct allocator *allocator);
 
 /* Completes the backup, unless there was an `error`, which it then returns. Closes the sink. */
-int pour_end(struct sink *k, int error);
+int copy_end(struct sink *k, int error);
 
 #endif

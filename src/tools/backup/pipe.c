@@ -1,19 +1,19 @@
-#include "conduit.h"
+#include "pipe.h"
 
 #include "kv/server/crash.h"
 
 #include <errno.h>
 #include <unistd.h>
 
-static void conduit_run(void *conduit)
+static void pipe_run(void *pipe)
 {
-    struct conduit *c = conduit;
+    struct pipe *c = pipe;
     crash_guard_thread();
     c->result = c->produce(c->context, c->out);
     fclose(c->out);
 }
 
-static void conduit_drop_end(FILE *file, int fd)
+static void pipe_drop_end(FILE *file, int fd)
 {
     if (file != NULL)
         fclose(file);
@@ -21,7 +21,7 @@ static void conduit_drop_end(FILE *file, int fd)
         close(fd);
 }
 
-int conduit_open(struct conduit *c)
+int pipe_open(struct pipe *c)
 {
     int ends[2];
     if (pipe(ends) != 0)
@@ -29,15 +29,15 @@ int conduit_open(struct conduit *c)
     c->in = fdopen(ends[0], "r");
     c->out = fdopen(ends[1], "w");
     int error =
-        c->in == NULL || c->out == NULL ? ENOMEM : -uv_thread_create(&c->thread, conduit_run, c);
+        c->in == NULL || c->out == NULL ? ENOMEM : -uv_thread_create(&c->thread, pipe_run, c);
     if (error != 0) {
-        conduit_drop_end(c->in, ends[0]);
-        conduit_drop_end(c->out, ends[1]);
+        pipe_drop_end(c->in, ends[0]);
+        pipe_drop_end(c->out, ends[1]);
     }
     return error;
 }
 
-int conduit_close(struct conduit *c)
+int pipe_close(struct pipe *c)
 {
     fclose(c->in);
     uv_thread_join(&c->thread);

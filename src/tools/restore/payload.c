@@ -1,17 +1,17 @@
-#include "cargo.h"
+#include "payload.h"
 
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
 
-const char *cargo_error_text(int error)
+const char *payload_error_text(int error)
 {
     return error == -EBADMSG ? "the backup is cut off or damaged" : strerror(-error);
 }
 
-struct cargo *cargo_new(struct tool *t, const struct parcel *parcels, size_t count)
+struct payload *payload_new(struct tool *t, const struct input *inputs, size_t count)
 {
-    struct cargo *c = calloc(1, sizeof *c + count * sizeof *c->sources);
+    struct payload *c = calloc(1, sizeof *c + count * sizeof *c->sources);
     bool is_intact = true;
     if (c == NULL) {
         steps_object(&t->steps, STATUS_FAILED, NULL, "out of memory");
@@ -21,23 +21,23 @@ struct cargo *cargo_new(struct tool *t, const struct parcel *parcels, size_t cou
     c->plan.sources = c->sources;
     c->plan.source_count = count;
     for (size_t i = 0; i < count; i++) {
-        c->sources[i].name = parcels[i].name;
-        c->sources[i].file = parcels[i].file;
-        int error = pour_survey(&c->sources[i], &t->allocator);
+        c->sources[i].name = inputs[i].name;
+        c->sources[i].file = inputs[i].file;
+        int error = copy_survey(&c->sources[i], &t->allocator);
         if (error != 0)
-            steps_object(&t->steps, STATUS_FAILED, parcels[i].name, "%s", cargo_error_text(error));
+            steps_object(&t->steps, STATUS_FAILED, inputs[i].name, "%s", payload_error_text(error));
         is_intact &= error == 0;
     }
     if (!is_intact)
-        cargo_free(c);
+        payload_free(c);
     return is_intact ? c : NULL;
 }
 
-void cargo_free(struct cargo *c)
+void payload_free(struct payload *c)
 {
     for (size_t i = 0; c != NULL && i < c->plan.source_count; i++) {
-        c->sources[i].file = NULL; /* it is the parcel's */
-        pour_close(&c->sources[i]);
+        c->sources[i].file = NULL; /* it is the input's */
+        copy_close(&c->sources[i]);
     }
     free(c);
 }
@@ -107,7 +107,7 @@ static void note_obstacle(struct steps *steps, const struct plan *p, const struc
 }
 
 /* The files may be meant for one shard, but the user may also take them for a backup of all. */
-static void tell_other_slots(const struct cargo *c)
+static void tell_other_slots(const struct payload *c)
 {
     const struct plan *p = &c->plan;
     uint8_t others[SHARD_SLOTS];
@@ -121,8 +121,8 @@ static void tell_other_slots(const struct cargo *c)
                   backup_slots_text(others, (char[BACKUP_SLOTS_TEXT_BYTES]){0}));
 }
 
-void cargo_plan(struct cargo *c, const struct shard_map *map, bool has_shards,
-                const struct delivery_wishes *wishes)
+void payload_plan(struct payload *c, const struct shard_map *map, bool has_shards,
+                  const struct delivery_wishes *wishes)
 {
     struct plan *p = &c->plan;
     p->map = map;
@@ -144,7 +144,7 @@ void cargo_plan(struct cargo *c, const struct shard_map *map, bool has_shards,
 
 /* --- the keys --------------------------------------------------------------------------------- */
 
-int cargo_pour(struct cargo *c, FILE *const *streams, bool is_repeated)
+int payload_copy(struct payload *c, FILE *const *streams, bool is_repeated)
 {
     const struct plan *p = &c->plan;
     struct allocator *allocator = &c->tool->allocator;
@@ -153,44 +153,43 @@ int cargo_pour(struct cargo *c, FILE *const *streams, bool is_repeated)
     for (uint32_t i = 0; i < p->map->shard_count; i++) {
         c->sinks[i].is_quiet = is_repeated;
         c->sinks[i].has_deletes = c->sources->has_deletes;
-        int begun = pour_begin(&c->sinks[i], streams[i], p->wanted, created_ms, allocator);
+        int begun = copy_begin(&c->sinks[i], streams[i], p->wanted, created_ms, allocator);
         error = error != 0 ? error : begun;
     }
     for (size_t i = 0; i < p->source_count && error == 0; i++)
-        error = pour(&c->sources[i], p->map->owners, c->sinks, allocator);
+        error = copy_slots(&c->sources[i], p->map->owners, c->sinks, allocator);
     for (uint32_t i = 0; i < p->map->shard_count; i++)
-        error = pour_end(&c->sinks[i], error);
+        error = copy_end(&c->sinks[i], error);
     return error;
 }
 
-static int write_joined(struct cargo *c, FILE *out)
+static int write_joined(struct payload *c, FILE *out)
 {
-    int error = cargo_pour(c, &out, false);
+    int error = payload_copy(c, &out, false);
     if (error == 0 && fflush(out) != 0)
         error = -errno;
     if (error != 0 && ferror(out) && out != stdout)
         return tool_cannot_copy(c->tool, "the keys", -error, "; nothing was written");
     return error == 0 ? 0
                       : tool_fail(c->tool, STATUS_FAILED, "cannot copy the keys: %s",
-                                  cargo_error_text(error));
+                                  payload_error_text(error));
 }
 
-int parcel_join(struct tool *t, const struct parcel *parcels, size_t count, bool is_partial,
-                FILE *out)
+int input_join(struct tool *t, const struct input *inputs, size_t count, bool is_partial, FILE *out)
 {
     struct shard_map *whole = calloc(1, sizeof *whole);
     if (whole == NULL)
         return tool_fail(t, STATUS_FAILED, "out of memory");
     shard_map_init_whole(whole, "-");
-    struct cargo *c = cargo_new(t, parcels, count);
+    struct payload *c = payload_new(t, inputs, count);
     if (c != NULL)
-        cargo_plan(c, whole, false, &(struct delivery_wishes){.is_partial = is_partial});
+        payload_plan(c, whole, false, &(struct delivery_wishes){.is_partial = is_partial});
     if (t->steps.status != 0)
         steps_object(&t->steps, STATUS_FAILED, NULL, "nothing was written");
     int status = tool_go_ahead(t);
     if (status == 0 && c != NULL)
         status = write_joined(c, out);
-    cargo_free(c);
+    payload_free(c);
     free(whole);
     return status;
 }
