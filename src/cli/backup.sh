@@ -115,7 +115,7 @@ choose_current_node() { # sets NODE, if it is down or may lack writes
 
 disk_fails() { [[ ${INFO[disk_error]:-none} != none ]]; } # of the node whose fields are in INFO
 
-# As src/tools/shared/witnesses.c.
+# As src/tools/shared/observers.c.
 sees_lag() { # PEER NAME DIGEST LINKS TRIES: true if the node with these fields lacks writes of PEER, whose fields are in INFO
     local try lag
     for ((try = 0; try < $5; ++try)); do

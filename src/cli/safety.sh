@@ -23,7 +23,7 @@ is_down() { # NODE, which has not answered for REASON
     if [[ -n $RESTARTS && -z $DOCKER ]]; then ! running "$1"; else [[ $REASON == *'Connection refused'* ]]; fi
 }
 
-is_witness() { # NODE NAME SHARD: NODE, whose fields are in INFO, is in the cluster of NAME. SHARD may be empty
+is_observer() { # NODE NAME SHARD: NODE, whose fields are in INFO, is in the cluster of NAME. SHARD may be empty
     [[ -z $3 || ${INFO[shard]:-$3} == "$3" ]] || return
     [[ ,${INFO[voters]-}, == *",$2,"* ]] || { as_it_runs ask_members "$1" && [[ $MEMBERS == *" $2 "* ]]; }
 }
@@ -37,7 +37,7 @@ ask_others() { # NODE, which cannot judge this itself: sets SAFETY, and NEED if 
     for node in "${NAMES[@]}"; do
         if [[ $node == "$1" ]] || ! as_it_runs node_info "$node"; then continue; fi
         [[ ${INFO[name]-} != "$name" || -n ${KNOWN_SHARD-} ]] || return # two shards have this name
-        is_witness "$node" "$name" "${KNOWN_SHARD-}" || continue
+        is_observer "$node" "$name" "${KNOWN_SHARD-}" || continue
         if [[ ${INFO[voters_state]-} == none || -z ${INFO[voters]-}${INFO[leader_nodes_needed]-} ]]; then
             unled=yes # no leader port to keep, unless another node knows of one
             continue

@@ -78,7 +78,7 @@ static bool has_early_expiry(const struct sim *s, const struct sim_node *n, uint
     struct expiry x;
     return store_find_expiry(r->store, &rec, &x) && x.expires_ms > sim_now(s, n).wall_ms &&
            !(vector_covers(&r->vector, x.origin, x.stamp) &&
-             vector_covers(&r->vector, x.witness_origin, x.witness_stamp)) &&
+             vector_covers(&r->vector, x.dependency_origin, x.dependency_stamp)) &&
            lacks_writes(s, n, key);
 }
 

@@ -224,7 +224,7 @@ static struct candidate read_candidate(const char *description, struct made *m)
     qsort(m->sources, c.source_count, sizeof *m->sources, compare_sources);
     c.ended_ms = stamp_greater(c.ended_ms, c.moment_ms);
     c.moment_ms = stamp_greater(c.moment_ms, at_ms);
-    c.is_witness = at_ms != 0;
+    c.is_observer = at_ms != 0;
     return c;
 }
 

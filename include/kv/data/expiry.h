@@ -7,10 +7,10 @@
  *     offset  bytes
  *          0      8  expires_ms  0 = never; at most RECORD_EXPIRES_MAX
  *          8      8  begun       at most the record's stamp
- *        (16      8  the origin of the witness)
+ *        (16      8  the origin of the dependency)
  *        (24      8  its stamp)
  *
- * The witness is an element that the writer had, and that other nodes may get only after the expiry. For a long
+ * The dependency is an element that the writer had, and that other nodes may get only after the expiry. For a long
  * string, it can also be the first expiry part, which came with the value. A repeated expiry can name the record
  * that it repeats: peer/sync/orphans.h.
  */
@@ -21,7 +21,7 @@
 #include "kv/data/stamp.h"
 
 #define EXPIRY_VALUE_BYTES     16u
-#define EXPIRY_WITNESSED_BYTES 32u
+#define EXPIRY_DEPENDENT_BYTES 32u
 
 /* Unless it renews a session, EXPIRE writes a string up to this size again. A part would keep its value in memory for
  * seconds after the expiry. */
@@ -32,24 +32,24 @@ struct expiry {
     uint64_t expires_ms; /* Unix ms; 0 = never */
     uint64_t since, stamp, origin; /* of the record that has it */
     uint64_t begun; /* no element of the key that the writer knew had begun before this stamp */
-    uint64_t witness_origin, witness_stamp; /* 0 = it has no witness */
+    uint64_t dependency_origin, dependency_stamp; /* 0 = it has no dependency */
     bool is_part;
     bool is_hidden; /* the sweep has found the key expired */
     bool is_left_over; /* the key has neither a value nor an element */
 };
 
-/* Sets expires_ms, begun and the witness from the value of the part. */
+/* Sets expires_ms, begun and the dependency from the value of the part. */
 static inline void expiry_read(struct expiry *x, struct bytes value)
 {
     x->expires_ms = get_u64(value.data);
     x->begun = get_u64(value.data + sizeof x->expires_ms);
-    bool has_witness = value.size == EXPIRY_WITNESSED_BYTES;
-    x->witness_origin = has_witness ? get_u64(value.data + EXPIRY_VALUE_BYTES) : 0;
-    x->witness_stamp =
-        has_witness ? get_u64(value.data + EXPIRY_VALUE_BYTES + sizeof x->witness_origin) : 0;
+    bool has_dependency = value.size == EXPIRY_DEPENDENT_BYTES;
+    x->dependency_origin = has_dependency ? get_u64(value.data + EXPIRY_VALUE_BYTES) : 0;
+    x->dependency_stamp =
+        has_dependency ? get_u64(value.data + EXPIRY_VALUE_BYTES + sizeof x->dependency_origin) : 0;
 }
 
-/* Writes the value of the part to `at`, without a witness, and returns it. */
+/* Writes the value of the part to `at`, without a dependency, and returns it. */
 static inline struct bytes expiry_write(const struct expiry *x, uint8_t at[EXPIRY_VALUE_BYTES])
 {
     put_u64(at, x->expires_ms);
@@ -57,14 +57,14 @@ static inline struct bytes expiry_write(const struct expiry *x, uint8_t at[EXPIR
     return bytes_of(at, EXPIRY_VALUE_BYTES);
 }
 
-/* The same with the witness, if there is one. */
-static inline struct bytes expiry_write_witnessed(const struct expiry *x,
-                                                  uint8_t at[EXPIRY_WITNESSED_BYTES])
+/* The same with the dependency, if there is one. */
+static inline struct bytes expiry_write_dependent(const struct expiry *x,
+                                                  uint8_t at[EXPIRY_DEPENDENT_BYTES])
 {
-    put_u64(at + EXPIRY_VALUE_BYTES, x->witness_origin);
-    put_u64(at + EXPIRY_VALUE_BYTES + sizeof x->witness_origin, x->witness_stamp);
+    put_u64(at + EXPIRY_VALUE_BYTES, x->dependency_origin);
+    put_u64(at + EXPIRY_VALUE_BYTES + sizeof x->dependency_origin, x->dependency_stamp);
     struct bytes value = expiry_write(x, at);
-    return x->witness_origin == 0 ? value : bytes_of(at, EXPIRY_WITNESSED_BYTES);
+    return x->dependency_origin == 0 ? value : bytes_of(at, EXPIRY_DEPENDENT_BYTES);
 }
 
 /* Returns the least `since` of a part that outlives an expiry. stamp: of the record with the expiry. Stamps can be

@@ -281,10 +281,10 @@ int replica_write_copy(struct replica *r, struct moment now, struct record *rec)
  * score the bits of a double. */
 int replica_add(struct replica *r, struct moment now, struct record *rec, int64_t delta);
 
-/* Writes the expiry part of a key that exists. key: with key, database and expires_ms. witness: an element that another
+/* Writes the expiry part of a key that exists. key: with key, database and expires_ms. dependency: an element that another
  * node may get later than the expiry, or NULL. Only its origin and stamp are used. */
 int replica_set_expiry(struct replica *r, struct moment now, const struct record *key,
-                       const struct record *witness);
+                       const struct record *dependency);
 
 /* Deletes the expiry of a key that has neither a value nor an element. Does nothing to other keys. */
 int replica_clear_expiry(struct replica *r, struct moment now, const struct record *key);

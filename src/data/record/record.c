@@ -63,7 +63,7 @@ static uint8_t *put_part(const struct record *rec, uint8_t *at)
 static bool expiry_is_valid(const struct record *rec)
 {
     struct expiry x;
-    if (rec->value.size != EXPIRY_VALUE_BYTES && rec->value.size != EXPIRY_WITNESSED_BYTES)
+    if (rec->value.size != EXPIRY_VALUE_BYTES && rec->value.size != EXPIRY_DEPENDENT_BYTES)
         return false;
     expiry_read(&x, rec->value);
     return x.expires_ms <= RECORD_EXPIRES_MAX && x.begun <= rec->stamp;

@@ -19,10 +19,10 @@ static struct record about_key(const struct record *of, enum record_kind kind)
 static int write_expiry(struct replica *r, struct moment now, const struct record *key,
                         const struct expiry *x)
 {
-    uint8_t value[EXPIRY_WITNESSED_BYTES];
+    uint8_t value[EXPIRY_DEPENDENT_BYTES];
     struct record rec = about_key(key, RECORD_EXPIRY);
     rec.since = x->since;
-    rec.value = expiry_write_witnessed(x, value);
+    rec.value = expiry_write_dependent(x, value);
     return replica_write(r, now, &rec);
 }
 
@@ -39,13 +39,13 @@ static uint64_t since_within(struct replica *r, const struct record *own, const 
 }
 
 int replica_set_expiry(struct replica *r, struct moment now, const struct record *key,
-                       const struct record *witness)
+                       const struct record *dependency)
 {
     struct record own;
     struct expiry old, x = {.expires_ms = key->expires_ms};
-    if (witness != NULL) {
-        x.witness_origin = witness->origin;
-        x.witness_stamp = witness->stamp;
+    if (dependency != NULL) {
+        x.dependency_origin = dependency->origin;
+        x.dependency_stamp = dependency->stamp;
     }
     CHECK(store_find_in(r->store, key->database, key->key, &own));
     x.begun = store_parts_oldest(r->store, key);
@@ -126,7 +126,7 @@ int replica_life_arrives(struct replica *r, struct moment now, const struct reco
 static bool is_emptied(const struct replica *r, const struct expiry *x)
 {
     return x->is_left_over && replica_has(r, x->origin, x->stamp) &&
-           replica_has(r, x->witness_origin, x->witness_stamp);
+           replica_has(r, x->dependency_origin, x->dependency_stamp);
 }
 
 /* Deletes a hash that has only due fields, so that the key can get another type. */
@@ -320,10 +320,10 @@ static int repeat_expiry(struct replica *r, struct moment now, const struct reco
 {
     bool is_counter = share->kind == RECORD_COUNT, is_at_risk = may_become_orphan(r, &x);
     bool is_due = (!goes_on && x.origin != replica_writer(r)) || (is_counter && is_at_risk);
-    /* For orphans_before_expiry(). Rule 5 needs an element as the witness, but not for a counter. */
-    if (is_at_risk && x.witness_stamp < x.since && (is_counter || x.witness_origin == 0)) {
-        x.witness_origin = x.origin;
-        x.witness_stamp = x.stamp;
+    /* For orphans_before_expiry(). Rule 5 needs an element as the dependency, but not for a counter. */
+    if (is_at_risk && x.dependency_stamp < x.since && (is_counter || x.dependency_origin == 0)) {
+        x.dependency_origin = x.origin;
+        x.dependency_stamp = x.stamp;
     }
     return is_due ? write_expiry(r, now, share, &x) : 0;
 }

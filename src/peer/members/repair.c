@@ -4,7 +4,7 @@
 #include "kv/data/replica.h"
 #include "kv/peer/link.h"
 
-static bool is_witness(const struct replica *r, const struct vector *theirs)
+static bool is_repair_source(const struct replica *r, const struct vector *theirs)
 {
     const struct vector *past = r->before_damage;
     for (uint32_t i = 0; past != NULL && i < past->count; i++) {
@@ -21,12 +21,13 @@ static bool is_new_peer(const struct link *l)
 
 bool repair_may_fetch(const struct link *l)
 {
-    return !is_new_peer(l) && (!l->replica->has_remains || is_witness(l->replica, &l->vector));
+    return !is_new_peer(l) &&
+           (!l->replica->has_remains || is_repair_source(l->replica, &l->vector));
 }
 
 bool repair_is_complete(const struct link *l, const struct vector *theirs)
 {
     const struct replica *r = l->replica;
     return !is_new_peer(l) &&
-           (is_witness(r, theirs) || (!r->has_remains && !store_is_empty(r->store)));
+           (is_repair_source(r, theirs) || (!r->has_remains && !store_is_empty(r->store)));
 }

@@ -125,8 +125,8 @@ static bool repeats_known_expiry(const struct replica *r, const struct record *r
 {
     struct expiry x;
     expiry_read(&x, rec->value);
-    return x.witness_stamp >= record_since(rec) &&
-           vector_covers(&r->vector, x.witness_origin, x.witness_stamp) &&
+    return x.dependency_stamp >= record_since(rec) &&
+           vector_covers(&r->vector, x.dependency_origin, x.dependency_stamp) &&
            !vector_covers(&r->vector, rec->origin, rec->stamp);
 }
 
@@ -188,7 +188,7 @@ bool orphans_is_later(const struct record *part, const struct expiry *x)
     return record_since(part) >= stamp_following(x->since) && !is_raised(part);
 }
 
-/* True if the key has elements, and all belong to the life of the expiry. Makes one of them the witness. Any other
+/* True if the key has elements, and all belong to the life of the expiry. Makes one of them the dependency. Any other
  * element is of a later life, which this expiry must not end. */
 static bool has_only_orphans(struct store *s, const struct record *key, struct expiry *x)
 {
@@ -203,8 +203,8 @@ static bool has_only_orphans(struct store *s, const struct record *key, struct e
             continue;
         found = true;
         later = orphans_is_later(&part, x);
-        x->witness_origin = part.origin;
-        x->witness_stamp = part.stamp;
+        x->dependency_origin = part.origin;
+        x->dependency_stamp = part.stamp;
     }
     store_cursor_close(&c);
     return found && !later;
@@ -214,9 +214,9 @@ static bool has_only_orphans(struct store *s, const struct record *key, struct e
 static int write_expiry_again(struct replica *r, struct moment now, const struct record *key,
                               const struct expiry *x)
 {
-    uint8_t value[EXPIRY_WITNESSED_BYTES];
+    uint8_t value[EXPIRY_DEPENDENT_BYTES];
     struct record rec = {.key = key->key,
-                         .value = expiry_write_witnessed(x, value),
+                         .value = expiry_write_dependent(x, value),
                          .since = x->since,
                          .database = key->database,
                          .kind = RECORD_EXPIRY};
@@ -265,10 +265,10 @@ int orphans_remove_expiry(struct mesh *mesh, struct moment now, const struct rec
         return drop_expiry(r, gone);
     if (x.is_hidden || x.expires_ms <= now.wall_ms)
         return drop_expired_key(mesh, now, gone, &x);
-    /* For orphans_before_expiry(). Rule 5 needs no witness for an element of the expiry's own writer. */
-    if (x.witness_origin == replica_writer(r)) {
-        x.witness_origin = x.origin;
-        x.witness_stamp = x.stamp;
+    /* For orphans_before_expiry(). Rule 5 needs no dependency for an element of the expiry's own writer. */
+    if (x.dependency_origin == replica_writer(r)) {
+        x.dependency_origin = x.origin;
+        x.dependency_stamp = x.stamp;
     }
     int error = write_expiry_again(r, now, gone, &x);
     return error == 0 && gone->kind == RECORD_KEY ? drop_expiry(r, gone) : error;

@@ -180,7 +180,7 @@ static bool is_replaced(struct contest all, const struct candidate *old)
 {
     bool has_successor = false;
     for (const struct candidate *c = all.first; c < all.end; c++) {
-        if (!c->is_witness || c->ended_ms <= old->ended_ms || has_writes_of(c, old) ||
+        if (!c->is_observer || c->ended_ms <= old->ended_ms || has_writes_of(c, old) ||
             !show_fork(c, old))
             continue;
         if (parted_ms(c, old) < old->ended_ms)

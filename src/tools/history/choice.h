@@ -26,7 +26,7 @@ struct candidate {
     uint64_t moment_ms; /* the wanted one, or an earlier one at which its files end */
     uint64_t ended_ms; /* of its files; UINT64_MAX = its node runs */
     bool is_exact; /* its vector covers its records */
-    bool is_witness; /* it shows the wanted moment, and not only the end of a copy */
+    bool is_observer; /* it shows the wanted moment, and not only the end of a copy */
     unsigned flaws; /* decides between equal data: fewer are better */
     /* Set by choose_history(): */
     enum standing standing;

@@ -22,7 +22,7 @@ static bool flush_is_later(const struct rewind_flush *a, const struct rewind_flu
            (a->origin == b->origin || a->ms == b->ms ? a->stamp > b->stamp : a->ms > b->ms);
 }
 
-static bool flush_has_witness(const struct shard_search *shard, const struct rewind_flush *heard)
+static bool flush_has_observer(const struct shard_search *shard, const struct rewind_flush *heard)
 {
     uint64_t ms = stamp_wall_ms(heard->stamp);
     shard_for_each_chain (c, shard) {
@@ -51,7 +51,7 @@ const struct rewind_flush *flushes_find_meant(const struct shard_search *shard)
     }
     shard_for_each_chain (c, shard) {
         results_for_each (struct rewind_flush, f, &c->rewind.flushes) {
-            if (flush_is_later(f, last) && flush_is_hearsay(f) && !flush_has_witness(shard, f)) {
+            if (flush_is_later(f, last) && flush_is_hearsay(f) && !flush_has_observer(shard, f)) {
                 meant = f;
                 last = f;
             }

@@ -260,7 +260,7 @@ static void search_add_offer(const struct search *s, struct shard_search *shard,
         .moment_ms = skew_ms + (is_latest || o.is_short ? o.cut.stamp_ms : moment_ms),
         .ended_ms = c->is_running ? UINT64_MAX : c->rewind.ended_ms,
         .is_exact = o.cut.exact,
-        .is_witness = is_latest ? shows_present(shard, c) : !o.is_short,
+        .is_observer = is_latest ? shows_present(shard, c) : !o.is_short,
         .flaws = 16u * o.is_guess + 8u * lacks_files + 4u * !o.cut.exact +
                  2u * (o.cut.left_out > 0) + o.cut.was_away + c->all->place->lacks_majority};
 }

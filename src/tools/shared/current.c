@@ -2,7 +2,7 @@
 
 #include "download.h"
 #include "info_text.h"
-#include "witnesses.h"
+#include "observers.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -18,8 +18,8 @@ static enum currency fetch_from_peers(struct tool *t, struct remote *node)
         return IS_CUT_OFF;
     if (remote_number(node, "peers_linked") == 0)
         return IS_CURRENT;
-    if (witnesses_disk_fails(node)) {
-        struct testimony said = witnesses_ask(t, node);
+    if (observers_disk_fails(node)) {
+        struct observation said = observers_ask(t, node);
         return said.count > 0 && !said.shows_lag ? IS_CURRENT : IS_BEHIND;
     }
     node->io.timeout_s *= DOWNLOAD_PATIENCE;
@@ -32,7 +32,7 @@ static enum currency fetch_from_peers(struct tool *t, struct remote *node)
     remote_query(node, "INFO everything");
     if (is_current || node->status != 0)
         return is_current ? IS_CURRENT : IS_CUT_OFF;
-    struct testimony said = witnesses_ask(t, node);
+    struct observation said = observers_ask(t, node);
     if (!lacks_right && !said.has_failing_disk)
         return IS_CUT_OFF;
     return said.shows_lag ? IS_BEHIND : IS_CURRENT;

@@ -1,11 +1,11 @@
-#include "witnesses.h"
+#include "observers.h"
 
 #include "info_text.h"
 
-#define WITNESS_PATIENCE_MS 3000u
-#define WITNESS_POLL_MS     50u
+#define OBSERVER_PATIENCE_MS 3000u
+#define OBSERVER_POLL_MS     50u
 
-bool witnesses_disk_fails(const struct remote *node)
+bool observers_disk_fails(const struct remote *node)
 {
     return remote_field(node, "disk_error").size > 0 &&
            !remote_field_is(node, "disk_error", "none");
@@ -17,7 +17,7 @@ static bool agree_in(const struct remote *a, const struct remote *b, const char 
 }
 
 /* Returns the age of the oldest write of `peer` that `node` may lack; UINT64_MAX = unknown. */
-static uint64_t witness_lag_ms(struct remote *peer, const struct remote *node)
+static uint64_t observer_lag_ms(struct remote *peer, const struct remote *node)
 {
     uint64_t lag_ms = 0;
     if (agree_in(peer, node, "digest"))
@@ -38,13 +38,13 @@ static uint64_t witness_lag_ms(struct remote *peer, const struct remote *node)
 }
 
 /* Writes that come during the wait do not count. */
-static bool witness_sees_lag(struct remote *peer, struct remote *node)
+static bool observer_sees_lag(struct remote *peer, struct remote *node)
 {
     uint64_t begun_ms = upstream_clock_ms(), waited_ms = 0;
-    while (witness_lag_ms(peer, node) > waited_ms) {
-        if (waited_ms >= WITNESS_PATIENCE_MS || witnesses_disk_fails(node))
+    while (observer_lag_ms(peer, node) > waited_ms) {
+        if (waited_ms >= OBSERVER_PATIENCE_MS || observers_disk_fails(node))
             return true;
-        uv_sleep(WITNESS_POLL_MS);
+        uv_sleep(OBSERVER_POLL_MS);
         waited_ms = upstream_clock_ms() - begun_ms;
         remote_query(node, "INFO everything");
         remote_query(peer, "INFO everything");
@@ -54,16 +54,16 @@ static bool witness_sees_lag(struct remote *peer, struct remote *node)
     return false;
 }
 
-struct testimony witnesses_ask(struct tool *t, struct remote *node)
+struct observation observers_ask(struct tool *t, struct remote *node)
 {
-    struct testimony said = {0};
+    struct observation said = {0};
     for (size_t i = 0; i < t->node_count && !said.shows_lag; i++) {
         struct remote peer;
         if (tool_look(t, &t->nodes[i], &peer) == 0 && !agree_in(&peer, node, "name") &&
             agree_in(&peer, node, "cluster") && agree_in(&peer, node, "shard")) {
             said.count++;
-            said.has_failing_disk |= witnesses_disk_fails(&peer);
-            said.shows_lag = witness_sees_lag(&peer, node);
+            said.has_failing_disk |= observers_disk_fails(&peer);
+            said.shows_lag = observer_sees_lag(&peer, node);
         }
         remote_close(&peer);
     }
