@@ -68,7 +68,7 @@ static void scan_take_flush(struct scan *c, const struct record *rec, uint64_t s
     struct buffer *all = &c->r->flushes;
     uint64_t bit = UINT64_C(1) << rec->database % 64;
     struct rewind_flush f = {0};
-    /* The cuts have this flush already: the log or a peer has repeated it, or it came before the first mark of the base. */
+    /* The recovery points have this flush already: the log or a peer has repeated it, or it came before the first mark of the base. */
     if (c->s.base != NO_FILE && rec->stamp <= c->s.flushed[rec->database])
         return;
     c->s.flushed[rec->database] = stamp_greater(rec->stamp, c->s.flushed[rec->database]);
@@ -241,6 +241,6 @@ int scan_take_mark(struct scan *c, const struct mark *m, uint32_t index)
         c->s.first = c->s.base = NO_FILE;
         scan_note_fault(c, f, "lacks its base");
     }
-    scan_offer_cut(c, index);
+    scan_offer_point(c, index);
     return error;
 }

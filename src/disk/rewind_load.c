@@ -1,4 +1,4 @@
-/* Loads the state at a cut. The ordinary recovery does it, on a view that looks like a data directory which ends there. */
+/* Loads the state at a recovery point. The ordinary recovery does it, on a view that looks like a data directory which ends there. */
 #include "rewind_internal.h"
 
 #include "kv/base/check.h"
@@ -11,18 +11,18 @@
 /* So many files stay open from the beginning, because the node removes the oldest ones first. */
 #define HELD_FILES_MAX 128u
 
-struct cut_view {
+struct point_view {
     struct disk disk;
     struct rewind *rewind;
-    const struct rewind_cut *cut;
+    const struct rewind_point *point;
     struct rewind_file *files;
     uint32_t next; /* where the search for a name begins */
     uint64_t done, total;
 };
 
-static bool view_has(const struct cut_view *v, uint32_t index)
+static bool view_has(const struct point_view *v, uint32_t index)
 {
-    return index == v->cut->base || !v->files[index].is_base;
+    return index == v->point->base || !v->files[index].is_base;
 }
 
 static void view_name(const struct rewind_file *f, char name[DISK_NAME_BYTES])
@@ -30,16 +30,16 @@ static void view_name(const struct rewind_file *f, char name[DISK_NAME_BYTES])
     storage_file_name(f->is_base ? STORAGE_SNAPSHOT : STORAGE_JOURNAL, f->number, name);
 }
 
-static uint64_t view_bytes(const struct cut_view *v, const struct rewind_file *f)
+static uint64_t view_bytes(const struct point_view *v, const struct rewind_file *f)
 {
-    bool is_cut = f == &v->files[v->cut->last] && !f->is_base;
-    return is_cut ? v->cut->position - f->header.position : f->bytes;
+    bool is_cut = f == &v->files[v->point->last] && !f->is_base;
+    return is_cut ? v->point->position - f->header.position : f->bytes;
 }
 
 static int view_list(struct disk *d, struct buffer *names)
 {
-    struct cut_view *v = container_of(d, struct cut_view, disk);
-    for (uint32_t i = v->cut->base; i <= v->cut->last; i++) {
+    struct point_view *v = container_of(d, struct point_view, disk);
+    for (uint32_t i = v->point->base; i <= v->point->last; i++) {
         char name[DISK_NAME_BYTES] = "";
         view_name(&v->files[i], name);
         if (view_has(v, i))
@@ -51,11 +51,11 @@ static int view_list(struct disk *d, struct buffer *names)
 /* The recovery opens the files in their order, twice. */
 static int view_open(struct disk *d, const char *name, struct disk_file **file, uint64_t *size)
 {
-    struct cut_view *v = container_of(d, struct cut_view, disk);
+    struct point_view *v = container_of(d, struct point_view, disk);
     char other[DISK_NAME_BYTES];
     struct rewind_file *f;
     do {
-        v->next = v->next > v->cut->last ? v->cut->base : v->next;
+        v->next = v->next > v->point->last ? v->point->base : v->next;
         f = &v->files[v->next++];
         view_name(f, other);
     } while (strcmp(name, other) != 0);
@@ -69,7 +69,7 @@ static int view_open(struct disk *d, const char *name, struct disk_file **file, 
 static int64_t view_read(struct disk *d, struct disk_file *file, uint64_t offset, uint8_t *at,
                          size_t size)
 {
-    struct cut_view *v = container_of(d, struct cut_view, disk);
+    struct point_view *v = container_of(d, struct point_view, disk);
     struct rewind_file *f = (struct rewind_file *)(void *)file;
     uint64_t end = view_bytes(v, f);
     if (offset >= end)
@@ -84,9 +84,9 @@ static int64_t view_read(struct disk *d, struct disk_file *file, uint64_t offset
 
 static void view_close(struct disk *d, struct disk_file *file)
 {
-    struct cut_view *v = container_of(d, struct cut_view, disk);
+    struct point_view *v = container_of(d, struct point_view, disk);
     struct rewind_file *f = (struct rewind_file *)(void *)file;
-    if ((size_t)(f - v->files) >= v->cut->base + HELD_FILES_MAX)
+    if ((size_t)(f - v->files) >= v->point->base + HELD_FILES_MAX)
         rewind_close_file(f);
 }
 
@@ -97,17 +97,17 @@ static const char *view_error_text(struct disk *d, int error)
     return ""; /* rewind.reason has the text */
 }
 
-static int recover_view(struct cut_view *v, struct storage *s, struct moment now)
+static int recover_view(struct point_view *v, struct storage *s, struct moment now)
 {
     struct rewind *r = v->rewind;
-    const struct rewind_file *last = &v->files[v->cut->last];
+    const struct rewind_file *last = &v->files[v->point->last];
     int outcome;
     do
         outcome = storage_recover(s, now);
     while (outcome > 0 && !s->recovery.damaged);
     if (outcome < 0)
         return outcome;
-    if (s->recovery.damaged || (!last->is_base && s->recovery.expected != v->cut->position)) {
+    if (s->recovery.damaged || (!last->is_base && s->recovery.expected != v->point->position)) {
         snprintf(r->reason, sizeof r->reason, "the files have changed while they were read");
         return -ENOENT;
     }
@@ -115,28 +115,28 @@ static int recover_view(struct cut_view *v, struct storage *s, struct moment now
     return vector_copy(&s->replica->vector, &s->recovery.vector);
 }
 
-int rewind_load(struct rewind *r, const struct rewind_cut *cut, struct replica *replica,
+int rewind_load(struct rewind *r, const struct rewind_point *point, struct replica *replica,
                 struct moment now)
 {
     uint32_t count;
-    struct cut_view v = {.disk = {.list = view_list,
-                                  .open = view_open,
-                                  .read = view_read,
-                                  .close = view_close,
-                                  .error_text = view_error_text},
-                         .rewind = r,
-                         .cut = cut,
-                         .files = rewind_files(r, &count),
-                         .next = cut->base};
-    CHECK(cut->found && cut->base <= cut->last && cut->last < count);
-    for (uint32_t i = cut->base; i <= cut->last; i++)
+    struct point_view v = {.disk = {.list = view_list,
+                                    .open = view_open,
+                                    .read = view_read,
+                                    .close = view_close,
+                                    .error_text = view_error_text},
+                           .rewind = r,
+                           .point = point,
+                           .files = rewind_files(r, &count),
+                           .next = point->base};
+    CHECK(point->found && point->base <= point->last && point->last < count);
+    for (uint32_t i = point->base; i <= point->last; i++)
         v.total += view_has(&v, i) ? view_bytes(&v, &v.files[i]) : 0;
     struct storage_config config = {.sync = STORAGE_SYNC_NO, .read_only = true};
     struct storage *s = storage_new(replica, &v.disk, &config);
     int error = s == NULL ? -ENOMEM : recover_view(&v, s, now);
     if (s != NULL)
         storage_free(s);
-    for (uint32_t i = cut->base; i <= cut->last; i++)
+    for (uint32_t i = point->base; i <= point->last; i++)
         rewind_close_file(&v.files[i]);
     return error == -ENOMEM || error == -E2BIG ? rewind_fail(r, error, "the history") : error;
 }

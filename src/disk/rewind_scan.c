@@ -1,4 +1,4 @@
-/* Reads a chain without merging it, and finds its cuts, flushes and gaps. */
+/* Reads a chain without merging it, and finds its recovery points, flushes and gaps. */
 #include "rewind_scan.h"
 
 #include "kv/data/replica_log.h"
@@ -62,7 +62,7 @@ static int scan_begin_segment(struct scan *c, uint32_t index)
     c->s.was_refused &= stamp_of_wall(ms) > c->target;
     bool is_new_run = c->s.origin != 0 && ms != 0 && vector_get(&c->runs, c->s.origin) == 0;
     int error = is_new_run ? vector_advance(&c->runs, c->s.origin, ms) : 0;
-    scan_offer_cut(c, index);
+    scan_offer_point(c, index);
     return error;
 }
 
@@ -162,7 +162,7 @@ static int scan_base(struct scan *c, uint32_t index)
     }
     if (error == 0 && f->header.kind != SEGMENT_BACKUP)
         error = vector_copy(&c->first_pending, &c->base_records);
-    scan_offer_cut(c, index);
+    scan_offer_point(c, index);
     return error;
 }
 
@@ -208,7 +208,7 @@ static int scan_pass(struct scan *c, uint32_t count)
     buffer_close(&r->faults);
     buffer_close(&r->at_sources);
     buffer_close(&r->flush_sources);
-    r->at = r->nearest = (struct rewind_cut){0};
+    r->at = r->nearest = (struct rewind_point){0};
     r->heard.count = r->heard.advanced = c->runs.count = c->runs.advanced = 0;
     r->begun_ms = r->ended_ms = c->records = c->early = c->reader.done = c->reader.total = 0;
     c->marked_flushes = c->marked_early = r->written = c->s.position = 0;
@@ -269,11 +269,11 @@ static void date_span(const struct skews *l, struct rewind_span *span)
         span->newest_ms--;
 }
 
-static void date_cut(const struct skews *l, struct rewind_cut *cut)
+static void date_point(const struct skews *l, struct rewind_point *point)
 {
-    cut->stamp_ms = skews_time_ms(l, cut->stamp);
-    cut->written_ms = skews_time_ms(l, cut->written);
-    cut->lacked_ms = skews_time_ms(l, cut->lacked);
+    point->stamp_ms = skews_time_ms(l, point->stamp);
+    point->written_ms = skews_time_ms(l, point->written);
+    point->lacked_ms = skews_time_ms(l, point->lacked);
 }
 
 static void date_sources(const struct skews *l, struct buffer *sources)
@@ -292,10 +292,10 @@ static void date_results(const struct skews *l, struct rewind *r)
     }
     for (size_t i = 0; i < buffer_size(&r->flushes) / sizeof *flushes; i++) {
         flushes[i].ms = skews_time_ms(l, flushes[i].stamp);
-        date_cut(l, &flushes[i].before);
+        date_point(l, &flushes[i].before);
     }
-    date_cut(l, &r->at);
-    date_cut(l, &r->nearest);
+    date_point(l, &r->at);
+    date_point(l, &r->nearest);
     date_sources(l, &r->at_sources);
     date_sources(l, &r->flush_sources);
     date_ms(l, &r->begun_ms);

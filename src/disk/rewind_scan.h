@@ -21,20 +21,21 @@ struct stretch {
     uint64_t next; /* where the next file must begin */
     uint32_t first, base, waiting; /* its first base, the newest usable one, and the next one */
     uint64_t walked; /* the position in the end mark of `base`; 0 in a snapshot of 0.5.0 */
-    uint64_t stamp, written; /* as in a cut */
+    uint64_t stamp, written; /* as in a recovery point */
     uint64_t origin; /* of the run that has written the last segment */
     uint64_t shifted_origin; /* of the run that the last shift has begun, within a segment */
     bool was_down; /* at the target */
     bool was_refused; /* a shift follows the target, so peers may have refused the node's clock */
-    bool was_apart; /* as in a cut, for `at` */
+    bool was_apart; /* as in a recovery point, for `at` */
     uint64_t heard; /* the greatest entry of another node at the last mark */
     uint64_t missed; /* the oldest record since that mark that may show was_apart; 0 = none */
     uint64_t wanted; /* the oldest one of another node that `at` should reflect; 0 = none */
-    bool is_of_shard; /* as in a cut */
+    bool is_of_shard; /* as in a recovery point */
     uint64_t newest_ms; /* the node is known to have run until then */
     uint64_t restored; /* older records come from a backup, whose vector need not cover them */
-    struct rewind_cut oldest, newest, at; /* at: the newest one up to the target */
-    uint64_t newest_records, at_early; /* the scan's `records` and `early` at these cuts */
+    struct rewind_point oldest, newest, at; /* at: the newest one up to the target */
+    uint64_t newest_records,
+        at_early; /* the scan's `records` and `early` at these recovery points */
     /* The last flush in the first base or the journal. Its stamp is as in the store: a later shift can reorder flushes. */
     uint64_t flushed[STORE_DATABASES];
 };
@@ -65,14 +66,14 @@ struct scan {
 
     uint64_t records, early; /* early: those up to the target */
     uint64_t marked_early, at_early; /* `early` at the last mark, and at r->at */
-    uint64_t lacked, early_lacked; /* as in a cut, since s.newest and s.at */
+    uint64_t lacked, early_lacked; /* as in a recovery point, since s.newest and s.at */
     uint64_t in_database[STORE_DATABASES]; /* records since its last flush */
     bool reads_note;
     bool has_old_record; /* from before the header of this file */
     size_t marked_flushes; /* bytes of r->flushes that a mark follows */
 };
 
-/* --- rewind_cuts.c -------------------------------------------------------------------------- */
+/* --- rewind_points.c -------------------------------------------------------------------------- */
 
 /* Applies the shifts after the current position. */
 uint64_t scan_corrected(const struct scan *c, uint64_t stamp);
@@ -88,7 +89,7 @@ uint64_t scan_take_time(struct scan *c, const struct rewind_file *f);
 bool scan_covers(const struct scan *c, struct vector *records);
 
 /* Call after each mark and header. */
-void scan_offer_cut(struct scan *c, uint32_t index);
+void scan_offer_point(struct scan *c, uint32_t index);
 
 void scan_begin_stretch(struct scan *c, uint64_t position);
 

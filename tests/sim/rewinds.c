@@ -137,19 +137,20 @@ static size_t next_state(const struct trial *t, size_t i)
     return i;
 }
 
-/* True if the state has no later write than the cut says, and the node had not left it by the time of the cut. */
-static bool is_of_its_time(const struct trial *t, size_t i, const struct rewind_cut *cut)
+/* True if the state has no later write than the recovery point says, and the node had not left it by the time of the recovery point. */
+static bool is_of_its_time(const struct trial *t, size_t i, const struct rewind_point *point)
 {
     size_t next = next_state(t, i);
     uint64_t until =
         next < t->count ? stamp_greater(t->pasts[i].seen, t->pasts[next].seen) : UINT64_MAX;
-    return stamp_wall_ms(t->pasts[i].written) <= stamp_wall_ms(cut->written) &&
-           stamp_wall_ms(cut->stamp) <= stamp_wall_ms(until);
+    return stamp_wall_ms(t->pasts[i].written) <= stamp_wall_ms(point->written) &&
+           stamp_wall_ms(point->stamp) <= stamp_wall_ms(until);
 }
 
 /* Several states can have the same data. One of them must meet all demands. */
-static void find_state(struct trial *t, const struct buffer *records, const struct rewind_cut *cut,
-                       size_t least, const struct rewind_flush *flush)
+static void find_state(struct trial *t, const struct buffer *records,
+                       const struct rewind_point *point, size_t least,
+                       const struct rewind_flush *flush)
 {
     static const char *const faults[] = {
         "gives a state that the node never had", "gives a state from the middle of a catch-up",
@@ -160,21 +161,21 @@ static void find_state(struct trial *t, const struct buffer *records, const stru
         if (!pasts_match(p, records))
             continue;
         bool has_time = p->is_owed && t->has_times;
-        uint32_t met = !p->is_covered                               ? 1
-                       : has_time && follows_flush(p, flush)        ? 2
-                       : has_time && !is_of_its_time(t, i - 1, cut) ? 3
-                       : i - 1 < least                              ? 4
-                                                                    : 5;
+        uint32_t met = !p->is_covered                                 ? 1
+                       : has_time && follows_flush(p, flush)          ? 2
+                       : has_time && !is_of_its_time(t, i - 1, point) ? 3
+                       : i - 1 < least                                ? 4
+                                                                      : 5;
         best = met > best ? met : best;
     }
     if (best < 5)
         sim_fail(t->sim, best < 3 ? 48 : 49, "%s %s: to position %llu, and %llu was whole", t->what,
-                 faults[best], (unsigned long long)cut->position,
+                 faults[best], (unsigned long long)point->position,
                  (unsigned long long)t->pasts[least].position);
 }
 
-static void check_cut(struct trial *t, const struct rewind_cut *cut, uint64_t wanted_ms,
-                      const struct rewind_flush *flush)
+static void check_point(struct trial *t, const struct rewind_point *point, uint64_t wanted_ms,
+                        const struct rewind_flush *flush)
 {
     struct sim *s = t->sim;
     struct moment now = sim_now(s, t->node);
@@ -183,15 +184,15 @@ static void check_cut(struct trial *t, const struct rewind_cut *cut, uint64_t wa
     struct buffer records;
     buffer_init(&records, &s->plain);
     CHECK(replica_init(&replica, &t->node->config, &s->plain, now) == 0);
-    if (rewind_load(&t->rewind, cut, &replica, now) != 0)
+    if (rewind_load(&t->rewind, point, &replica, now) != 0)
         sim_fail(s, 49, "%s fails: %s", t->what, t->rewind.reason);
-    if (stamp_wall_ms(cut->stamp) > wanted_ms || cut->written > cut->stamp)
+    if (stamp_wall_ms(point->stamp) > wanted_ms || point->written > point->stamp)
         sim_fail(s, 49, "%s names a later moment", t->what);
     if (s->plan.parts == PARTS_BANK && bank_sum(replica.store) != 0)
         sim_fail(s, 48, "%s has half of a request (at position %llu)", t->what,
-                 (unsigned long long)cut->position);
+                 (unsigned long long)point->position);
     pasts_read(&replica, &t->node->history.unshifted, &result, &records, NULL);
-    find_state(t, &records, cut, least_state(t, wanted_ms, flush), flush);
+    find_state(t, &records, point, least_state(t, wanted_ms, flush), flush);
     s->uses[FEATURE_HISTORY]++;
     buffer_close(&records);
     replica_close(&replica);
@@ -249,7 +250,7 @@ static void tell_trial(const struct trial *t)
             fprintf(to, "  file %s\n", d->files[i]->name);
     }
     fprintf(to,
-            "  cut at %" PRIu64 ": written %" PRIu64 ", seen %" PRIu64 "; files up to %" PRIu64
+            "  point at %" PRIu64 ": written %" PRIu64 ", seen %" PRIu64 "; files up to %" PRIu64
             "%s%s\n",
             t->rewind.at.position, stamp_wall_ms(t->rewind.at.written),
             stamp_wall_ms(t->rewind.at.stamp), t->files->position,
@@ -265,7 +266,7 @@ static void check_flush(struct trial *t)
         return;
     snprintf(t->what, sizeof t->what, "a rewind of %s before the flush %" PRIx64, t->node->name,
              flush->stamp);
-    check_cut(t, &flush->before, REWIND_LATEST, flush);
+    check_point(t, &flush->before, REWIND_LATEST, flush);
 }
 
 static bool has_segment(const struct memory_disk *d, uint64_t chain, uint64_t number)
@@ -314,8 +315,8 @@ static bool check_chain(struct trial *t, const char *path, struct disk *live)
     if (error != 0 && error != -EXDEV)
         sim_fail(t->sim, 49, "%s fails: %s", t->what, r->reason);
     else if (error == 0 && r->at.found)
-        check_cut(t, &r->at, wanted_ms == REWIND_LATEST ? wanted_ms : stamp_wall_ms(r->target),
-                  NULL);
+        check_point(t, &r->at, wanted_ms == REWIND_LATEST ? wanted_ms : stamp_wall_ms(r->target),
+                    NULL);
     else if (error == 0 && is_in_range(t, wanted_ms))
         sim_fail(t->sim, 49, "%s is refused, though the node reports %" PRIu64, t->what,
                  t->files->oldest_ms);

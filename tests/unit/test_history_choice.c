@@ -13,10 +13,10 @@
  *
  *     a1=10      it has the writes of node a's first run, the last of them from 10 s
  *     a1=10/30   … and has heard of this run until 30 s. a1=/30 has no write
- *     a1=10@5    this run has begun at 5 s on its own disk. The last such word is the run of the cut
+ *     a1=10@5    this run has begun at 5 s on its own disk. The last such word is the run of the recovery point
  *     T2=10      the same for a term
  *     R20=2      the entry of a start from a backup at 20 s, and its state
- *     +a1=50     it has heard so much only after its cut
+ *     +a1=50     it has heard so much only after its recovery point
  *     at=40      the wanted moment, which its files have; else it is their end, and the latest of the above times
  *     end=90     of its files
  *     flaws=1 */

@@ -63,12 +63,12 @@ static void receive(struct past *p, const char *key, uint64_t ms)
     assert_int_equal(replica_receive(&p->t.node->replica, &rec), 0);
 }
 
-static int try_load(struct past *p, const struct rewind_cut *cut, uint64_t *keys)
+static int try_load(struct past *p, const struct rewind_point *point, uint64_t *keys)
 {
     struct node_config config = p->t.node->replica.config;
     struct replica r = {0};
     assert_int_equal(replica_init(&r, &config, &p->t.allocator.allocator, p->t.now), 0);
-    int error = rewind_load(&p->rewind, cut, &r, p->t.now);
+    int error = rewind_load(&p->rewind, point, &r, p->t.now);
     *keys = store_live_count(r.store);
     replica_close(&r);
     return error;

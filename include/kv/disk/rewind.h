@@ -1,6 +1,6 @@
 /* Rewinding: finds an earlier state in one chain of a node's history, and loads it. docs/internals/rewind.md has the rules.
  *
- * Call rewind_init() and rewind_scan(). Then give one of the cuts that the scan has found to rewind_load(), and write the
+ * Call rewind_init() and rewind_scan(). Then give one of the recovery points that the scan has found to rewind_load(), and write the
  * replica with dump.h. The functions block, and only list, open and read files. The node may run meanwhile. */
 #ifndef KV_DISK_REWIND_H
 #define KV_DISK_REWIND_H
@@ -19,7 +19,7 @@ struct replica;
 
 /* A place in the journal up to which the files can be replayed. Its stamps are corrected by all later shifts. They can
  * still lead the clock: only the fields in ms are times, here and below. */
-struct rewind_cut {
+struct rewind_point {
     bool found;
     bool exact; /* the vector covers all earlier records, and it is not `in_walk` */
     bool in_walk; /* of its base, which can lack what was deleted before the walk had ended */
@@ -31,18 +31,19 @@ struct rewind_cut {
     uint64_t position; /* in the journal, after a mark or a header */
     uint64_t stamp; /* the greatest one so far, in records and in vectors */
     uint64_t written; /* the stamp of the newest write */
-    uint64_t left_out; /* records from before the target or the flush that follow the cut */
+    uint64_t
+        left_out; /* records from before the target or the flush that follow the recovery point */
     uint64_t lacked; /* the stamp of the oldest new write among these; 0 = none */
     uint64_t stamp_ms, written_ms, lacked_ms; /* the times of these stamps */
 };
 
-/* How far a node had the writes of one origin at a cut. Comparing these shows partitions and forks. Lists are sorted by origin. */
+/* How far a node had the writes of one origin at a recovery point. Comparing these shows partitions and forks. Lists are sorted by origin. */
 struct rewind_source {
     uint64_t origin;
     uint64_t known; /* the greater one of `written` and the entry of the vector */
     uint64_t written; /* the stamp of its newest write of data that the files show; 0 = none */
     uint64_t run_ms; /* if this run has written files of the chain: the time of the first; else 0 */
-    bool is_last_run; /* it has written the file with the cut */
+    bool is_last_run; /* it has written the file with the recovery point */
 };
 
 /* One FLUSHDB or FLUSHALL. */
@@ -55,7 +56,7 @@ struct rewind_flush {
     uint64_t ended; /* records that these databases have got since their last flush */
     uint64_t records; /* of the whole chain before it, without flushes */
     bool is_committed; /* it came in an entry of the log, so the node had all earlier entries */
-    struct rewind_cut before;
+    struct rewind_point before;
     size_t sources_at, sources_bytes; /* of `before`, in `flush_sources` */
 };
 
@@ -78,21 +79,22 @@ enum rewind_start { REWIND_START_UNKNOWN, REWIND_START_EMPTY, REWIND_START_BASE 
 struct rewind {
     struct allocator *allocator; /* borrowed */
     struct disk *history, *live; /* borrowed */
-    bool inexact; /* the caller may set it before the scan: cuts need not be exact */
+    bool inexact; /* the caller may set it before the scan: recovery points need not be exact */
     enum rewind_start start; /* the caller may set it before the scan */
     /* The caller may set it. Called after each read, with the bytes of the current scan or load. */
     void (*on_progress)(struct rewind *r, uint64_t done, uint64_t total);
 
     /* Results of rewind_scan(), oldest first. */
-    struct rewind_cut at; /* for the target; not found if the target is in no span */
-    struct rewind_cut nearest; /* the last cut up to the target, even if its span ends earlier */
+    struct rewind_point at; /* for the target; not found if the target is in no span */
+    struct rewind_point
+        nearest; /* the last recovery point up to the target, even if its span ends earlier */
     struct buffer spans, flushes, faults; /* of the structs above */
     struct buffer at_sources,
         flush_sources; /* of struct rewind_source; the first is for `nearest` */
     uint64_t target; /* the last stamp of the wanted time */
     bool
         target_is_guess; /* the node's clock was wrong, and the files do not show by how much at that time */
-    bool has_inexact; /* some marks are cuts only with `inexact` */
+    bool has_inexact; /* some marks are recovery points only with `inexact` */
     bool ends_broken; /* a missing, damaged or cut file hides the end of the chain */
     struct vector heard; /* the maximum of all vectors in the files */
     uint64_t written; /* the stamp of the newest write in the files, also after a gap */
@@ -120,11 +122,11 @@ int rewind_scan(struct rewind *r, uint64_t target_ms);
 /* Returns the flush that "before-flush" means, or NULL if none has deleted anything. Borrowed until the next scan. */
 const struct rewind_flush *rewind_meant_flush(const struct rewind *r);
 
-/* Loads the state at a cut of the last scan.
+/* Loads the state at a recovery point of the last scan.
  *
  * replica  fresh from replica_init(). It gets the data and the vectors that the node had.
  * Returns  0; -ENOENT if the node has removed a file meanwhile: scan again; or another error. */
-int rewind_load(struct rewind *r, const struct rewind_cut *cut, struct replica *replica,
+int rewind_load(struct rewind *r, const struct rewind_point *point, struct replica *replica,
                 struct moment now);
 
 #endif

@@ -1,7 +1,7 @@
 /* Finds parts in the tree of a key. */
 #include "kv/data/parts.h"
 
-#include "rank_cut.h"
+#include "rank_prefix.h"
 #include "store_deadlines.h"
 
 #include "kv/base/check.h"
@@ -140,11 +140,11 @@ bool parts_use(struct parts *parts, uint8_t database, struct bytes key, uint64_t
 }
 
 /* Not inlined, so that view() stays short for most parts. */
-static __attribute__((noinline)) struct bytes member_of_cut(const struct parts *ranked,
-                                                            struct packed rank)
+static __attribute__((noinline)) struct bytes member_of_prefix(const struct parts *ranked,
+                                                               struct packed rank)
 {
     struct tree t = tree_of(ranked);
-    return rank_cut_member(&t, rank, 0);
+    return rank_prefix_member(&t, rank, 0);
 }
 
 static inline void view(const struct parts *parts, struct packed cell, struct part *part)
@@ -156,7 +156,7 @@ static inline void view(const struct parts *parts, struct packed cell, struct pa
     if (c.kind == RECORD_RANK) {
         part->value = score_shortened(c.name.data);
         part->name =
-            c.value.size == 0 ? bytes_after(c.name, SCORE_BYTES) : member_of_cut(parts, cell);
+            c.value.size == 0 ? bytes_after(c.name, SCORE_BYTES) : member_of_prefix(parts, cell);
         return;
     }
     if (cell_is_xcell(c.kind, c.name)) {
@@ -393,16 +393,16 @@ bool parts_next(struct parts_walk *w, struct part *part)
     return true;
 }
 
-/* Reads up to `most` ranks of the walk's page. A member whose rank is cut can have any size, so it comes last. */
+/* Reads up to `most` ranks of the walk's page. A member whose rank is a prefix can have any size, so it comes last. */
 static size_t next_rank_names(struct parts_walk *w, size_t most, struct bytes *names)
 {
     const struct tree_page *p = w->page;
     uint32_t offset = w->offset;
     size_t count = 0;
-    for (bool cut = false; !cut && count < most && offset < p->used; count++) {
+    for (bool is_prefix = false; !is_prefix && count < most && offset < p->used; count++) {
         struct packed rank = page_cell(p, offset);
-        cut = rank_is_cut(rank);
-        names[count] = cut ? member_of_cut(w->parts, rank) : rank_kept(rank);
+        is_prefix = rank_is_prefix(rank);
+        names[count] = is_prefix ? member_of_prefix(w->parts, rank) : rank_kept(rank);
         offset += rank.size;
     }
     w->parts->store->steps += count;
@@ -497,7 +497,7 @@ uint64_t parts_before_score(struct parts *ranked, uint64_t score, struct bytes n
     struct tree t = tree_of(ranked);
     struct target target = target_of_rank(score, name);
     parts_count(ranked);
-    return ranked->root == NULL ? 0 : rank_cut_before(&t, &target) - ranked->first;
+    return ranked->root == NULL ? 0 : rank_prefix_before(&t, &target) - ranked->first;
 }
 
 bool parts_delete_splits(const struct parts *parts, uint64_t since)

@@ -75,7 +75,7 @@ void account_of_early_end(const struct search *s, const struct shard_search *sha
     else
         tool_say("warning    this ends early, at %s: the last file of %s is incomplete, and may "
                  "have had a minute of writes",
-                 when_text(shard->best->cut.stamp_ms, text), account_name(c, path));
+                 when_text(shard->best->point.stamp_ms, text), account_name(c, path));
     if (shard->broken != NULL && last != NULL)
         tool_say("warning      %s %s", last->name, last->what);
 }
@@ -88,20 +88,20 @@ void account_of_absence(const struct shard_search *shard)
     tool_say(
         "warning    %s was down or cut off then, and may lack what other nodes wrote after %s. "
         "For these writes, run this on the machine of %s",
-        account_name(c, path), when_text(shard->best->cut.written_ms, text),
+        account_name(c, path), when_text(shard->best->point.written_ms, text),
         other != NULL ? other : "another node");
 }
 
 void account_of_left_out(const struct search *s, const struct shard_search *shard)
 {
-    const struct rewind_cut *cut = &shard->best->cut;
-    uint64_t wanted_ms = search_wanted_ms(s, shard), reached_ms = cut->written_ms;
+    const struct rewind_point *point = &shard->best->point;
+    uint64_t wanted_ms = search_wanted_ms(s, shard), reached_ms = point->written_ms;
     bool is_flush = shard->flush.origin != 0;
     tool_say(
         "warning    this is %.3f s early, and lacks %" PRIu64 " earlier record%s: the node has "
         "no exact state between; another node%s may come closer%s",
-        wanted_ms > reached_ms ? (double)(wanted_ms - reached_ms) / 1000 : 0, cut->left_out,
-        cut->left_out == 1 ? "" : "s",
+        wanted_ms > reached_ms ? (double)(wanted_ms - reached_ms) / 1000 : 0, point->left_out,
+        point->left_out == 1 ? "" : "s",
         shard->inexact || !shard->best->chain->rewind.has_inexact ? "" : " or --inexact",
         is_flush ? ". Nothing is lost if only the flush's own MULTI or script is missing" : "");
 }
@@ -114,9 +114,9 @@ void account_of_guess(const struct shard_search *shard)
              account_name(shard->best->chain, path));
 }
 
-static void account_of_cut(const struct search *s, const struct shard_search *shard)
+static void account_of_point(const struct search *s, const struct shard_search *shard)
 {
-    const struct rewind_cut *cut = &shard->best->cut;
+    const struct rewind_point *point = &shard->best->point;
     const struct chain *c = shard->best->chain;
     uint64_t wanted_ms = search_wanted_ms(s, shard);
     bool is_flush = shard->flush.origin != 0;
@@ -128,16 +128,16 @@ static void account_of_cut(const struct search *s, const struct shard_search *sh
         account_of_absence(shard);
     if (search_ends_early(shard))
         account_of_early_end(s, shard);
-    else if (cut->left_out > 0 && !was_apart)
+    else if (point->left_out > 0 && !was_apart)
         account_of_left_out(s, shard);
-    if (cut->was_away && !was_apart)
+    if (point->was_away && !was_apart)
         tool_say("warning    the node %s; another node may have later writes",
                  is_flush ? "has got the flush late" : "was not running at that time");
     if (!c->is_running && wanted_ms > c->rewind.ended_ms && !search_ends_early(shard))
         tool_say("warning    the node is not running; its files end at %s",
                  when_text(c->rewind.ended_ms, text));
     results_for_each (struct rewind_fault, f, &c->rewind.faults) {
-        if (s->target_ms == REWIND_LATEST && f->position >= cut->position && shard->broken != c)
+        if (s->target_ms == REWIND_LATEST && f->position >= point->position && shard->broken != c)
             tool_say("warning    %s %s, so later writes or flushes may be unknown", f->name,
                      f->what);
     }
@@ -170,14 +170,14 @@ uint32_t account_of_choice(const struct search *s, const struct shard_search *sh
     const struct chain *best = shard->best->chain, *other = find_other_cluster(shard);
     char text[WHEN_TEXT_BYTES], own[FILE_DISK_PATH_BYTES], path[FILE_DISK_PATH_BYTES];
     uint32_t sides = 0;
-    tool_say("reached    %s", when_text(shard->best->cut.written_ms, text));
+    tool_say("reached    %s", when_text(shard->best->point.written_ms, text));
     if (s->target_ms != REWIND_LATEST)
         tool_say("target     %s", when_text(s->target_ms, text));
     if (shard->flush.origin != 0)
         listing_print_flush(stderr, &shard->flush, "");
     if (best->all->first->next != NULL)
         tool_say("chain      %s", chain_name(best));
-    account_of_cut(s, shard);
+    account_of_point(s, shard);
     if (other != NULL)
         tool_say("warning    %s is of an earlier or later cluster; for its data, give its folder",
                  chain_name(other));
@@ -188,14 +188,15 @@ uint32_t account_of_choice(const struct search *s, const struct shard_search *sh
         tool_say("warning    %s was cut off from %s, and had writes that this rewind lacks. To get "
                  "such keys afterwards:",
                  account_name(c, path), account_name(best, own));
-        account_command(s, "warning      ", c,
-                        (struct recall_command){
-                            .when = account_when(s, shard, &shard->offers[i], text),
-                            .shard = shard->name,
-                            .options = shard->offers[i].cut.was_apart ? "--inexact --match PATTERN"
-                                                                      : "--match PATTERN",
-                            .is_additional = true,
-                            .only_adds = true});
+        account_command(
+            s, "warning      ", c,
+            (struct recall_command){.when = account_when(s, shard, &shard->offers[i], text),
+                                    .shard = shard->name,
+                                    .options = shard->offers[i].point.was_apart
+                                                   ? "--inexact --match PATTERN"
+                                                   : "--match PATTERN",
+                                    .is_additional = true,
+                                    .only_adds = true});
         sides++;
     }
     return sides;
@@ -304,7 +305,7 @@ int account_of_fork(struct search *s, const struct shard_search *shard,
         if (!is_an_end(&shard->candidates[i]))
             continue;
         s->reason = o->chain->all->reason;
-        int error = rewound_count(o->chain, &o->cut, s->now, &keys);
+        int error = rewound_count(o->chain, &o->point, s->now, &keys);
         if (error != 0)
             return error;
         tool_say("history    %s ends at '%s', with %" PRIu64 " key%s. To take it:",

@@ -13,7 +13,7 @@ void account_of_early_end(const struct search *s, const struct shard_search *sha
 /* For search_was_apart(): says what the best state may lack, and where to get it. */
 void account_of_absence(const struct shard_search *shard);
 
-/* For a cut with `left_out`: says how early the best state is. */
+/* For a recovery point with `left_out`: says how early the best state is. */
 void account_of_left_out(const struct search *s, const struct shard_search *shard);
 
 /* For an offer with `is_guess`: says that the best state may be of another time. */

@@ -179,11 +179,12 @@ int chain_scan(struct chain *c, uint64_t target_ms, bool inexact)
     return chain_close(c, error != 0 ? error : rewind_scan(&c->rewind, target_ms));
 }
 
-int chain_load(struct chain *c, const struct rewind_cut *cut, struct replica *r, struct moment now)
+int chain_load(struct chain *c, const struct rewind_point *point, struct replica *r,
+               struct moment now)
 {
     c->all->doing = "loading the data";
     int error = chain_open(c);
-    return chain_close(c, error != 0 ? error : rewind_load(&c->rewind, cut, r, now));
+    return chain_close(c, error != 0 ? error : rewind_load(&c->rewind, point, r, now));
 }
 
 int chains_scan(struct chains *all, uint64_t target_ms, bool inexact)

@@ -39,7 +39,8 @@ struct chains {
 /* Finds all chains, and scans each one for the target. */
 int chains_scan(struct chains *all, uint64_t target_ms, bool inexact);
 int chain_scan(struct chain *c, uint64_t target_ms, bool inexact);
-int chain_load(struct chain *c, const struct rewind_cut *cut, struct replica *r, struct moment now);
+int chain_load(struct chain *c, const struct rewind_point *point, struct replica *r,
+               struct moment now);
 void chains_close(struct chains *all);
 
 /* Prints how far the work is, if that is due. */

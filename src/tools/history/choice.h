@@ -19,7 +19,7 @@ enum standing {
 };
 
 struct candidate {
-    const struct rewind_source *sources; /* borrowed; at its cut */
+    const struct rewind_source *sources; /* borrowed; at its recovery point */
     size_t source_count;
     const struct vector *heard; /* borrowed; by the end of its files */
     uint64_t written; /* the stamp of its newest record */

@@ -90,8 +90,8 @@ static bool is_far_from_exact(const struct search *s, const struct shard_search 
         has_inexact |= c->rewind.has_inexact;
     if (!has_inexact || shard->best == NULL)
         return has_inexact;
-    return shard->best->cut.left_out > 0 &&
-           shard->best->cut.written_ms + RECALL_EXACT_WITHIN_MS <= search_wanted_ms(s, shard);
+    return shard->best->point.left_out > 0 &&
+           shard->best->point.written_ms + RECALL_EXACT_WITHIN_MS <= search_wanted_ms(s, shard);
 }
 
 /* If a node dies while the others catch up with it, they never learn whether they have its requests in whole. The
@@ -101,10 +101,10 @@ static int recall_choose(struct search *s, struct shard_search *shard)
     int error = search_choose(s, shard, shard->inexact);
     if (error != 0 || shard->inexact || !is_far_from_exact(s, shard))
         return error;
-    uint64_t exact_ms = shard->best != NULL ? shard->best->cut.written_ms : 0;
+    uint64_t exact_ms = shard->best != NULL ? shard->best->point.written_ms : 0;
     error = search_choose(s, shard, true);
     if (error != 0 ||
-        (shard->best != NULL && shard->best->cut.written_ms >= exact_ms + RECALL_EXACT_WITHIN_MS))
+        (shard->best != NULL && shard->best->point.written_ms >= exact_ms + RECALL_EXACT_WITHIN_MS))
         return error;
     return search_choose(s, shard, false);
 }
@@ -112,9 +112,9 @@ static int recall_choose(struct search *s, struct shard_search *shard)
 /* After an idle time, the last write of a state is old, too. But then it lacks only writes from just before the moment. */
 static bool is_far_too_early(const struct search *s, const struct shard_search *shard)
 {
-    const struct rewind_cut *cut = &shard->best->cut;
-    return cut->lacked != 0 &&
-           stamp_greater(cut->written_ms, cut->lacked_ms) + RECALL_EXACT_WITHIN_MS <=
+    const struct rewind_point *point = &shard->best->point;
+    return point->lacked != 0 &&
+           stamp_greater(point->written_ms, point->lacked_ms) + RECALL_EXACT_WITHIN_MS <=
                search_wanted_ms(s, shard);
 }
 
@@ -216,7 +216,7 @@ static int recall_load(struct recall *r, struct search *s, const struct shard_se
     s->reason = best->chain->all->reason;
     if (s->request->room_bytes != NULL)
         result->most_bytes = s->request->room_bytes(s->request->owner);
-    int error = rewound_write(best->chain, &best->cut, s->now, result);
+    int error = rewound_write(best->chain, &best->point, s->now, result);
     if (ferror(result->backup) || error == -ENOSPC)
         return recall_cannot_copy(r, s, error);
     if (error != 0)
@@ -224,7 +224,7 @@ static int recall_load(struct recall *r, struct search *s, const struct shard_se
     rewind(result->backup);
     bool has_no_slots = result->names_slots
                             ? memchr(result->slots, 1, SHARD_SLOTS) == NULL
-                            : result->keys == 0 && (best->cut.is_of_shard || s->shard_count > 1);
+                            : result->keys == 0 && (best->point.is_of_shard || s->shard_count > 1);
     if (has_no_slots) {
         result->fate = RECALL_HAD_NO_SLOTS;
         fclose(result->backup);
@@ -280,7 +280,7 @@ static const struct shard_search *find_heir(const struct recall *r, const struct
     memcpy(kept, slots, sizeof kept);
     recall_for_each (other, result, r, s) {
         if (result->fate != RECALL_REWOUND ||
-            other->best->cut.stamp_ms <= shard->best->cut.stamp_ms)
+            other->best->point.stamp_ms <= shard->best->point.stamp_ms)
             continue;
         for (uint32_t slot = 0; slot < SHARD_SLOTS; slot++) {
             heir = slots[slot] && result->slots[slot] ? other : heir;
@@ -299,11 +299,11 @@ static int recall_find_stale_shards(struct recall *r, const struct search *s)
         const struct shard_search *heir = has_ended ? find_heir(r, s, shard, result->slots) : NULL;
         if (heir == NULL)
             continue;
-        uint64_t end_ms = shard->best->cut.stamp_ms;
+        uint64_t end_ms = shard->best->point.stamp_ms;
         tool_say(
             "warning    shard %s ends %.3f s early, at %s: its files lack a reshard that those "
             "of shard %s have, and so its later writes",
-            shard->name, (double)(heir->best->cut.stamp_ms - end_ms) / 1000,
+            shard->name, (double)(heir->best->point.stamp_ms - end_ms) / 1000,
             when_text(end_ms, text), heir->name);
         r->needs_consent |= !s->request->inexact;
         if (!s->request->inexact && !s->request->can_consent)
@@ -320,7 +320,7 @@ static int recall_account_for_slots(struct recall *r, const struct search *s)
         if (result->fate != RECALL_REWOUND)
             continue;
         if (!result->names_slots &&
-            (r->backup_count > 1 || (shard->best->cut.is_of_shard && !s->request->is_for_file)))
+            (r->backup_count > 1 || (shard->best->point.is_of_shard && !s->request->is_for_file)))
             return recall_refuse(r, shard->name,
                                  "%s had stored no map at that time, so its slots are unknown. "
                                  "Write the data of each shard "

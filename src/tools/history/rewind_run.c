@@ -49,7 +49,7 @@ static int write_to_stdout(struct search *s, const struct offer *best)
     struct recall_shard made = {.backup = stdout};
     buffer_init(&made.users, &s->allocator);
     s->reason = best->chain->all->reason;
-    int error = rewound_write(best->chain, &best->cut, s->now, &made);
+    int error = rewound_write(best->chain, &best->point, s->now, &made);
     buffer_close(&made.users);
     /* Some file systems report a full disk only at the sync. Pipes have none. */
     if (error == 0 && fsync(STDOUT_FILENO) != 0 && errno != EINVAL && errno != EROFS &&

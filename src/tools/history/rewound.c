@@ -65,11 +65,11 @@ static void rewound_apply_slots(struct dump *d, struct backup_slots *slots)
 
 /* --- the backup ---------------------------------------------------------------------------- */
 
-static int rewound_dump(struct chains *all, struct replica *r, const struct rewind_cut *cut,
+static int rewound_dump(struct chains *all, struct replica *r, const struct rewind_point *point,
                         struct recall_shard *shard)
 {
     struct segment_header header = {.kind = SEGMENT_BACKUP,
-                                    .created_ms = cut->stamp_ms,
+                                    .created_ms = point->stamp_ms,
                                     .origin = r->last_origin != 0 ? r->last_origin : r->origin};
     struct backup_slots *slots = allocator_zalloc(r->allocator, sizeof *slots);
     struct buffer out;
@@ -181,7 +181,7 @@ static int rewound_take_users(const struct store *store, struct recall_shard *sh
 /* --- loading ------------------------------------------------------------------------------- */
 
 /* r: zeroed; the caller closes it, also after an error. */
-static int rewound_load(struct replica *r, struct chain *c, const struct rewind_cut *cut,
+static int rewound_load(struct replica *r, struct chain *c, const struct rewind_point *point,
                         struct moment now)
 {
     struct node_config config = {.name = "rewind",
@@ -194,28 +194,29 @@ static int rewound_load(struct replica *r, struct chain *c, const struct rewind_
                                  .backlog_bytes = REWOUND_BACKLOG_BYTES};
     snprintf(c->all->reason, sizeof c->all->reason, "out of memory");
     int error = replica_init(r, &config, &c->all->allocator, now);
-    return error != 0 ? error : chain_load(c, cut, r, now);
+    return error != 0 ? error : chain_load(c, point, r, now);
 }
 
-int rewound_count(struct chain *c, const struct rewind_cut *cut, struct moment now, uint64_t *keys)
+int rewound_count(struct chain *c, const struct rewind_point *point, struct moment now,
+                  uint64_t *keys)
 {
     struct replica r = {0};
-    int error = rewound_load(&r, c, cut, now);
+    int error = rewound_load(&r, c, point, now);
     *keys =
         error != 0 ? 0 : store_live_count(r.store) - rewound_count_expired(r.store, now.wall_ms);
     replica_close(&r);
     return error;
 }
 
-int rewound_write(struct chain *c, const struct rewind_cut *cut, struct moment now,
+int rewound_write(struct chain *c, const struct rewind_point *point, struct moment now,
                   struct recall_shard *shard)
 {
     struct chains *all = c->all;
     struct replica r = {0};
-    int error = rewound_load(&r, c, cut, now);
+    int error = rewound_load(&r, c, point, now);
     if (error == 0)
         error = rewound_take_users(r.store, shard);
-    if (error == 0 && (error = rewound_dump(all, &r, cut, shard)) != 0) {
+    if (error == 0 && (error = rewound_dump(all, &r, point, shard)) != 0) {
         snprintf(all->reason, sizeof all->reason, "cannot write the backup: %s; it is incomplete",
                  strerror(-error));
         error = error == -ENOENT ? -EIO : error;
@@ -223,12 +224,12 @@ int rewound_write(struct chain *c, const struct rewind_cut *cut, struct moment n
     if (error == 0) {
         uint64_t expired = rewound_count_expired(r.store, now.wall_ms);
         shard->keys = store_live_count(r.store) - expired;
-        shard->reached_ms = cut->written_ms;
+        shard->reached_ms = point->written_ms;
         rewound_print_keys(shard->keys, expired);
     }
-    if (error == 0 && !cut->exact)
+    if (error == 0 && !point->exact)
         rewound_print_inexact(&r);
-    if (error == 0 && cut->in_walk)
+    if (error == 0 && point->in_walk)
         fputs("warning    inexact: the node was writing its oldest snapshot then, so any key that "
               "was changed soon after may be incomplete\n",
               stderr);

@@ -246,23 +246,23 @@ static void search_add_offer(const struct search *s, struct shard_search *shard,
     uint64_t moment_ms = search_moment_ms(s, shard);
     bool is_latest = moment_ms == REWIND_LATEST;
     bool lacks_files = o.is_short || o.lacks_flush || (is_latest && c->rewind.ends_broken);
-    if (!o.cut.found || sources.size == 0)
+    if (!o.point.found || sources.size == 0)
         return;
-    /* The choice compares stamps, which can lead the clock. */
-    uint64_t skew_ms = stamp_wall_ms(o.cut.stamp) - o.cut.stamp_ms;
+    /* The choice compares stamps, which can be ahead of the clock. */
+    uint64_t skew_ms = stamp_wall_ms(o.point.stamp) - o.point.stamp_ms;
     o.is_guess = guesses_time(s, shard, &c->rewind);
     shard->offers[shard->candidate_count] = o;
     shard->candidates[shard->candidate_count++] = (struct candidate){
         .sources = (const void *)sources.data,
         .source_count = sources.size / sizeof(struct rewind_source),
         .heard = &c->rewind.heard,
-        .written = o.cut.written,
-        .moment_ms = skew_ms + (is_latest || o.is_short ? o.cut.stamp_ms : moment_ms),
+        .written = o.point.written,
+        .moment_ms = skew_ms + (is_latest || o.is_short ? o.point.stamp_ms : moment_ms),
         .ended_ms = c->is_running ? UINT64_MAX : c->rewind.ended_ms,
-        .is_exact = o.cut.exact,
+        .is_exact = o.point.exact,
         .is_observer = is_latest ? shows_present(shard, c) : !o.is_short,
-        .flaws = 16u * o.is_guess + 8u * lacks_files + 4u * !o.cut.exact +
-                 2u * (o.cut.left_out > 0) + o.cut.was_away + c->all->place->lacks_majority};
+        .flaws = 16u * o.is_guess + 8u * lacks_files + 4u * !o.point.exact +
+                 2u * (o.point.left_out > 0) + o.point.was_away + c->all->place->lacks_majority};
 }
 
 /* A chain without the flush counts, too: the flush may have been on the smaller side of a partition, or on a clone. */
@@ -275,11 +275,11 @@ static int search_offer_chain(struct search *s, struct shard_search *shard, stru
         return 0;
     if (f != NULL) {
         struct bytes sources = bytes_after(buffer_bytes(&r->flush_sources), f->sources_at);
-        search_add_offer(s, shard, (struct offer){.chain = c, .cut = f->before},
+        search_add_offer(s, shard, (struct offer){.chain = c, .point = f->before},
                          bytes_of(sources.data, f->sources_bytes));
         return 0;
     }
-    /* The stamps can lead the clock of this machine. */
+    /* The stamps can be ahead of the clock of this machine. */
     bool is_short = moment_ms != REWIND_LATEST && moment_ms > r->ended_ms &&
                     (moment_ms > s->now.wall_ms || c->directory[0] == 0);
     int error =
@@ -289,7 +289,7 @@ static int search_offer_chain(struct search *s, struct shard_search *shard, stru
     if (flushes_find_same(c, &shard->flush) != NULL) /* it has just arrived */
         return search_fail(s, -ENOENT, "the files have changed while they were read");
     struct offer o = {.chain = c,
-                      .cut = r->at.found ? r->at : r->nearest,
+                      .point = r->at.found ? r->at : r->nearest,
                       .is_short = is_short || !r->at.found,
                       .lacks_flush = shard->flush.origin != 0};
     search_add_offer(s, shard, o, buffer_bytes(&r->at_sources));
@@ -298,12 +298,12 @@ static int search_offer_chain(struct search *s, struct shard_search *shard, stru
 
 /* --- the choice ---------------------------------------------------------------------------- */
 
-/* Returns when the files end that follow the cut without a gap. */
+/* Returns when the files end that follow the recovery point without a gap. */
 static uint64_t offer_end_ms(const struct offer *o)
 {
-    uint64_t cut_ms = o->cut.stamp_ms, end_ms = cut_ms;
+    uint64_t point_ms = o->point.stamp_ms, end_ms = point_ms;
     results_for_each (struct rewind_span, span, &o->chain->rewind.spans) {
-        if (span->oldest_ms <= cut_ms)
+        if (span->oldest_ms <= point_ms)
             end_ms = span->newest_ms;
     }
     return end_ms != REWIND_LATEST ? end_ms : o->chain->rewind.ended_ms;
@@ -319,7 +319,7 @@ static void search_find_early_end(const struct search *s, struct shard_search *s
         return;
     shard_for_each_chain (c, shard) {
         const struct rewind *r = &c->rewind;
-        bool has_later_writes = !best->chain->is_running && r->written > best->cut.written;
+        bool has_later_writes = !best->chain->is_running && r->written > best->point.written;
         bool is_passed_over = r->has_inexact && !r->at.found && best->chain->directory[0] == 0;
         if (!(r->ends_broken || is_passed_over) || (c != best->chain && !has_later_writes))
             continue;
@@ -334,7 +334,7 @@ static void search_find_early_end(const struct search *s, struct shard_search *s
 bool search_was_apart(const struct shard_search *shard)
 {
     for (size_t i = 0; i < shard->candidate_count; i++) {
-        if (!shard->offers[i].cut.was_apart)
+        if (!shard->offers[i].point.was_apart)
             return false;
     }
     return shard->candidate_count == 1 || shard->best->chain->all->place->elsewhere != NULL;

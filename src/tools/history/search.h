@@ -14,11 +14,11 @@
 /* What a candidate stands for. */
 struct offer {
     struct chain *chain;
-    struct rewind_cut cut;
+    struct rewind_point point;
     bool is_short; /* its files end before the wanted moment */
     bool lacks_flush; /* it has not got the one before which the rewind stops */
     bool
-        is_guess; /* its node's clock was wrong, so the cut may be of another time than the wanted one */
+        is_guess; /* its node's clock was wrong, so the recovery point may be of another time than the wanted one */
 };
 
 /* The chains of a shard, or of a cluster without shards. */

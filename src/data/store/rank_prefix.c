@@ -1,5 +1,5 @@
-/* Finds cut ranks, and their members. */
-#include "rank_cut.h"
+/* Finds prefix ranks, and their members. */
+#include "rank_prefix.h"
 
 #include "score_sort.h"
 
@@ -12,10 +12,10 @@ static bool name_begins_with(struct bytes name, struct bytes beginning)
 
 /* Hashes can collide, so several members can have the order. Only one of them also has the score and the beginning. A
  * member of which something has ended does not count: its rank has ended, and its next one is whole. */
-struct bytes rank_cut_member(const struct tree *t, struct packed rank, uint64_t ended)
+struct bytes rank_prefix_member(const struct tree *t, struct packed rank, uint64_t ended)
 {
     struct tree_place at;
-    bool more = tree_from(t, rank_cut_order(rank), &at);
+    bool more = tree_from(t, rank_prefix_order(rank), &at);
     for (;; more = tree_next(&at)) {
         CHECK(more && cell_kind(tree_cell(&at).data) == RECORD_SCORE);
         struct packed member = tree_cell(&at);
@@ -26,7 +26,7 @@ struct bytes rank_cut_member(const struct tree *t, struct packed rank, uint64_t 
     }
 }
 
-size_t rank_cut_needs(struct bytes member, struct bytes other)
+size_t rank_prefix_needs(struct bytes member, struct bytes other)
 {
     size_t same = 0;
     while (same < member.size && same < other.size && member.data[same] == other.data[same])
@@ -51,36 +51,36 @@ static bool previous_with_score(const struct tree *t, uint64_t score, struct tre
     return before > 0 && tree_at(t, before - 1, at) && is_rank_with_score(at, score);
 }
 
-/* A rank between the cut one and the target would begin with the cut one. */
-bool rank_cut_find(const struct tree *t, const struct target *target, struct tree_place *at)
+/* A rank between the prefix and the target would begin with the prefix. */
+bool rank_prefix_find(const struct tree *t, const struct target *target, struct tree_place *at)
 {
-    struct tree_place cut = *at;
-    if (!at->found && !previous_with_score(t, target->score, &cut))
+    struct tree_place prefix = *at;
+    if (!at->found && !previous_with_score(t, target->score, &prefix))
         return false;
-    if (!rank_is_cut(tree_cell(&cut)) ||
-        !name_begins_with(target->name, rank_kept(tree_cell(&cut))))
+    if (!rank_is_prefix(tree_cell(&prefix)) ||
+        !name_begins_with(target->name, rank_kept(tree_cell(&prefix))))
         return false;
-    *at = cut;
+    *at = prefix;
     return true;
 }
 
-size_t rank_cut_needs_at(const struct tree *t, const struct target *target,
-                         const struct tree_place *at)
+size_t rank_prefix_needs_at(const struct tree *t, const struct target *target,
+                            const struct tree_place *at)
 {
     struct tree_place previous = *at, next = *at;
     size_t for_previous = RANK_KEPT_MIN, for_next = RANK_KEPT_MIN;
     if (previous_with_score(t, target->score, &previous))
-        for_previous = rank_cut_needs(target->name, rank_kept(tree_cell(&previous)));
+        for_previous = rank_prefix_needs(target->name, rank_kept(tree_cell(&previous)));
     if (tree_settle(&next) && is_rank_with_score(&next, target->score))
-        for_next = rank_cut_needs(target->name, rank_kept(tree_cell(&next)));
+        for_next = rank_prefix_needs(target->name, rank_kept(tree_cell(&next)));
     return for_previous > for_next ? for_previous : for_next;
 }
 
-uint64_t rank_cut_before(const struct tree *t, const struct target *target)
+uint64_t rank_prefix_before(const struct tree *t, const struct target *target)
 {
     struct tree_place at;
     tree_find(t, target, &at);
-    bool passes = target->name.size >= RANK_KEPT_MIN && rank_cut_find(t, target, &at) &&
-                  bytes_compare(rank_cut_member(t, tree_cell(&at), 0), target->name) < 0;
+    bool passes = target->name.size >= RANK_KEPT_MIN && rank_prefix_find(t, target, &at) &&
+                  bytes_compare(rank_prefix_member(t, tree_cell(&at), 0), target->name) < 0;
     return tree_place_rank(&at) + passes;
 }

@@ -39,7 +39,7 @@ uint64_t scan_take_time(struct scan *c, const struct rewind_file *f)
     return ms;
 }
 
-/* --- cuts ---------------------------------------------------------------------------------- */
+/* --- recovery points ----------------------------------------------------------------------- */
 
 bool scan_covers(const struct scan *c, struct vector *records)
 {
@@ -93,7 +93,7 @@ static void scan_list_sources(struct scan *c)
     }
 }
 
-void scan_offer_cut(struct scan *c, uint32_t index)
+void scan_offer_point(struct scan *c, uint32_t index)
 {
     struct stretch *s = &c->s;
     if (s->waiting != NO_FILE && scan_walk_has_ended(c, &c->files[s->waiting])) {
@@ -103,7 +103,7 @@ void scan_offer_cut(struct scan *c, uint32_t index)
             s->walked = c->base_needed;
         }
         /* After a crash, only the snapshot may have had these entries, and marks do not repeat them. Without memory for them,
-         * the cuts stay inexact. */
+         * the recovery points stay inexact. */
         (void)vector_merge(&c->r->vector, &c->base_vector);
         s->waiting = NO_FILE;
         s->newest_ms = stamp_greater(s->newest_ms, c->base_ms);
@@ -118,15 +118,15 @@ void scan_offer_cut(struct scan *c, uint32_t index)
     /* Before its first record, a node may be one that has not fetched the cluster's data yet. */
     if (s->written == 0 || (!exact && !c->r->inexact))
         return;
-    s->newest = (struct rewind_cut){.found = true,
-                                    .exact = exact,
-                                    .in_walk = in_walk,
-                                    .is_of_shard = s->is_of_shard,
-                                    .base = s->base,
-                                    .last = index,
-                                    .position = s->position,
-                                    .stamp = s->stamp,
-                                    .written = s->written};
+    s->newest = (struct rewind_point){.found = true,
+                                      .exact = exact,
+                                      .in_walk = in_walk,
+                                      .is_of_shard = s->is_of_shard,
+                                      .base = s->base,
+                                      .last = index,
+                                      .position = s->position,
+                                      .stamp = s->stamp,
+                                      .written = s->written};
     /* The stamps of a converted dump are no times, also on the nodes that have fetched it. */
     if (s->restored <= s->stamp)
         s->newest.written = stamp_greater(s->written, s->restored);
