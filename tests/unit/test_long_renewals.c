@@ -6,7 +6,7 @@
 #define SESSION_BYTES 3000U
 #define RENEWALS      20U
 
-/* A part with a witness, and a key of one byte. */
+/* A part with a dependency, and a key of one byte. */
 #define RENEWAL_BYTES_MAX 74U
 
 /* Longer than the members need to confirm a write. */
