@@ -160,6 +160,7 @@ struct dialogues {
     uint32_t think_ms, pipeline;
     uint32_t pop_ms; /* the timeout of the next BRPOP; 0 = drawn */
     uint32_t acks_most; /* that the next WAIT may count */
+    bool loses_memos; /* the leader has no room for the memos of their writes */
     bool is_tame; /* no dialogue begins, leaves or stalls by chance, or splits a transaction */
     bool floods; /* the next long input is more than an entrance keeps */
     bool holds_back; /* only a story sends */

@@ -746,15 +746,15 @@ static void tell_short_log(struct sim *s, struct sim_node *leader)
     finish(s);
 }
 
-/* The last entry of a leader lacks its receipts, as when memory runs out. Its commands must not run again. */
+/* The last entries of a leader lack their receipts, as when memory runs out. Their commands must not run again. */
 static void tell_no_receipts(struct sim *s, struct sim_node *leader)
 {
     for (uint32_t i = 0; i < s->size; i++) {
         leader = gather(s, 0);
         let_close(s, NULL);
-        if (leader->node != NULL)
-            leader->node->replica.log.lacks_memos = true;
+        dialogues_of(s)->loses_memos = true;
         lose_replies(s, leader, ASK_WRITE);
+        dialogues_of(s)->loses_memos = false;
         work(s, PLAIN_ASKS);
         finish(s);
     }

@@ -434,6 +434,7 @@ static void wrap(struct command_call *call)
         s->allocator.fail_one_in = 0; /* see libraries_step() */
     if (is_dialogue(s, call->session)) {
         dialogues_check_run(s, call);
+        call->replica->log.lacks_memos |= dialogues_of(s)->loses_memos;
         run(call);
         return;
     }
