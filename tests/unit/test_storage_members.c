@@ -2,8 +2,6 @@
 #include "stored.h"
 #include "unit.h"
 
-#include "kv/peer/versions.h"
-
 static int set_up(void **state)
 {
     struct stored *t = calloc(1, sizeof *t);
@@ -195,7 +193,7 @@ FIXTURE_TEST(a_start_knows_which_format_an_absent_member_can_store)
         t->node->mesh.members.generation++;
         write_members(t);
         start_again(t, MEMORY_POWER_CUT_LOSES);
-        assert_int_equal(versions_allow(&t->node->mesh, 6, NULL, 0), FORMATS[i] == 6);
+        assert_int_equal(members_find(&t->node->mesh.members, bytes_text("b"))->format, FORMATS[i]);
     }
 }
 
@@ -204,5 +202,5 @@ FIXTURE_TEST(a_list_of_members_without_formats_is_read)
     struct stored *t = *state;
     assert_true(members_parse(&t->node->mesh.members, bytes_text("b 10.0.0.2 8080\n"), "node"));
     assert_true(knows(t, "b", "10.0.0.2"));
-    assert_false(versions_allow(&t->node->mesh, 6, NULL, 0));
+    assert_int_equal(members_find(&t->node->mesh.members, bytes_text("b"))->format, 0);
 }
