@@ -484,6 +484,8 @@ run_cluster_plain() {
     [ "$long" = 1 ] || tests=("${sanitized[@]/#/--ignore=}" tests/cluster)
     set_cluster_amounts
     pytest_counted "cluster plain" "${side_by_side[@]}" "${tests[@]}" -k "not ($memory_tests)"
+    mapfile -t tests < <(listed_tests tests/cluster/set_back.txt)
+    KV_TEST_SET_BACK=1 pytest_counted "cluster set back" "${side_by_side[@]}" "${tests[@]}"
 }
 
 run_cluster_sanitized() {

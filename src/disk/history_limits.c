@@ -76,7 +76,8 @@ static struct history_sums history_add_up(const struct history_state *h)
 
 uint64_t history_due_by(const struct storage *s)
 {
-    return s->marked_due ? s->replica->clock.due.by : 0;
+    const struct clock *c = &s->replica->clock;
+    return s->marked_due ? c->due.by : s->marked_skew ? stamp_span(clock_skew_ms(c)) : 0;
 }
 
 /* A rewind corrects the stamps of a clock that was ahead, also before the node does. The earlier stamps stay. */
@@ -289,7 +290,7 @@ static void history_note_shortness(struct storage *s, struct moment now)
 {
     struct history_state *h = s->history.state;
     uint64_t oldest_ms = s->history.oldest_ms;
-    if (oldest_ms != 0 && history_stamp_ms(s, now) >= oldest_ms + s->config.history_ms / 2)
+    if (oldest_ms != 0 && now.wall_ms >= oldest_ms + s->config.history_ms / 2)
         h->lacks_space = false;
     s->history.is_short = h->lacks_space && s->config.history_ms != 0;
 }

@@ -16,6 +16,9 @@
 /* Smaller steps of the wall clock are ignored. */
 #define CLOCK_STEP_MS 1000u
 
+/* The wall clock and the monotonic clock are not read at the same moment, so their difference varies by up to this. */
+#define CLOCK_JITTER_MS 5u
+
 /* Stamps are moved back only if the clock has not been changed for this long. */
 #define CLOCK_SETTLED_MS 5000u
 /* Used instead if the peers' clocks may be wrong. A machine without a hardware clock gets the right

@@ -28,7 +28,7 @@ struct saving_state saving_state_of(const struct clients *clients, bool of_leade
     const struct save_round *r = &clients->save_round;
     struct saving_state state = state_of_node(clients);
     if (state.last_s == 0)
-        state.last_s = clients->replica->started.wall_ms / 1000;
+        state.last_s = clock_started_ms(&clients->replica->clock) / 1000;
     if (of_leader_port && r->succeeded < r->begun) {
         state.last_s = r->last_s;
         state.is_running |= r->ended < r->begun;

@@ -192,8 +192,10 @@ uint64_t clock_age_ms(const struct clock *c, struct moment now, uint64_t stamp)
 
 uint64_t clock_started_ms(const struct clock *c)
 {
-    int64_t ms = (int64_t)c->started.mono_ms + c->offset_ms;
-    return ms < 0 ? 0 : (uint64_t)ms < c->started.wall_ms ? (uint64_t)ms : c->started.wall_ms;
+    int64_t back_ms = offset_of(c->started) - c->offset_ms;
+    if (back_ms <= (int64_t)CLOCK_JITTER_MS)
+        return c->started.wall_ms;
+    return (uint64_t)back_ms < c->started.wall_ms ? c->started.wall_ms - (uint64_t)back_ms : 0;
 }
 
 uint64_t clock_skew_ms(const struct clock *c)

@@ -280,7 +280,10 @@ int replica_deadline_arrives(struct replica *r, struct moment now, const struct 
     if (delta != NULL && vector_covers(delta, field.deadline.origin, field.deadline.stamp))
         return 0;
     struct record gone = field_tombstone(&field.deadline);
-    bool is_later = record_deadline(&field.deadline) != 0 && record_since(rec) >= gone.since;
+    uint64_t deadline_ms = record_deadline(&field.deadline);
+    /* With a skew, gone.since can be right after the stamp of a deadline that is far away. */
+    uint64_t end = stamp_greater(gone.since, clock_stamp_at(&r->clock, deadline_ms));
+    bool is_later = deadline_ms != 0 && record_since(rec) >= end;
     return is_later && !rec->tombstone ? replica_write(r, now, &gone) : 0;
 }
 

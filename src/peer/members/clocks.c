@@ -12,9 +12,6 @@
 /* If less than this part of --max-memory is free, the next writes may not fit. */
 #define NEARLY_FULL_PART 16u
 
-/* The wall clock and the monotonic clock are not read at the same moment. A skew must not end because of that. */
-#define JITTER_MS 5u
-
 void clocks_told(struct mesh *mesh, struct member *m, struct moment now, uint64_t wall_ms,
                  uint64_t stamp)
 {
@@ -132,7 +129,7 @@ uint64_t clocks_judge_offer(struct mesh *mesh, struct moment now, uint64_t wall_
     uint64_t their_ms = stamp_wall_ms(vector_greatest(theirs, STAMP_MAX));
     uint64_t own_ms = clock_stamp_ms(&r->clock, now),
              later_ms = stamp_greater(wall_ms, now.wall_ms);
-    uint64_t least_ms = (uint64_t)clock_tolerance_ms(&r->clock) + JITTER_MS;
+    uint64_t least_ms = (uint64_t)clock_tolerance_ms(&r->clock) + CLOCK_JITTER_MS;
     if (r->loading || !agrees_with(r, now, wall_ms) || their_ms <= stamp_greater(own_ms, later_ms))
         return 0;
     uint64_t skew_ms = stamp_greater(their_ms - later_ms, least_ms);

@@ -45,8 +45,9 @@ static void sort_sources(struct plan *p)
         bool is_behind = false;
         for (const struct source *t = p->sources; t < end && !is_behind; t++)
             is_behind = source_lacks(s, t);
+        uint64_t created = stamp_of_wall(s->created_ms);
         s->current_stamp =
-            stamp_greater(age_last_write(&s->age), is_behind ? 0 : stamp_of_wall(s->created_ms));
+            stamp_greater(age_last_write_unskewed(&s->age, created), is_behind ? 0 : created);
     }
     qsort(p->sources, p->source_count, sizeof *p->sources, compare_ages);
     /* A file that names no slots has all keys of its cluster. */

@@ -1,6 +1,7 @@
 /* Compares the writes in one backup with the vector of another. */
 #include "ages.h"
 
+#include "kv/data/clock.h"
 #include "kv/data/libraries.h"
 #include "kv/data/oplog.h"
 
@@ -23,6 +24,7 @@ int age_note_mark(struct age *a, const struct mark *m)
     /* Dropped tombstones were writes, too. */
     int error = mark_vectors(m, &a->seen, &a->written);
     a->is_of_node = a->seen.count > 0;
+    a->begun = vector_greatest(&a->seen, STAMP_MAX);
     return error != 0 ? error : vector_merge(&a->seen, &a->written);
 }
 
@@ -69,4 +71,12 @@ bool age_lacks(const struct age *a, const struct backup_slots *slots, const stru
 uint64_t age_last_write(const struct age *a)
 {
     return vector_greatest(&a->written, STAMP_MAX);
+}
+
+uint64_t age_last_write_unskewed(const struct age *a, uint64_t created)
+{
+    uint64_t last = age_last_write(a);
+    bool has_skew = created != 0 && stamp_elapsed_ms(created, a->begun) > CLOCK_STEP_MS;
+    uint64_t skew = has_skew ? a->begun - created : 0;
+    return last > skew ? last - skew : 0;
 }

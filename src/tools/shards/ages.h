@@ -10,6 +10,7 @@ struct age {
     /* The vector of a node also advances without writes, so it cannot show what another backup lacks. */
     struct vector written; /* the last write of each origin, also if it has deleted a key */
     struct vector seen; /* the vector of the node, and `written` */
+    uint64_t begun; /* the greatest stamp of the node when it began the backup */
     bool is_of_node; /* else a tool has made the file, which then has no vector */
     uint64_t stamps[SHARD_SLOTS]; /* of the last write to each slot */
 };
@@ -30,5 +31,8 @@ bool age_lacks(const struct age *a, const struct backup_slots *slots, const stru
 
 /* Returns the stamp of the last write; 0 = there is none. */
 uint64_t age_last_write(const struct age *a);
+
+/* The same without the node's skew. created: the wall time of the backup, as a stamp. */
+uint64_t age_last_write_unskewed(const struct age *a, uint64_t created);
 
 #endif
