@@ -190,6 +190,7 @@ static void take_term(struct mesh *mesh, struct moment now)
     uint64_t term = oplog_next_term(latest_term(mesh, now), random_next(&r->random));
     if (term <= r->log.now.promised || replica_promise(r, term) != 0)
         return;
+    CHECK(oplog_is_term(term) && mesh->election.term == 0);
     mesh->election.term = term;
     mesh->election.stands_in = (mesh->election.flags & CANDIDATE_READS) != 0;
     requests_next_round(&mesh->election, true);
@@ -274,6 +275,8 @@ static void begin_to_lead(struct mesh *mesh, struct moment now)
     struct election *e = &mesh->election;
     struct replica *r = mesh->replica;
     struct roster roster;
+    CHECK(e->term == r->log.now.promised); /* rule 2: it has promised no later term */
+    CHECK(e->own.is_adopted && !e->stands_in);
     changes_first_roster(mesh, now, &roster);
     bypass_begin_term(mesh);
     if (replica_lead(r, now, &roster) != 0)
@@ -317,7 +320,7 @@ static bool use_term(struct mesh *mesh, struct moment now)
     return r->log.term != e->term || leader_step(mesh, now);
 }
 
-void candidate_step(struct mesh *mesh, struct moment now)
+static void advance_candidacy(struct mesh *mesh, struct moment now)
 {
     struct election *e = &mesh->election;
     struct replica *r = mesh->replica;
@@ -345,4 +348,29 @@ void candidate_step(struct mesh *mesh, struct moment now)
     }
     if (e->term != 0 && !use_term(mesh, now))
         candidate_step_down(mesh, now);
+}
+
+/* What this node's own steps guarantee, whatever its peers and its disk say. */
+static void check_candidacy(const struct election *e, const struct oplog *log)
+{
+    /* Rule 1: a candidacy ends with the node's vote for itself. */
+    CHECK((e->term == 0 && e->began == 0) || (e->own.answer.number != 0 && e->chosen == NULL));
+    /* Rule 2: the term of a candidate, and that of the log, is the last one that it has promised. */
+    CHECK(e->term == 0 || e->term == log->now.promised);
+    CHECK(log->term == 0 || log->term == log->now.promised);
+    /* Rules 3 and 4: only an elected node calls itself the leader, or confirms replies. */
+    CHECK(e->began != 0 || ((e->flags & CANDIDATE_LEADS) == 0 && e->confirmed == 0));
+    /* Rule 5: only a leader has uncommitted records in its store. */
+    CHECK(!log->is_open || log->term != 0);
+    /* Rule 9: the term of a stand-in is never that of a log. */
+    CHECK(!e->stands_in || (e->term != 0 && log->term == 0));
+}
+
+void candidate_step(struct mesh *mesh, struct moment now)
+{
+    const struct oplog *log = &mesh->replica->log;
+    uint64_t promised = log->now.promised;
+    advance_candidacy(mesh, now);
+    CHECK(log->now.promised >= promised);
+    check_candidacy(&mesh->election, log);
 }

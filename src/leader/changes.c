@@ -1,6 +1,7 @@
 /* The leader decides who votes, and writes the voters entries. The rules are those of docs/internals/voters.md. */
 #include "kv/leader/voting.h"
 
+#include "kv/base/check.h"
 #include "kv/leader/health.h"
 
 /* With fewer voters, a cluster survives no failure. So a forgotten node that has started again votes at once. */
@@ -213,6 +214,7 @@ void changes_step(struct mesh *mesh, struct moment now)
     struct roster next;
     if (oplog_is_before(r->log.merged, r->log.voters.at) || replica_is_paused(r))
         return;
+    CHECK(r->log.term == e->term && e->term != 0); /* only a leader changes the voters */
     bool is_idle = r->log.last == e->idle_until;
     e->reviews_voters = false;
     if (!choose_next(mesh, now, &next) || replica_write_voters(r, now, &next) != 0)

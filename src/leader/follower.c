@@ -1,6 +1,7 @@
 /* Follows the leader: keeps its entries in the tail, and merges them when they are committed. */
 #include "kv/leader/voting.h"
 
+#include "kv/base/check.h"
 #include "kv/peer/catch_up.h"
 #include "kv/peer/merge.h"
 
@@ -125,6 +126,8 @@ static int take_entries(struct link *l, struct moment now)
     struct candidacy *c = &l->candidacy;
     struct buffer *in = &l->entries.in;
     struct oplog_entry e;
+    /* Rule 2: only the leader of the promised term extends the log. */
+    CHECK(l->replica->log.term == 0 && c->request.term == l->replica->log.now.promised);
     while (entries_read(l, now, buffer_bytes(in), &e)) {
         int error = c->has_gap ? -ENOENT : replica_accept(l->replica, &e, in);
         if (error == -ENOENT) {

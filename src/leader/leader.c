@@ -1,6 +1,7 @@
 /* What the leader concludes from the answers of its voters. */
 #include "kv/leader/voting.h"
 
+#include "kv/base/check.h"
 #include "kv/leader/bypass.h"
 
 static uint64_t confirmed_round(const struct vote *v)
@@ -161,6 +162,7 @@ bool leader_step(struct mesh *mesh, struct moment now)
 {
     struct election *e = &mesh->election;
     struct replica *r = mesh->replica;
+    CHECK(e->began != 0 && e->term == r->log.term && e->first <= r->log.last);
     note_own(mesh);
     /* Only entries of this term count. They commit all that comes before them. */
     uint64_t kept = quorum_value(mesh, now, kept_stamp);

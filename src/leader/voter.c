@@ -2,6 +2,7 @@
  * requests.c has the formats of the frames. */
 #include "kv/leader/voting.h"
 
+#include "kv/base/check.h"
 #include "kv/data/acl_record.h"
 #include "kv/leader/bypass.h"
 #include "kv/peer/catch_up.h"
@@ -136,6 +137,7 @@ struct link *voter_choose(struct mesh *mesh, struct moment now)
         voter_withdraw_vote(e);
     else if (best.link != e->chosen || (best.link == NULL && e->own.answer.number == 0))
         give_vote(e, best.link);
+    CHECK(e->chosen == NULL || e->own.answer.number == 0); /* a node has one vote */
     if (e->chosen != NULL)
         promise(e->chosen);
     return best.bid == BID_LEADS || best.bid == BID_STANDS_IN ? best.link : NULL;
@@ -242,6 +244,8 @@ static void tell_answer(struct link *l)
     if (a.round == c->told.round && a.number == c->told.number && a.kept == c->told.kept &&
         a.promised == c->told.promised && a.flags == c->told.flags && !has_merged_users(l))
         return;
+    CHECK(a.promised >= c->told.promised); /* a run never takes a promise back */
+    CHECK(a.number != 0 || (a.kept == 0 && (a.flags & (VOTE_PROMISES | VOTE_REPORTS)) == 0));
     size_t begun = frame_begin(&l->out);
     frame_put_u64(&l->out, a.round);
     frame_put_u64(&l->out, a.number);
