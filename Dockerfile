@@ -39,7 +39,7 @@ RUN groupadd --gid 10001 kv \
     && groupadd --system --gid 999 redis \
     && useradd --system --uid 999 --gid redis --groups kv --no-create-home --home-dir /data \
         --shell /usr/sbin/nologin redis \
-    && install -d -o kv -g redis -m 0770 /data
+    && install -d -o kv -g redis -m 0770 /data /started
 
 # redis-tools has redis-cli, which most health checks of Redis services call. kv-cli needs openssl for TLS,
 # and zstd for packed backups.

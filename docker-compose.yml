@@ -72,6 +72,8 @@ x-node: &node
 # by it.
 x-environment: &environment
   KV_PEERS: simple-kv-node1:8080,simple-kv-node2:8080,simple-kv-node3:8080
+  SIMPLE_KV_STARTED: /started # once all three nodes have run, they start with --bootstrap-expect 3 …
+  KV_BOOTSTRAP_EXPECT: # … unless .env sets another number
   KV_PASSWORD_FILE: /run/secrets/kv-password
   KV_CLIENT_FILE: /run/secrets/kv-client-password # KV_CLIENT_PASSWORD_FILE would stop an older image
   KV_ACL_FILE: /run/secrets/kv-acl
@@ -151,6 +153,7 @@ services:
     volumes:
       - node1-data:/data
       - node1-offsite:/offsite:ro
+      - started:/started
       - *password
       - *client-password
       - *acl
@@ -171,6 +174,7 @@ services:
     volumes:
       - node2-data:/data
       - node2-offsite:/offsite:ro
+      - started:/started
       - *password
       - *client-password
       - *acl
@@ -191,6 +195,7 @@ services:
     volumes:
       - node3-data:/data
       - node3-offsite:/offsite:ro
+      - started:/started
       - *password
       - *client-password
       - *acl
@@ -329,6 +334,8 @@ volumes:
     name: simple-kv_node2-data
   node3-data:
     name: simple-kv_node3-data
+  started: # an empty file for each node that has ever started
+    name: simple-kv_started
   node1-offsite:
     <<: *offsite-volume
     name: simple-kv_node1-offsite

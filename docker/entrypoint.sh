@@ -21,6 +21,20 @@ is_only_server() {
     return 1
 }
 
+# The nodes of docker-compose.yml share a directory, in which each one leaves its name. Until three have started,
+# a new node must not wait for the others: `docker-compose up kv-node1` starts only one.
+expect_started_nodes() {
+    touch "$SIMPLE_KV_STARTED/$KV_NAME" || return
+    set -- "$SIMPLE_KV_STARTED"/*
+    export KV_BOOTSTRAP_EXPECT="${KV_BOOTSTRAP_EXPECT:-$(($# < 3 ? 0 : $#))}"
+}
+
+if [ -n "${SIMPLE_KV_STARTED:-}" ] && [ -n "${KV_NAME:-}" ]; then
+    case ${1:-} in
+        '' | -*) expect_started_nodes ;;
+    esac
+fi
+
 set -f
 # shellcheck disable=SC2086 # as in Valkey's image, the variable is a list of words
 case ${1:-} in

@@ -318,11 +318,20 @@ set_cluster() { # sets CLUSTER to the options that name the cluster of the local
     done
 }
 
+expect_option() { # prints it: empty nodes wait for all others, unless one of these is neither started nor has data
+    local node count=${#NAMES[@]}
+    [[ -z ${KV_BOOTSTRAP_EXPECT-} ]] && ((count > 2)) || return 0
+    for node in "${NAMES[@]}"; do
+        [[ " ${SELECTED[*]} " == *" $node "* || -d $(data_dir "$node") ]] || count=0
+    done
+    echo "--bootstrap-expect=$count"
+}
+
 # Of the nodes that this run has started: the process, and the size of the log before.
 declare -gA STARTED=() LOG_SIZES=()
 
 start_node() { # NODE
-    local node=$1 log=$RUN_DIR/$1.log
+    local node=$1 log=$RUN_DIR/$1.log expect
     [[ -z ${STARTED[$node]-} ]] || return 0
     if running "$node"; then
         step "$node runs already (process $PID)"
@@ -330,7 +339,8 @@ start_node() { # NODE
     fi
     require_run_dir
     LOG_SIZES[$node]=$(stat -c %s "$log" 2>/dev/null)
-    setsid "$BINARY" --name "$node" --port "${PORT[$node]}" \
+    expect=$(expect_option)
+    setsid "$BINARY" --name "$node" --port "${PORT[$node]}" ${expect:+"$expect"} \
         --data-dir "$(data_dir "$node")" --peers "$(peer_list)" --http-port "$(http_port "$node")" \
         --leader-port="${LEADER_PORTS[$node]}" "${CLUSTER[@]}" >>"$log" 2>&1 </dev/null &
     STARTED[$node]=$!

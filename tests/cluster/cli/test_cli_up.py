@@ -130,6 +130,16 @@ def test_up_leaves_running_nodes_alone_and_replaces_dead_ones(tree):
     assert [after[name] == before[name] for name in ("node1", "node3")] == [True, True]
 
 
+def test_two_empty_nodes_wait_only_for_a_third_that_has_data(tree):
+    assert b"--bootstrap-expect" not in up(tree, "node1", "node2").stdout
+    up(tree, "node3")
+    assert tree("down").returncode == 0 and tree("down", "--volumes", "node1", "node2").returncode == 0
+    with tree.start("up", "node1", "node2") as two:
+        eventually(lambda: b"3 nodes (--bootstrap-expect), and has 2" in tree("status").stdout, 15, "they wait")
+        up(tree, "node3")
+        two.communicate(timeout=60 * SLOWNESS)
+
+
 def test_single_nodes_go_down_up_and_restart(tree):
     up(tree)
     before = tree.pids()
