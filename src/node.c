@@ -3,6 +3,7 @@
 
 #include "kv/base/check.h"
 #include "kv/client/blocking.h"
+#include "kv/client/both_ports.h"
 #include "kv/client/carriers.h"
 #include "kv/client/events.h"
 #include "kv/client/evict.h"
@@ -18,6 +19,7 @@
 #include "kv/data/shift.h"
 #include "kv/db/changed.h"
 #include "kv/leader/election.h"
+#include "kv/leader/hazards.h"
 #include "kv/peer/catch_up.h"
 #include "kv/peer/clocks.h"
 #include "kv/peer/expiry.h"
@@ -43,6 +45,7 @@ static void apply_settings(struct node *n)
     events_configure(&n->clients);
     evict_configure(&n->clients);
     tuning_follow(&n->clients);
+    hazards_follow_policy(&n->mesh);
 }
 
 struct node *node_new(const struct node_config *config, struct allocator *allocator,
@@ -95,6 +98,7 @@ void node_close_storage(struct node *n)
 void node_restored(struct node *n, struct moment now)
 {
     mesh_restore_members(&n->mesh);
+    both_ports_tick(&n->clients);
     apply_settings(n);
     election_begin(&n->mesh, now);
     join_step(&n->mesh, now);
@@ -237,6 +241,8 @@ void node_turn(struct node *n, struct moment now)
     stored_users_turn(&n->clients, now);
     if (n->clients.pause.is_on)
         pause_turn(&n->clients, now);
+    if (eviction_is_on(&n->replica.config))
+        hazards_follow_policy(&n->mesh);
     if (evict_some(&n->clients, now, NULL, 0) && n->sweep_mono_ms == 0)
         n->sweep_mono_ms = now.mono_ms + NODE_SWEEP_MS;
     limit_memory(n, now);
@@ -373,6 +379,8 @@ static void tick(struct node *n, struct moment now)
         link_tick(container_of(item, struct link, all), now);
     }
     election_tick(&n->mesh, now);
+    hazards_tick(&n->mesh, now);
+    both_ports_tick(&n->clients);
     guests_tick(&n->clients, now);
     resume_report_tick(&n->resume_report, &n->clients.resumes, &n->replica.notices, now.mono_ms);
     if (replica_is_paused(&n->replica))
@@ -446,6 +454,7 @@ void node_prepare_end(struct node *n)
     scripts_abandon(&n->clients);
     if (n->replica.loading) /* the members on the disk are not known yet */
         return;
+    hazards_end(&n->mesh);
     mesh_note_members(&n->mesh);
     n->replica.members_urgent = true;
 }

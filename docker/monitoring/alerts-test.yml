@@ -209,6 +209,43 @@ tests:
       - expr: ALERTS{alertstate="firing"}
         eval_time: 21m
 
+  - name: the limits of the leader port; harm fires at once, and a setting after half an hour
+    interval: 1m
+    input_series:
+      - series: simplekv_both_ports_writes_total{job="simple-kv", instance="node1"}
+        values: 0+0x9 1x100
+      - series: simplekv_clusters_merged{job="simple-kv", instance="node1"}
+        values: 0+0x9 1x100
+      - series: simplekv_started_from_old_disk{job="simple-kv", instance="node1"}
+        values: 0+0x9 1x100
+      - series: simplekv_eviction_policy_differs{job="simple-kv", instance="node1"}
+        values: 0+0x9 1x100
+      - series: simplekv_bootstrap_expect_missing{job="simple-kv", instance="node1"}
+        values: 0+0x9 1x100
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 9m
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 10m
+        exp_samples:
+          - labels: 'ALERTS{alertname="SimpleKvBothPorts", alertstate="firing", severity="warning", job="simple-kv", instance="node1"}'
+            value: 1
+          - labels: 'ALERTS{alertname="SimpleKvClustersMerged", alertstate="firing", severity="warning", job="simple-kv", instance="node1"}'
+            value: 1
+          - labels: 'ALERTS{alertname="SimpleKvOldDisk", alertstate="firing", severity="warning", job="simple-kv", instance="node1"}'
+            value: 1
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 40m
+        exp_samples:
+          - labels: 'ALERTS{alertname="SimpleKvClustersMerged", alertstate="firing", severity="warning", job="simple-kv", instance="node1"}'
+            value: 1
+          - labels: 'ALERTS{alertname="SimpleKvOldDisk", alertstate="firing", severity="warning", job="simple-kv", instance="node1"}'
+            value: 1
+          - labels: 'ALERTS{alertname="SimpleKvPoliciesDiffer", alertstate="firing", severity="warning", job="simple-kv", instance="node1"}'
+            value: 1
+          - labels: 'ALERTS{alertname="SimpleKvNoBootstrapExpect", alertstate="firing", severity="warning", job="simple-kv", instance="node1"}'
+            value: 1
+
   - name: the memory is almost full; node2 has no limit
     interval: 1m
     input_series:

@@ -167,6 +167,50 @@ groups:
           summary: "{{ $labels.instance }} and another node took the same item from a queue, or a group missed an entry of a stream; the clients need the leader port"
           runbook: docs/guide/runbook.md#two-nodes-took-the-same-item
 
+      # The next three show harm that is already done, so there is nothing to wait for.
+      - alert: SimpleKvBothPorts
+        expr: increase(simplekv_both_ports_writes_total[10m]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} has seen clients write one key through both ports; a lock or a number may be given twice"
+          runbook: docs/guide/runbook.md#clients-write-a-key-through-both-ports
+
+      - alert: SimpleKvClustersMerged
+        expr: simplekv_clusters_merged == 1
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} has merged with a cluster that began separately; writes may be undone"
+          runbook: docs/guide/runbook.md#two-clusters-have-merged
+
+      - alert: SimpleKvOldDisk
+        expr: simplekv_started_from_old_disk == 1
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} has started without writes that it had synced"
+          runbook: docs/guide/runbook.md#a-node-has-started-from-an-old-disk
+
+      # The next two leave time for a rolling restart that changes the option.
+      - alert: SimpleKvPoliciesDiffer
+        expr: simplekv_eviction_policy_differs == 1
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} and a peer have different eviction policies"
+          runbook: docs/guide/runbook.md#the-eviction-policies-differ
+
+      - alert: SimpleKvNoBootstrapExpect
+        expr: simplekv_bootstrap_expect_missing == 1
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} lacks --bootstrap-expect, so empty nodes could begin a new cluster"
+          runbook: docs/guide/runbook.md#empty-nodes-could-begin-a-new-cluster
+
       # A short peak does no harm: writes are refused only at 100 %. A cache is meant to be full.
       - alert: SimpleKvMemoryAlmostFull
         expr: >-

@@ -175,7 +175,7 @@ is_led_by() { # NODE CLUSTER: the leader of this cluster answers there
 }
 
 test_leader_ports() {
-    local node door cluster failed count=0
+    local node door used cluster failed count=0
     test_key leader-count
     local counter=$KEY
     test_key leader-lock
@@ -191,10 +191,14 @@ test_leader_ports() {
         fi
         check "the leader answers at port $LEADER_PORT" arrives is_led_by "$door" "$cluster"
         ((FAILED == failed)) || continue
+        used=$door
         check "INCR gives the next number" answers "$door" $((++count)) "INCR $counter"
         check "only the first SETNX gets the lock" answers "$door" $((count == 1)) "SETNX $KEY $node"
     done
-    ((count == 0)) || check "all nodes have the last number" everywhere "$count" "GET $counter"
+    ((count > 0)) || return 0
+    check "all nodes have the last number" everywhere "$count" "GET $counter"
+    # The clean-up uses the local ports, and the nodes warn if these write a key of the leader port.
+    ask "$used" "DEL $counter $KEY" && everywhere 0 "EXISTS $counter $KEY"
 }
 
 summary() {

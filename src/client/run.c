@@ -3,6 +3,7 @@
 
 #include "kv/base/check.h"
 #include "kv/client/blocking.h"
+#include "kv/client/both_ports.h"
 #include "kv/client/evict.h"
 #include "kv/client/gate.h"
 #include "kv/client/invalidations.h"
@@ -54,12 +55,13 @@ static void run_monitored(struct command_call *call, struct call_statistics *cal
         monitor_show(call);
 }
 
-/* Not inlined, so that it costs nothing without monitors and trackers. */
+/* Not inlined, so that it costs nothing without observers. */
 __attribute__((noinline)) static void run_observed(struct command_call *call,
                                                    struct call_statistics *calls)
 {
     struct tracking *tracking = &call->clients->tracking;
     const struct command_call *outer = tracking->running;
+    both_ports_check(call);
     tracking_note_reads(call);
     tracking->running = call;
     if (list_is_empty(&call->clients->monitors))

@@ -11,6 +11,7 @@
 #include "kv/base/hash.h"
 #include "kv/client/tuning.h"
 #include "kv/data/headroom.h"
+#include "kv/leader/hazards.h"
 #include "kv/server/crash.h"
 #include "kv/server/loop.h"
 #include "kv/server/probe.h"
@@ -593,6 +594,7 @@ static struct node *make_node(struct server *s, uint16_t port, uint16_t leader_p
     if (n == NULL)
         return NULL;
     rename_commands(&s->loop, &n->clients.commands);
+    hazards_begin(&n->mesh, o->expect_is_given);
     settings_tell_option_limit(&n->mesh.settings, o->max_memory_bytes);
     for (enum setting_id id = 0; id < SETTING_IDS; id++) {
         if (o->tuned[id].is_given)

@@ -103,6 +103,30 @@ static void damage_first_file(struct sim *s, struct sim_node *n)
     leader_disk_void(s, n);
 }
 
+/* Rule 1: only the leader and one voter have the last write. The leader fails, and the voter returns with an old disk. */
+static void tell_old_image(struct sim *s, struct sim_node *leader)
+{
+    struct sim_node *old = after(s, leader, 1);
+    leader_hush(s);
+    callers_pass(s, 2000);
+    disk_take_image(s, old);
+    old->disk.older_taken = false; /* the story says when it comes back, not chance */
+    leader_ask(s, leader, "SET value #");
+    callers_pass(s, SETTLE_MS);
+    leader_cut_off(s, after(s, leader, 2), NULL);
+    leader_ask(s, leader, "SET value #");
+    callers_pass(s, 1500);
+    operator_restart(s, leader, MEMORY_KILL, 3 * SETTLE_MS);
+    operator_restart(s, old, MEMORY_KILL, 0);
+    disk_roll_back(s, old);
+    network_heal(s);
+    callers_pass(s, 2 * SETTLE_MS);
+    if (limits_leader(s) != NULL)
+        sim_fail(s, 40, "the old image of %s has elected a leader", old->name);
+    operator_calm(s);
+    voters_expect_right(s, 2 * SETTLE_MS);
+}
+
 /* The disk of one node is damaged, the second is wiped, and the third is down for a while. */
 static void tell_damaged_and_empty(struct sim *s, struct sim_node *leader)
 {
@@ -118,6 +142,14 @@ static void tell_damaged_and_empty(struct sim *s, struct sim_node *leader)
         sim_fail(s, 8, "%s takes an empty peer as its repair", damaged->name);
     operator_calm(s);
     expect_id(s, "100");
+}
+
+static void tell_lost_writes(struct sim *s, struct sim_node *leader)
+{
+    if (s->plan.seed / OPERATOR_SEEDS % 2 == 1)
+        tell_old_image(s, leader);
+    else
+        tell_damaged_and_empty(s, leader);
 }
 
 /* A node is killed before it has synced a promise. Its next start finds the promise behind a damage, and then the power
@@ -166,7 +198,7 @@ static const struct operator_story STORIES[] = {
     {"first wiped", tell_first_wiped, 3, 3, false},
     {"first of four wiped", tell_first_wiped, 4, 4, false},
     {"shrunk", tell_shrunk, 5, 5, false},
-    {"damaged and empty", tell_damaged_and_empty, 3, 3, false},
+    {"lost writes", tell_lost_writes, 3, 3, false},
     {"damaged and unsynced", tell_damaged_and_unsynced, 3, 3, false},
     {"forgotten tail", tell_forgotten_tail, 3, 3, false}};
 

@@ -67,7 +67,7 @@ struct clients {
     struct node_offsite offsite;
     struct list sessions, waiting; /* struct session: all; those with pending replies */
     struct list monitors; /* struct subscriber: see monitor.h */
-    uint32_t observers; /* monitors and trackers: without them, commands take a shorter way */
+    uint32_t observers; /* monitors, trackers, both_ports.h: without them, commands are quicker */
     struct awaited awaited; /* keys that clients watch or wait for */
     struct list blocked; /* commands that wait for an item: blocking.c */
     bool woken_waits; /* the gate has let one of them wait: see blocking_retry() */

@@ -57,6 +57,31 @@
       "without --bootstrap-expect, this node would lead by itself if it lost its disk",            \
       "If it starts with an empty disk, it takes itself for the whole cluster until a peer dials " \
       "it. Give it `--peers` and `--bootstrap-expect {n}`.")                                       \
+    X(NO_EXPECT, WARNING, BOTH, "empty-nodes-could-begin-a-new-cluster",                           \
+      "Empty nodes could begin a new cluster",                                                     \
+      "empty nodes could begin a new cluster: set --bootstrap-expect {n}",                         \
+      "If most nodes lose their disks, they do not wait for a node that still has the data. Give " \
+      "all nodes `--bootstrap-expect {n}`.")                                                       \
+    X(TWO_LOGS, WARNING, BOTH, "two-clusters-have-merged", "Two clusters have merged",             \
+      "this node and {node} come from clusters that have begun separately: check the data",        \
+      "This node and {node} come from clusters that have begun separately, so writes of the "      \
+      "leader port may be undone. Check the data, and set `--bootstrap-expect`. A restart of "     \
+      "this node clears this message.")                                                            \
+    X(OLD_IMAGE, WARNING, BOTH, "a-node-has-started-from-an-old-disk",                             \
+      "This node has started from an old disk",                                                    \
+      "this node has started without writes that it had synced, as from an old image of its disk", \
+      "It lacked writes that it had synced, so it counts as failed until a leader has brought it " \
+      "up to date. If there is no leader, start all voters. A restart of this node clears this "   \
+      "message.")                                                                                  \
+    X(BOTH_PORTS, WARNING, BOTH, "clients-write-a-key-through-both-ports",                         \
+      "Clients write a key through both ports", "",                                                \
+      "A lock or a number may be given twice. Connect all writers of the key to the leader port. " \
+      "The log of this node names the key: search it for `both ports`. Cases since this node "     \
+      "started: {n}.")                                                                             \
+    X(POLICIES, WARNING, BOTH, "the-eviction-policies-differ", "The eviction policies differ",     \
+      "the eviction policy is {detail} here, but {other} on {node}",                               \
+      "This node has {detail}, and {node} has {other}. So a failover changes which keys are "      \
+      "evicted. Give all nodes the same `--max-memory-policy`.")                                   \
     X(SET_ASIDE, WARNING, BOTH, "a-node-has-set-its-writes-aside",                                 \
       "This node has set writes aside",                                                            \
       "writes from the time when this node led alone are not in the cluster, but in {path}",       \

@@ -23,6 +23,9 @@ struct eviction_writer {
     uint64_t held_bytes; /* by those of its keys that the hand has passed recently */
 };
 
+/* The keys of the log that the leader's policy protects. */
+enum eviction_guard { EVICTION_GUARDS_NONE, EVICTION_GUARDS_LASTING, EVICTION_GUARDS_ALL };
+
 struct eviction {
     struct eviction_writer writers[EVICTION_WRITERS]; /* the first one is this node */
     uint64_t added_bytes; /* the sum over all writers */
@@ -36,6 +39,9 @@ struct eviction {
     uint32_t watchers; /* restores that must know whether their keys are evicted */
     uint64_t newest_lost; /* while they do: the greatest stamp of a key that any node has evicted */
     bool is_suspended; /* the cluster is closed for a move, which must lose no key */
+    enum eviction_guard guard;
+    uint64_t guarded; /* keys in a row that the hand has passed because of `guard` */
+    bool is_futile; /* these were all that this node's policy could take */
     struct buffer key; /* that was chosen last */
 };
 
@@ -70,6 +76,9 @@ static inline bool eviction_is_by_frequency(const struct node_config *config)
            config->eviction_policy == EVICTION_VOLATILE_LFU;
 }
 
+/* From now on, the node evicts no key of the log that this policy of its leader protects. */
+void eviction_obey(struct replica *r, enum eviction_policy policy);
+
 /* Returns the memory that counts for --max-memory. Tombstones do not count, and expired keys only with `counts_expired`. */
 uint64_t eviction_counted_bytes(const struct replica *r);
 
@@ -97,7 +106,7 @@ bool eviction_next(struct replica *r, struct eviction_run *run, struct record *t
 /* True for the `volatile-` policies. */
 bool eviction_needs_expiry(const struct replica *r);
 
-/* True if the policy allows to evict the key. key: with the expiry that counts. */
+/* True if the policies of the node and of its leader allow to evict the key. key: with the expiry that counts. */
 bool eviction_may_take(const struct replica *r, const struct record *key);
 
 /* Makes the tombstone for the rest of a key of which another node has evicted some elements. key: its own record.

@@ -27,6 +27,9 @@ int replica_promise(struct replica *r, uint64_t term);
  * vector covers entries that were not in the tail: the journal must have their voters first. */
 int replica_note_state(struct replica *r);
 
+/* Call it if the node may have lost a promise or an entry. replica_note_state() notes the new id. */
+void replica_draw_id(struct replica *r);
+
 /* Under the rules of 0.3.0: notes that a leader has brought this node up to date. */
 int replica_become_intact(struct replica *r);
 

@@ -11,6 +11,10 @@
  * A node also remembers how far its clients have read streams with a group. If a peer sends a new entry with a smaller id,
  * the group has missed this entry.
  *
+ * Writes of *both ports meet* if a client of the local port is about to write a key that has data from the log. They also meet if a
+ * write arrives after this node has written its key through the other port. A write of the leader port over older data does not
+ * count, because that data may be of an import.
+ *
  * Nothing here changes the data, the clock or what peers get. */
 #ifndef KV_DATA_WRONG_PORT_H
 #define KV_DATA_WRONG_PORT_H
@@ -31,6 +35,7 @@
 #define WRONG_PORT_KEY_BYTES 100u
 
 struct replica;
+struct vector;
 
 struct wrong_port_stream {
     uint64_t hash; /* of the key */
@@ -41,6 +46,9 @@ struct wrong_port {
     struct wrong_port_stream *streams; /* WRONG_PORT_STREAMS; NULL before the first read */
     uint64_t *taken; /* WRONG_PORT_SLOTS hashes of items, 0 = free; NULL before the first pop */
     uint64_t used_ms, warned_ms; /* the last use and warning, in the time of stamps; 0 = never */
+    uint64_t meetings; /* of both ports in one key */
+    uint64_t met_ms, warned_of_meeting_ms; /* like used_ms and warned_ms */
+    uint32_t checks; /* commands that are left to check in this tick: client/both_ports.h */
 };
 
 void wrong_port_close(struct replica *r);
@@ -57,6 +65,16 @@ void wrong_port_note_read(struct replica *r, uint8_t database, struct bytes key,
 /* Call before a peer's record is merged. Reports the tombstone of an item that a client of this node has taken, too,
  * and an entry that a group has read past on this node. covered: by this node's vector. */
 void wrong_port_check(struct replica *r, const struct record *rec, bool covered);
+
+/* Call before a client of the local port writes a key. key: borrowed. */
+void wrong_port_check_write(struct replica *r, uint8_t database, struct bytes key);
+
+/* Call before a peer's record is merged that may be from a time without a link. Reports it if its writer lacked an earlier write of
+ * the log to its key. known: a vector of that peer. */
+void wrong_port_check_late(struct replica *r, const struct record *rec, const struct vector *known);
+
+/* True if both ports have met in the last WRONG_PORT_RECENT_MS. */
+bool wrong_port_has_met(const struct replica *r);
 
 /* Counts a use of the wrong port, and warns at most once in NOTICE_QUIET_MS.
  * what: what has happened; the key follows it in the message. about: borrowed, has the key and the database. */

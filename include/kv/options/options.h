@@ -201,6 +201,7 @@ struct options {
     bool needs_no_password; /* on that one port */
     bool refuses_peers; /* only the certificates of clients protect it, and peers need none */
     bool has_arguments; /* the command line is not empty */
+    bool expect_is_given; /* bootstrap_expect is not just the default */
     bool policy_is_given; /* max_memory_policy is not just the default */
     char ignored
         [OPTIONS_ERROR_BYTES]; /* sentences on values that the node does not follow; "" = none */

@@ -31,6 +31,7 @@
 #include "kv/base/list.h"
 #include "kv/base/moment.h"
 #include "kv/data/backlog.h"
+#include "kv/data/config.h"
 #include "kv/data/record.h"
 #include "kv/data/store.h"
 #include "kv/data/vector.h"
@@ -214,6 +215,8 @@ struct link {
     uint64_t settings_told; /* settings.generation last sent */
     uint64_t limit_bytes, option_limit_bytes,
         users_digest; /* of the other end, as in struct settings */
+    enum eviction_policy policy; /* of the other end, … */
+    bool has_told_policy; /* … if it has a leader port, and is newer than 0.6.0 */
     uint64_t profile_told; /* a sum of generations: profile_send() */
     struct profile profile; /* of the other end */
     bool searches_told; /* whether this node searches, as last sent: join.h */

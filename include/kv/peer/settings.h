@@ -60,11 +60,15 @@ struct settings {
     uint64_t option_limit_bytes; /* its --max-memory; 0 = none */
     uint64_t process_bytes; /* the memory that its process may have; 0 = unknown */
     uint64_t users_digest; /* of the users in its files; 0 = none */
+    const char *policy; /* the name of its eviction policy; NULL = peers are not told */
     bool has_had_users; /* the digest was not always 0 */
 };
 
 /* Tells the peers which users this node's files have. */
 void settings_tell_users(struct settings *s, uint64_t digest);
+
+/* Tells the peers this node's eviction policy. name: from eviction_policy_name(). */
+void settings_tell_policy(struct settings *s, const char *name);
 
 /* Tells the peers this node's maxmemory. bytes: 0 = it has none. */
 void settings_tell_limit(struct settings *s, uint64_t bytes);

@@ -6,6 +6,7 @@
 #include "kv/data/vector.h"
 #include "kv/peer/members.h"
 #include "kv/peer/profile.h"
+#include "kv/peer/synced.h"
 
 /* Flags of CANDIDATE. */
 #define CANDIDATE_ABLE     1u /* it could lead */
@@ -182,6 +183,16 @@ struct last_leader {
     uint64_t began_mono_ms;
 };
 
+/* See leader/hazards.h. */
+struct hazards {
+    bool has_begun, is_expect_chosen; /* hazards_begin() */
+    bool has_warned_of_expect;
+    char other_log[MEMBER_NAME_BYTES + 1]; /* a peer that came with one of other founders, or "" */
+    uint32_t linked; /* members at the last tick */
+    uint64_t policy_ticks; /* for which a peer's eviction policy has differed */
+    uint64_t saved_mono_ms; /* the last synced_save() */
+};
+
 struct election {
     struct member self; /* this node: its name and its addresses */
     const struct member *leader; /* `self`, a member, or NULL */
@@ -262,6 +273,8 @@ struct election {
     bool hands_over; /* it has led until it retired */
 
     struct quorum_config quorum;
+    struct hazards hazards;
+    struct synced peers_synced;
 };
 
 #endif

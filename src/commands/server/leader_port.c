@@ -4,6 +4,7 @@
 #include "facts.h"
 #include "kv/client/clients.h"
 #include "kv/data/replica.h"
+#include "kv/leader/hazards.h"
 #include "kv/leader/health.h"
 #include "kv/peer/mesh.h"
 #include "kv/peer/resume_report.h"
@@ -68,6 +69,22 @@ static void tell_voters(const struct facts *f)
                 "1 if the other nodes keep a leader when this node stops");
 }
 
+static void tell_hazards(const struct facts *f)
+{
+    const struct mesh *mesh = f->clients->mesh;
+    fact_number(f, "both_ports_writes", mesh->replica->wrong_port.meetings,
+                "both_ports_writes_total",
+                "Writes that were seen to meet a write of the other port in one key");
+    fact_number(f, NULL, hazards_other_policy(mesh) != NULL, "eviction_policy_differs",
+                "1 if a peer with a leader port has another eviction policy");
+    fact_number(f, NULL, hazards_missing_expect(mesh) != 0, "bootstrap_expect_missing",
+                "1 if this node needs --bootstrap-expect, and lacks it");
+    fact_number(f, NULL, mesh->election.hazards.other_log[0] != '\0', "clusters_merged",
+                "1 if this run has met a cluster that has begun separately");
+    fact_number(f, NULL, mesh->election.peers_synced.has_old_image, "started_from_old_disk",
+                "1 if this run has started without writes that the node had synced");
+}
+
 void leader_port_print_resumes(struct buffer *out, const struct resume_counts *counts)
 {
     metric_begin(out, "connections_resumed_total", "Connections that have outlived their leader",
@@ -116,6 +133,8 @@ void leader_port_tell(const struct facts *f)
         tell_own_port(f);
         tell_resumes(f);
     }
-    if (mesh_has_leader_ports(f->clients->mesh))
+    if (mesh_has_leader_ports(f->clients->mesh)) {
         tell_voters(f);
+        tell_hazards(f);
+    }
 }

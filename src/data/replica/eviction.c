@@ -3,6 +3,7 @@
 
 #include "kv/base/check.h"
 #include "kv/data/replica.h"
+#include "kv/data/writers.h"
 
 /* With peers, a node keeps this part of the limit free when it makes room for its clients. So the writes that are on
  * their way do not take the other nodes over the limit, which would then free the same room again. */
@@ -73,6 +74,30 @@ bool eviction_needs_expiry(const struct replica *r)
     return r->config.eviction_policy >= EVICTION_VOLATILE_LRU;
 }
 
+static void search_anew(struct eviction *e)
+{
+    e->guarded = 0;
+    e->is_futile = false;
+}
+
+void eviction_obey(struct replica *r, enum eviction_policy policy)
+{
+    enum eviction_guard guard =
+        policy >= EVICTION_VOLATILE_LRU ? EVICTION_GUARDS_LASTING : EVICTION_GUARDS_NONE;
+    guard = policy == EVICTION_NONE ? EVICTION_GUARDS_ALL : guard;
+    if (guard != r->eviction.guard)
+        search_anew(&r->eviction);
+    r->eviction.guard = guard;
+}
+
+static bool is_guarded(const struct replica *r, const struct record *key)
+{
+    enum eviction_guard guard = r->eviction.guard;
+    return (guard == EVICTION_GUARDS_ALL ||
+            (guard == EVICTION_GUARDS_LASTING && key->expires_ms == 0)) &&
+           writers_include_log(r->store, key, UINT32_MAX);
+}
+
 /* --- how much ------------------------------------------------------------------------------ */
 
 uint64_t eviction_counted_bytes(const struct replica *r)
@@ -83,7 +108,7 @@ uint64_t eviction_counted_bytes(const struct replica *r)
 
 bool eviction_can_make_room(const struct replica *r, uint64_t bytes)
 {
-    return eviction_is_on(&r->config) && !r->eviction.is_suspended &&
+    return eviction_is_on(&r->config) && !r->eviction.is_suspended && !r->eviction.is_futile &&
            bytes <= r->config.max_memory_bytes &&
            (!eviction_needs_expiry(r) || store_has_expiring(r->store));
 }
@@ -150,6 +175,8 @@ void eviction_note_growth(struct replica *r, uint64_t origin, uint64_t bytes)
     struct eviction_writer *w = find_writer(r, origin);
     if (w == NULL)
         w = replace_idlest_writer(e, origin);
+    if (e->guarded != 0 && (e->guard != EVICTION_GUARDS_ALL || !oplog_is_term(origin)))
+        search_anew(e);
     e->owed_bytes += is_own(r, origin) ? bytes : 0;
     e->unshared_bytes += is_own(r, origin) ? bytes : 0;
     w->added_bytes += bytes;
@@ -200,9 +227,24 @@ static bool may_be_incomplete(const struct replica *r, const struct eviction_run
     return run->receives_delta && record_hash(key->database, key->key) == r->eviction.arriving;
 }
 
+/* After a whole round of guarded keys, the node refuses writes instead of searching in every turn. */
+static bool passes_guarded(struct replica *r, const struct record *key)
+{
+    struct eviction *e = &r->eviction;
+    if (!is_guarded(r, key)) {
+        search_anew(e);
+        return false;
+    }
+    e->is_futile = ++e->guarded > (eviction_needs_expiry(r) ? store_expiring_count(r->store)
+                                                            : store_live_count(r->store));
+    return true;
+}
+
 static bool next_candidate(struct replica *r, struct eviction_run *run, struct store_candidate *c)
 {
     while (store_hand_next(r->store, eviction_needs_expiry(r), &run->budget, c)) {
+        if (passes_guarded(r, &c->key))
+            continue;
         if (!record_expired(&c->key, run->now.wall_ms) && !may_be_incomplete(r, run, &c->key))
             return true;
     }
@@ -361,6 +403,8 @@ bool eviction_next(struct replica *r, struct eviction_run *run, struct record *t
 
 bool eviction_may_take(const struct replica *r, const struct record *key)
 {
+    if (is_guarded(r, key))
+        return false;
     return r->config.eviction_policy != EVICTION_NONE &&
            (!eviction_needs_expiry(r) || key->expires_ms != 0);
 }

@@ -117,7 +117,7 @@ int replica_note_state(struct replica *r)
     return log->is_unnoted ? set_state(r, log->now.promised, log->is_intact) : 0;
 }
 
-static void draw_id(struct replica *r)
+void replica_draw_id(struct replica *r)
 {
     r->log.identity.id = hash_mix(r->origin, r->log.identity.id) | 1;
     r->log.is_intact = false;
@@ -436,7 +436,7 @@ int replica_log_restored(struct replica *r, bool has_stopped, bool is_damaged)
     if (is_renamed)
         identity_rename(&log->identity, r->config.name);
     if (is_damaged || !has_all || is_renamed)
-        draw_id(r);
+        replica_draw_id(r);
     log->is_unnoted = log->is_unnoted || !is_same_boot || log->synced_all != r->always_syncs;
     return replica_note_state(r);
 }

@@ -3,6 +3,10 @@
 
 #include "kv/data/parts.h"
 #include "kv/data/replica.h"
+#include "kv/data/writers.h"
+
+/* So many parts of a key show which port has written it. */
+#define MEETING_PARTS 16U
 
 void wrong_port_close(struct replica *r)
 {
@@ -31,6 +35,15 @@ bool wrong_port_is_recent(const struct replica *r)
     return is_within(r, r->wrong_port.used_ms, WRONG_PORT_RECENT_MS);
 }
 
+/* The log escapes every byte but NUL, at which a notice would end. */
+static size_t shown_key_bytes(struct bytes key)
+{
+    size_t shown = 0;
+    while (shown < key.size && shown < WRONG_PORT_KEY_BYTES && key.data[shown] != 0)
+        shown++;
+    return shown;
+}
+
 void wrong_port_report(struct replica *r, const char *what, const struct record *about)
 {
     struct wrong_port *w = &r->wrong_port;
@@ -39,11 +52,8 @@ void wrong_port_report(struct replica *r, const char *what, const struct record 
     if (is_within(r, w->warned_ms, NOTICE_QUIET_MS))
         return;
     w->warned_ms = w->used_ms;
-    /* The log escapes every byte but NUL, at which a notice would end. */
     struct bytes key = about->key;
-    size_t shown = 0;
-    while (shown < key.size && shown < WRONG_PORT_KEY_BYTES && key.data[shown] != 0)
-        shown++;
+    size_t shown = shown_key_bytes(key);
     notice_add(&r->notices, NOTICE_WARN,
                "%s \"%.*s%s\" in database %u: a job may %s; connect all clients of this "
                "queue to the leader port (--leader-port)",
@@ -139,8 +149,64 @@ static void check_entry(struct replica *r, const struct record *entry)
         wrong_port_report(r, "a group has missed a late entry of the stream", entry);
 }
 
+/* --- keys that both ports write ------------------------------------------------------------ */
+
+bool wrong_port_has_met(const struct replica *r)
+{
+    return is_within(r, r->wrong_port.met_ms, WRONG_PORT_RECENT_MS);
+}
+
+static void report_meeting(struct replica *r, const struct record *about)
+{
+    struct wrong_port *w = &r->wrong_port;
+    w->meetings++;
+    w->met_ms = newest_stamp_ms(r);
+    if (is_within(r, w->warned_of_meeting_ms, NOTICE_QUIET_MS))
+        return;
+    w->warned_of_meeting_ms = w->met_ms;
+    size_t shown = shown_key_bytes(about->key);
+    notice_add(&r->notices, NOTICE_WARN,
+               "clients write the key \"%.*s%s\" in database %u through both ports: a lock or a "
+               "number may be given twice; connect all its writers to the leader port",
+               (int)shown, shown > 0 ? (const char *)about->key.data : "",
+               shown < about->key.size ? "..." : "", (unsigned)about->database);
+}
+
+void wrong_port_check_write(struct replica *r, uint8_t database, struct bytes key)
+{
+    struct record about = {.key = key, .database = database};
+    if (writers_include_log(r->store, &about, MEETING_PARTS))
+        report_meeting(r, &about);
+}
+
+/* Nodes write tombstones and expiries by themselves, too. */
+static bool is_of_client(const struct record *rec)
+{
+    return !rec->tombstone && rec->kind != RECORD_EXPIRY && rec->kind != RECORD_CLUSTER;
+}
+
+void wrong_port_check_late(struct replica *r, const struct record *rec, const struct vector *known)
+{
+    uint64_t seen = oplog_position_of(known).stamp;
+    if (seen < r->log.merged.stamp && seen < rec->stamp && !oplog_is_term(rec->origin) &&
+        is_of_client(rec) && vector_covers(known, rec->origin, rec->stamp) &&
+        !vector_covers(&r->vector, rec->origin, rec->stamp) &&
+        writers_include_log_after(r->store, rec, seen, MEETING_PARTS))
+        report_meeting(r, rec);
+}
+
+/* Not inlined, so that the other records cost only the caller's comparison. */
+__attribute__((noinline)) static void check_overtaken(struct replica *r, const struct record *rec)
+{
+    uint64_t own = oplog_is_term(rec->origin) ? r->origin : r->log.term;
+    if (is_of_client(rec) && writers_have_overtaken(r->store, rec, own, MEETING_PARTS))
+        report_meeting(r, rec);
+}
+
 void wrong_port_check(struct replica *r, const struct record *rec, bool covered)
 {
+    if (rec->stamp < (oplog_is_term(rec->origin) ? r->last_write : r->log.last) && !covered)
+        check_overtaken(r, rec);
     if (rec->kind == RECORD_ITEM && rec->tombstone && r->wrong_port.taken != NULL)
         check_removal(r, rec);
     if (rec->kind == RECORD_XENTRY && !covered && r->wrong_port.streams != NULL)

@@ -5,6 +5,7 @@
  *     =write-off VERSION HASH    see forced_removals.h
  *     =of-0.6 1 HASH             of the name of each member that has 0.6.0 or later
  *     =missed STAMP NAME         see membership.h
+ *     =synced STAMP ID TERM      see synced.h
  *     =alone PAST 0              see wiped.h
  *     =forgotten COUNT HASH      see expect.h; with the hash of this node's name, because a copy has not seen them go
  *
@@ -50,6 +51,8 @@ static void parse_hashes(struct mesh *mesh, struct bytes text)
             continue;
         if (bytes_equal(kind, bytes_text(LINE_MISSED)))
             membership_adopt_missed(mesh, line, version);
+        if (bytes_equal(kind, bytes_text("=" SYNCED_NAME)))
+            synced_restore(mesh, version, line);
         if (!bytes_parse_u64(line, &hash))
             continue;
         if (bytes_equal(kind, bytes_text(LINE_SELF)))
@@ -126,6 +129,7 @@ void mesh_note_members(struct mesh *mesh)
     members_print(&mesh->members, &text);
     settings_print(&mesh->settings, &text);
     print_hashes(mesh, &text);
+    synced_print(mesh, &text);
     if (!buffer_failed(&text)) {
         bool differs = !bytes_equal(buffer_bytes(&text), buffer_bytes(&r->members_text));
         mesh->settings_noted = mesh->settings.generation;

@@ -120,6 +120,27 @@ static void read_forced_removals(struct mesh *mesh, struct frame_reader *payload
     }
 }
 
+/* A vector has all terms that its node has merged, so two vectors of one log share the first term. No delta has mixed
+ * them before the first profile. */
+static void compare_founders(struct link *l)
+{
+    const struct vector *own = &l->replica->vector;
+    char *other = l->mesh->election.hazards.other_log;
+    if (oplog_position_of(own).term == 0 || oplog_position_of(&l->vector).term == 0 ||
+        strcmp(other, l->member->name) == 0)
+        return;
+    for (uint32_t i = own->count; i > 0 && oplog_is_term(own->entries[i - 1].origin); i--) {
+        if (vector_get(&l->vector, own->entries[i - 1].origin) != 0)
+            return;
+    }
+    memcpy(other, l->member->name, sizeof l->member->name);
+    notice_add(&l->replica->notices, NOTICE_WARN,
+               "this node and %s come from clusters that have begun separately. Their data "
+               "merges, which can undo writes of the leader port. Unless you have joined them on "
+               "purpose, check the data, and set --bootstrap-expect",
+               other);
+}
+
 void link_on_profile(struct link *l, struct moment now, struct frame_reader *payload)
 {
     struct election *e = &l->mesh->election;
@@ -133,12 +154,16 @@ void link_on_profile(struct link *l, struct moment now, struct frame_reader *pay
     p.order = read_order(payload);
     struct bytes committed = read_voters(payload, &committed_at);
     struct bytes newer = read_voters(payload, &p.voters_at);
-    (void)now;
     payload->failed = payload->failed || !is_member ||
                       (committed.size > 0 && committed_at.term <= OPLOG_TERM_MARK);
     if (payload->failed || !wiped_accepts_voters(l, committed))
         return;
+    bool is_first = l->profile.identity.name_count == 0;
     l->profile = p;
+    if (is_first) {
+        synced_judge_peer(l, now.mono_ms);
+        compare_founders(l);
+    }
     buffer_close(&l->profile.voters);
     buffer_append(&l->profile.voters, newer);
     if (buffer_failed(&l->profile.voters))

@@ -17,6 +17,7 @@
 #define OPTION_LIMIT  "maxmemory/start"
 #define PROCESS_LIMIT "maxmemory/process"
 #define OWN_USERS     "users/own"
+#define OWN_POLICY    "maxmemory-policy/own"
 
 #define NAME_FITS(id, name, ...)                                                                   \
     _Static_assert(sizeof(name NOTE_SUFFIX) <= NOTE_TEXT_BYTES, "the name of the note is too "     \
@@ -48,6 +49,12 @@ void settings_tell_process_limit(struct settings *s, uint64_t bytes)
 {
     s->generation++;
     s->process_bytes = bytes;
+}
+
+void settings_tell_policy(struct settings *s, const char *name)
+{
+    s->generation += name != s->policy;
+    s->policy = name;
 }
 
 void settings_tell_users(struct settings *s, uint64_t digest)
@@ -268,6 +275,8 @@ void link_send_settings(struct link *l)
     snprintf(text, sizeof text, "%" PRIu64, s->users_digest);
     if (s->has_had_users)
         send_setting(l, OWN_USERS, 1, text);
+    if (s->policy != NULL)
+        send_setting(l, OWN_POLICY, 1, s->policy);
     for (uint32_t id = 0; id < SETTING_IDS; id++) {
         const struct shared_setting *one = &s->all[id];
         for (uint32_t i = 0; i < one->note_count; i++)
@@ -291,6 +300,10 @@ void link_on_setting(struct link *l, struct moment now, struct frame_reader *pay
         !bytes_parse_u64(text, &l->member->process_bytes))
         payload->failed = true;
     if (bytes_equal(name, bytes_text(OWN_USERS)) && !bytes_parse_u64(text, &l->users_digest))
+        payload->failed = true;
+    if (bytes_equal(name, bytes_text(OWN_POLICY)))
+        l->has_told_policy = eviction_policy_parse(text, &l->policy);
+    if (bytes_equal(name, bytes_text(SYNCED_NAME)) && !synced_judge_self(l, stamp, text))
         payload->failed = true;
     payload->failed = payload->failed || payload->rest.size > 0 ||
                       !settings_merge(&l->mesh->settings, name, stamp, text, false);

@@ -159,6 +159,7 @@ bool link_merge_records(struct link *l, struct moment now, struct bytes from,
     struct outbox *outbox = &l->replica->outbox;
     struct record rec;
     CHECK(run != NULL || l->mesh->delta_source == l); /* a record is of the stream or of a delta */
+    bool may_be_late = run == NULL || vector_get(&l->vector, l->origin) > run->after;
     /* Damage or a full disk must not end a request in its middle. */
     bool intact = record_all_intact(from);
     int error = outbox->open && from.size > 0 ? outbox_reserve(outbox, from.size) : 0;
@@ -181,6 +182,8 @@ bool link_merge_records(struct link *l, struct moment now, struct bytes from,
             return false;
         if (rec.tombstone || rec.kind != RECORD_KEY)
             warn_of_trim(l, now, &rec);
+        if (may_be_late)
+            wrong_port_check_late(l->replica, &rec, &l->vector);
         error = run == NULL ? merge_of_delta(l, now, &rec) : merge_record(l->mesh, now, &rec, NULL);
         from = bytes_after(from, (size_t)size);
     }

@@ -7,7 +7,9 @@
 #include "kv/client/user_reports.h"
 #include "kv/commands/leader_port.h"
 #include "kv/leader/election.h"
+#include "kv/leader/hazards.h"
 #include "kv/leader/regions.h"
+#include "kv/peer/link.h"
 #include "kv/peer/versions.h"
 #include "kv/server/given_file.h"
 #include "kv/server/view.h"
@@ -202,6 +204,27 @@ static void check_seat(struct diagnosis *g, const struct mesh *mesh)
     else if (e->self.leader_port != 0 && e->quorum.sizes[ROSTER_NEW] > 1 && e->expect == 1 &&
              !mesh->looks_up)
         report(g, PROBLEM_UNLISTED, &(struct problem_details){.n = e->quorum.sizes[ROSTER_NEW]});
+    else if (hazards_missing_expect(mesh) != 0)
+        report(g, PROBLEM_NO_EXPECT, &(struct problem_details){.n = hazards_missing_expect(mesh)});
+}
+
+static void check_hazards(struct diagnosis *g, const struct mesh *mesh)
+{
+    const struct replica *r = mesh->replica;
+    const struct link *l = hazards_other_policy(mesh);
+    struct problem_details d = {.node = mesh->election.hazards.other_log,
+                                .n = r->wrong_port.meetings};
+    if (d.node[0] != '\0')
+        report(g, PROBLEM_TWO_LOGS, &d);
+    if (mesh->election.peers_synced.has_old_image)
+        report(g, PROBLEM_OLD_IMAGE, &d);
+    if (wrong_port_has_met(r))
+        report(g, PROBLEM_BOTH_PORTS, &d);
+    if (l != NULL)
+        report(g, PROBLEM_POLICIES,
+               &(struct problem_details){.node = l->member->name,
+                                         .detail = eviction_policy_name(r->config.eviction_policy),
+                                         .other = eviction_policy_name(l->policy)});
 }
 
 static void check_expect(struct diagnosis *g, const struct mesh *mesh)
@@ -346,6 +369,7 @@ void diagnosis_run(struct loop *l, enum problem_places place, problem_fn *take, 
     check_regions(&g, &n->mesh);
     check_seat(&g, &n->mesh);
     check_expect(&g, &n->mesh);
+    check_hazards(&g, &n->mesh);
     check_limits(&g, n);
     check_data(&g, &n->replica);
     if (n->clients.periodic.wanted)

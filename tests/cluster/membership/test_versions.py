@@ -240,7 +240,7 @@ class Upgrade:
     Each leader port has a client, too."""
 
     # So that snapshots are made, and tombstones are dropped, all the time.
-    OPTIONS = {**TINY, "max_clock_drift": "200ms"}
+    OPTIONS = {**TINY, "max_clock_drift": "200ms", "bootstrap_expect": 3}
     # All that a node may say about its links: another one has stopped.
     STOPPED = re.compile(r"(link (to|from) node\d at \S+ ended: (it closed the connection|connection reset by peer|"
                          r"broken pipe)|cannot reach peer \S+: connection refused; )")

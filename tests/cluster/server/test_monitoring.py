@@ -92,7 +92,7 @@ def watched(tmp_path_factory):
     ports = free_ports(9)
     with SafeLab(directory) as lab:
         nodes = [lab.prepare(f"node{i + 1}", port=ports[i], http_port=ports[i + 3], leader_port=ports[i + 6],
-                             peers=",".join(f"127.0.0.1:{port}" for port in ports[:3]),
+                             peers=",".join(f"127.0.0.1:{port}" for port in ports[:3]), bootstrap_expect=3,
                              users=user_line("metrics", "monitor"), tls_cert=certificate, tls_key=key,
                              data_dir=directory / f"data{i}", backup_dir=directory / "backups",
                              offsite_file=directory / f"copied{i}", max_memory="1GiB") for i in range(3)]

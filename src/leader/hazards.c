@@ -1,0 +1,123 @@
+/* Finds the hazards, and logs each one when it begins. */
+#include "kv/leader/hazards.h"
+
+#include "kv/data/replica.h"
+#include "kv/peer/link.h"
+
+/* CONFIG SET needs some time to reach all nodes. */
+#define POLICY_PATIENCE_TICKS (1000U / NODE_TICK_MS)
+
+/* Each save of the synced positions rewrites the file of the members. */
+#define SYNCED_SAVE_MS 60000U
+
+/* --- eviction policies ----------------------------------------------------------------------- */
+
+static void tell_policy(struct mesh *mesh)
+{
+    if (mesh->election.hazards.has_begun && mesh->election.self.leader_port != 0)
+        settings_tell_policy(&mesh->settings,
+                             eviction_policy_name(mesh->replica->config.eviction_policy));
+}
+
+/* Without a leader, the policy of the last one holds. Before the first one, any key of the log can be protected. */
+void hazards_follow_policy(struct mesh *mesh)
+{
+    const struct election *e = &mesh->election;
+    const struct link *l = e->leader_link;
+    tell_policy(mesh);
+    if (l != NULL && l->has_told_policy)
+        eviction_obey(mesh->replica, l->policy);
+    else if (e->leader != NULL || !mesh_has_leader_ports(mesh))
+        eviction_obey(mesh->replica, EVICTION_ALLKEYS_LRU); /* it protects no key */
+    else if (e->changes == 0)
+        eviction_obey(mesh->replica, EVICTION_NONE);
+}
+
+static const struct link *find_other_policy(const struct mesh *mesh)
+{
+    for (uint32_t i = 0; i < mesh->members.count; i++) {
+        const struct link *l = mesh->members.list[i]->receiver;
+        if (l != NULL && l->has_told_policy && l->policy != mesh->replica->config.eviction_policy)
+            return l;
+    }
+    return NULL;
+}
+
+const struct link *hazards_other_policy(const struct mesh *mesh)
+{
+    return mesh->election.hazards.policy_ticks >= POLICY_PATIENCE_TICKS ? find_other_policy(mesh)
+                                                                        : NULL;
+}
+
+static void warn_of_policy(struct mesh *mesh)
+{
+    struct hazards *h = &mesh->election.hazards;
+    const struct link *l = find_other_policy(mesh);
+    h->policy_ticks = l == NULL ? 0 : h->policy_ticks + 1;
+    if (l != NULL && h->policy_ticks == POLICY_PATIENCE_TICKS)
+        notice_add(&mesh->replica->notices, NOTICE_WARN,
+                   "the eviction policy is %s here, but %s on %s, so a failover changes which keys "
+                   "are evicted; give all nodes the same --max-memory-policy",
+                   eviction_policy_name(mesh->replica->config.eviction_policy),
+                   eviction_policy_name(l->policy), l->member->name);
+}
+
+/* --- the beginning of a cluster -------------------------------------------------------------- */
+
+uint32_t hazards_missing_expect(const struct mesh *mesh)
+{
+    const struct election *e = &mesh->election;
+    uint32_t voters = e->quorum.sizes[ROSTER_NEW];
+    bool is_missing = mesh->replica->config.bootstrap_expect == 0 && !e->hazards.is_expect_chosen;
+    return is_missing && e->self.leader_port != 0 && e->expect < voters ? voters : 0;
+}
+
+static void warn_of_expect(struct mesh *mesh)
+{
+    struct hazards *h = &mesh->election.hazards;
+    if (h->has_warned_of_expect || hazards_missing_expect(mesh) == 0)
+        return;
+    h->has_warned_of_expect = true;
+    notice_add(&mesh->replica->notices, NOTICE_WARN,
+               "without --bootstrap-expect, nodes that lose their disks can begin a new cluster "
+               "while a node with the data is down; set the option to the number of nodes");
+}
+
+/* --- a run ----------------------------------------------------------------------------------- */
+
+void hazards_begin(struct mesh *mesh, bool is_expect_chosen)
+{
+    mesh->election.hazards.has_begun = true;
+    mesh->election.hazards.is_expect_chosen = is_expect_chosen;
+    tell_policy(mesh);
+}
+
+/* The position of a voter that has just gone is final, so it does not wait for the next regular save. */
+static void save_synced(struct mesh *mesh, struct moment now)
+{
+    struct hazards *h = &mesh->election.hazards;
+    uint32_t linked = mesh_linked_count(mesh);
+    if (linked < h->linked || now.mono_ms - h->saved_mono_ms >= SYNCED_SAVE_MS) {
+        synced_save(mesh);
+        h->saved_mono_ms = now.mono_ms;
+    }
+    h->linked = linked;
+}
+
+void hazards_tick(struct mesh *mesh, struct moment now)
+{
+    synced_note(mesh);
+    hazards_follow_policy(mesh);
+    if (!mesh->election.hazards.has_begun)
+        return;
+    save_synced(mesh, now);
+    warn_of_policy(mesh);
+    warn_of_expect(mesh);
+}
+
+void hazards_end(struct mesh *mesh)
+{
+    synced_note(mesh);
+    if (mesh->election.hazards.has_begun)
+        synced_save(mesh);
+}

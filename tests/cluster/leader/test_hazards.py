@@ -1,0 +1,147 @@
+"""The nodes keep or report each rule of "Limits of the leader port" in docs/guide/guarantees.md."""
+
+import os
+import shutil
+import subprocess
+import urllib.request
+
+import pytest
+
+from clitest import Cli
+from kvtest import REPOSITORY, eventually, free_ports
+from leadertest import ask, connect, followers, prepare_nodes, wait_leader, wait_reason, wait_voters
+from resp import Resp
+
+
+def prepare(kv, **options):
+    nodes = prepare_nodes(kv, **{"bootstrap_expect": 3, **options})
+    for node in nodes:
+        node.options["http_port"] = free_ports(1)[0]
+    return nodes
+
+
+def start(nodes):
+    wait_voters([node.start() for node in nodes])
+    return nodes
+
+
+def problems(node):
+    return "\n".join(text for field, text in node.info().items() if field.startswith("problem"))
+
+
+def get(node, path):
+    with urllib.request.urlopen(f"http://127.0.0.1:{node.options['http_port']}{path}", timeout=10) as reply:
+        return reply.read().decode()
+
+
+def assert_reported(node, text, metric):
+    node.wait_log(f"WARN .*{text}")
+    assert text in problems(node) and text in get(node, "/")
+    assert f"\nsimplekv_{metric} 1\n" in get(node, "/metrics")
+
+
+def test_a_missing_bootstrap_expect_and_the_second_cluster_are_reported(kv):
+    *wiped, last = nodes = prepare(kv, bootstrap_expect=None)
+    last.options["bootstrap_expect"] = 0
+    start(nodes)
+    assert_reported(wiped[0], "begin a new cluster", "bootstrap_expect_missing")
+    assert problems(last) == ""
+    last.stop()
+    for node in wiped:
+        shutil.rmtree(node.kill().options["data_dir"])
+    start(wiped)
+    assert_reported(last.start(), "have begun separately", "clusters_merged")
+
+
+def test_writes_of_both_ports_in_one_key_are_reported(kv):
+    nodes = start(prepare(kv))
+    node = followers(nodes)[0]
+    assert node.cmd("SET", "imported", "1") == "OK"
+    eventually(lambda: ask(node, "GET", "imported") == b"1", 10, "the leader has the key")
+    for words in ("SET", "imported", 2), ("SADD", "set", "a"), ("RPUSH", "jobs", "a"), ("INCR", "order"):
+        ask(node, *words)
+    eventually(lambda: node.cmd("GET", "order") == "1", 10, "the follower has the keys")
+    assert node.cmd("SUNIONSTORE", "cached", "set") == "1"
+    assert [one.number("both_ports_writes") for one in nodes] == [0, 0, 0]
+    node.cmd("INCR", "order")
+    assert_reported(node, "through both ports", "both_ports_writes_total")
+    assert 'key "order" in database 0' in node.log()
+    node.cmd("LPOP", "jobs")
+    node.cmd("DEL", "imported")
+    assert node.number("both_ports_writes") == 3
+
+
+def test_our_tools_are_not_reported_as_clients_of_both_ports(kv, tmp_path):
+    nodes = start(prepare(kv))
+    backup, lines = tmp_path / "all.backup", tmp_path / "all.jsonl"
+    for words in ("backup", backup), ("export", lines), ("restore", "--yes", backup), ("import", lines), ("test",):
+        ask(nodes[0], "INCR", "order")
+        assert Cli(nodes)(*words, deadline_s=120).returncode == 0, words
+    assert [node.number("both_ports_writes") for node in nodes] == [0, 0, 0]
+
+
+def test_a_lock_that_a_lone_local_port_grants_again_is_reported(kv):
+    *others, lone = start(prepare(kv))
+    lone.stop()
+    leader = wait_leader(others)
+    assert ask(leader, "SETNX", "lock", "ann") == 1
+    for node in others:
+        node.stop()
+    assert lone.start().wait_ready().cmd("SETNX", "lock", "bob") == "1"
+    leader.start()
+    eventually(lambda: "through both ports" in lone.log() + leader.log(), 15, "the node that merges first warns")
+
+
+@pytest.mark.parametrize("policy, expiry", [("noeviction", ("EX", 600)), ("volatile-lru", ())])
+def test_a_follower_evicts_no_key_that_the_leader_protects(kv, policy, expiry):
+    leader, _, small = nodes = prepare(kv, max_memory_policy=policy)
+    small.options.update(max_memory="1MiB", max_memory_policy="allkeys-lru")
+    leader.options["leader_priority"] = 1
+    start(nodes)
+    eventually(lambda: wait_leader(nodes) is leader, 30, "the preferred node leads")
+    assert small.cmd("SET", "cached", "v") == "OK"
+    with connect(leader) as conn:
+        conn.value("HSET", "hash", "field", "v")
+        for i in range(40):
+            conn.value("SET", f"lock{i}", "v" * 50000, *expiry)
+    eventually(lambda: "\nsimplekv_memory_evictable 0\n" in get(small, "/metrics"), 10, "only protected keys are left")
+    assert small.number("evicted_keys") == 1 and small.cmd("EXISTS", "cached") == "0"
+    assert small.cmd("SET", "more", "v").startswith("ERROR")
+    assert_reported(small, "allkeys-lru", "eviction_policy_differs")
+    ask(leader, "CONFIG", "SET", "maxmemory-policy", "allkeys-lru")
+    eventually(lambda: ask(leader, "DBSIZE") < 30 and "policy" not in problems(small), 10, "the follower evicts")
+
+
+def test_a_voter_with_an_old_image_of_its_disk_counts_as_failed(kv, tmp_path):
+    first, old, witness = nodes = start(prepare(kv, fsync="always"))
+    shutil.copytree(old.stop().options["data_dir"], tmp_path / "image")
+    old.start()
+    ask(wait_voters(nodes), "INCR", "order")
+    eventually(lambda: old.cmd("GET", "order") == "1", 10, "the node has the write")
+    with Resp(witness.host, witness.port) as conn:  # the confirmation also says how far the log is synced
+        conn.value("SET", "local", "v")
+        assert conn.ask("WAITAOF", 0, 2, 0).plain()[1] == 2
+    witness.stop()
+    assert ask(wait_leader([first, old]), "SETNX", "lock", "ann") == 1
+    assert "had synced" not in old.log()
+    first.kill()
+    shutil.rmtree(old.kill().options["data_dir"])
+    shutil.move(tmp_path / "image", old.options["data_dir"])
+    witness.start()
+    assert_reported(old.start(), "writes that it had synced", "started_from_old_disk")
+    wait_reason(witness, "the only copy of a write")
+    first.start()
+    assert ask(wait_voters(nodes), "GET", "lock") == b"ann"
+
+
+def test_containers_expect_all_nodes_once_all_have_started(tmp_path):
+    program, started = tmp_path / "simple-kv", tmp_path / "started"
+    program.write_text('#!/bin/sh\necho "$KV_BOOTSTRAP_EXPECT"\n')
+    program.chmod(0o755)
+    started.mkdir()
+
+    def expect_of(name, **more):
+        env = {"PATH": f"{tmp_path}:{os.defpath}", "SIMPLE_KV_STARTED": str(started), "KV_NAME": name, **more}
+        return int(subprocess.check_output(["/bin/sh", REPOSITORY / "docker/entrypoint.sh"], env=env))
+    assert [expect_of(f"node{i}") for i in (1, 2, 1, 3, 1)] == [0, 0, 0, 3, 3]
+    assert expect_of("node1", KV_BOOTSTRAP_EXPECT="2") == 2
