@@ -357,16 +357,16 @@ void limits_look(struct sim *s, const struct sim_node *n)
 {
     struct leader_node *ln = &s->leader->nodes[n->index];
     const struct replica *r = &n->node->replica;
-    bool has_moved_stamps = ln->identity.id != r->log.identity.id;
+    bool has_new_id = ln->identity.id != r->log.identity.id;
     ln->identity = r->log.identity;
     ln->has_lost = !r->log.is_intact && (ln->has_lost || ln->is_intact);
     ln->is_intact = r->log.is_intact;
     limits_look_at_leader(s, n);
     note_copy(s, n);
     voters_look(s, n);
-    if (has_moved_stamps && !note_id(ln, r->log.identity.id))
+    if (has_new_id && !note_id(ln, r->log.identity.id))
         note_loss(s);
-    ln->has_forgotten = ln->has_forgotten && !has_moved_stamps && has_less(r, &ln->kept);
+    ln->has_forgotten = ln->has_forgotten && !has_new_id && has_less(r, &ln->kept);
     if (!ln->has_forgotten) {
         ln->kept = replica_log_kept(r);
         if (ln->kept.end.term == r->log.voters.at.term && oplog_has(&r->log, r->log.voters.at) &&
