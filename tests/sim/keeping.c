@@ -199,7 +199,7 @@ static void check_bounds(struct sim *s, struct sim_node *n)
         h->excess_ms = s->now_ms;
     else if (s->now_ms - h->excess_ms > PATIENCE_MS)
         sim_fail(s, 50, "the history of %s %s", n->name, excess);
-    if (has_steady_clocks(s))
+    if (has_steady_clocks(s) || s->plan.story == STORY_BASE)
         kept_flushes_check(s, n);
     h->links = d->link_count;
     h->looked_ms = s->now_ms;

@@ -14,6 +14,9 @@ A mutation that no invariant catches, or an invariant that is never broken, is a
 The file `regressions` has options that are known to show a mutation, with the mutation's name. They are tried first.
 If the code has changed, the same seed may tell another story. Then fresh seeds are searched, first with the same other
 options, and then without any.
+
+Only one in thousands of seeds shows some mutations, and each change of the node moves that seed. Such a mutation
+names a unit test instead, which must fail with it.
 """
 
 import concurrent.futures
@@ -44,10 +47,15 @@ def read_mutations():
             places[-1][1].append(line[2:])
         elif line.startswith("+"):
             places[-1][2].append(line[2:])
-        elif line and not line.startswith("#"):
+        elif line and not line.startswith(("#", "= ")):
             places.append((line, [], []))
     return {name: [(path, "\n".join(old), "\n".join(new)) for path, old, new in places]
             for name, places in mutations.items()}
+
+
+def read_unit_tests():
+    """{name: the unit test that shows it}"""
+    return dict(re.findall(r"^([A-Z_]+): .*\n= (\w+)$", (HERE / "mutations").read_text(encoding="utf-8"), re.M))
 
 
 def mutate(places):
@@ -89,7 +97,7 @@ def run_with(command, changes, cwd):
 
 
 def build(simulator, commands, name, places):
-    """Returns the path of a simulator with this mutation."""
+    """Returns the path of a simulator, or of the unit tests, with this mutation."""
     folder, cwd = simulator.parent / "mutants" / name, simulator.parents[2]
     folder.mkdir(parents=True, exist_ok=True)
     compiled, link = commands
@@ -102,8 +110,8 @@ def build(simulator, commands, name, places):
         command = [*compiled[str(ROOT / path)], *quick, "-iquote", (ROOT / path).parent]
         run_with(command, {"-c": copy, "-o": objects[-1]}, cwd)
     # The linker takes no file from a library if all that it defines is in the objects.
-    run_with([link[0], *objects, *link[1:]], {"-o": folder / "simple-kv-sim"}, cwd)
-    return folder / "simple-kv-sim"
+    run_with([link[0], *objects, *link[1:]], {"-o": folder / simulator.name}, cwd)
+    return folder / simulator.name
 
 
 def known_lines():
@@ -179,6 +187,13 @@ def catch(simulator, mutant, name, known):
     return None
 
 
+def catch_in_unit_test(simulator, name, places, test):
+    program = simulator.parents[1] / "unit" / "unit_tests"
+    mutant = build(program, commands_of(program), name, places)
+    whole, broken = (subprocess.run([one, test], capture_output=True).returncode for one in (program, mutant))
+    return ("-", "-", f"the unit test {test} fails") if whole == 0 and broken != 0 else None
+
+
 def line_for(simulator, mutant, name):
     found = search(simulator, mutant, LIMIT_S)
     if found is None:
@@ -220,9 +235,11 @@ def main():
         print("\n".join(messages), file=sys.stderr)
         return 1
 
-    commands = commands_of(simulator)
+    commands, unit_tests = commands_of(simulator), read_unit_tests()
 
     def try_one(name):
+        if name in unit_tests and not lines:
+            return catch_in_unit_test(simulator, name, mutations[name], unit_tests[name])
         mutant = build(simulator, commands, name, mutations[name])
         return line_for(simulator, mutant, name) if lines else catch(simulator, mutant, name, known.get(name, []))
 

@@ -19,7 +19,7 @@ const char *const mode_names[PARTS_KINDS + 1] = {
 const char *const story_names[STORY_COUNT + 1] = {
     "none",     "overtaken", "third", "late",   "forced",  "walked", "ahead",        "behind",
     "together", "confirmed", "share", "hidden", "image",   "reborn", "applications", "orphan",
-    "search",   "part",      "first", "types",  "witness", "hollow"};
+    "search",   "part",      "first", "types",  "witness", "hollow", "base"};
 
 #define FAULT_TEXT(name, text) text,
 const char *const fault_names[FAULT_COUNT + 1] = {FAULTS(FAULT_TEXT)};

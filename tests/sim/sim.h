@@ -291,6 +291,7 @@ struct story {
     uint32_t roles[STORY_ROLES]; /* nodes */
     uint64_t written_stamp, written_origin, delete_stamp, delete_origin;
     uint64_t served; /* deltas, by role 2, before */
+    uint64_t segment; /* of the journal of role 0, at its flush */
     bool together; /* roles 1 and 2 */
     uint32_t writer, written_run; /* the role that wrote last, and which of its runs */
     const char *script; /* what is left of it: applications_tell() */

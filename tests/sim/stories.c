@@ -1079,6 +1079,45 @@ static bool hollow_delete(struct sim *s, struct story *t)
            visits_ask(s, role(s, 0), "DEL %s\n", key) != 0;
 }
 
+/* --- the history must shrink after a flush, and the link of its next base fails -------------- */
+
+/* This story is never drawn either. It needs --with history. */
+
+/* Of two snapshots in a row, the second does not become a base. */
+static bool base_snapshot(struct sim *s, struct story *t)
+{
+    struct storage *storage = role(s, 0)->disk.storage;
+    if (storage == NULL || !wait_until_due(s, t))
+        return false;
+    storage->config.snapshot_bytes = UINT32_MAX; /* no other snapshot follows */
+    t->due_ms = s->now_ms + REQUEST_MS;
+    return hollow_snapshot(s, t);
+}
+
+static bool base_flush(struct sim *s, struct story *t)
+{
+    struct sim_node *n = role(s, 0);
+    if (n->disk.storage == NULL || !wait_until_due(s, t))
+        return false;
+    t->segment = n->disk.storage->current.number;
+    return visits_ask(s, n, "FLUSHDB\n") != 0;
+}
+
+static bool base_fail_link(struct sim *s, struct story *t)
+{
+    struct sim_node *n = role(s, 0);
+    if (n->disk.storage == NULL || n->disk.storage->current.number < t->segment + 2)
+        return false;
+    const struct disk_request *r = &n->disk.storage->history.request;
+    n->disk.config.history_bytes = n->disk.storage->config.history_bytes = 1;
+    if (!r->busy || r->operation != DISK_LINK || strstr(r->name, "snapshot") == NULL)
+        return false;
+    n->disk.memory.dials.request_error_one_in = 1;
+    n->disk.failing_until_ms = s->now_ms + RESTART_MS;
+    t->due_ms = s->now_ms + DELTA_MS;
+    return true;
+}
+
 /* --- telling them -------------------------------------------------------------------------- */
 
 #define STEPS_MAX 7u
@@ -1111,6 +1150,8 @@ static step *const stories[STORY_COUNT][STEPS_MAX] = {
     [STORY_WITNESS] = {part_write, witness_restart, witness_interrupt, witness_write,
                        witness_damage, witness_end},
     [STORY_HOLLOW] = {hollow_write, hollow_snapshot, hollow_await_walk, hollow_delete},
+    [STORY_BASE] = {hollow_write, base_snapshot, base_snapshot, base_flush, base_fail_link,
+                    wait_until_due},
 };
 
 enum story_kind story_drawn(const struct sim_plan *plan)
@@ -1149,6 +1190,7 @@ void story_plan(struct sim_plan *plan, enum story_kind kind)
     if (kind >= STORY_SHARE) {
         plan->parts = kind == STORY_APPLICATIONS ? PARTS_APPLICATIONS : PARTS_HASHES;
         plan->parts = kind >= STORY_SEARCH ? PARTS_LIVES : plan->parts;
+        plan->parts = kind == STORY_BASE ? PARTS_BANK : plan->parts; /* the flush would end lives */
         parts_plan(plan);
     } else if (plan->parts >= PARTS_BANK) {
         plan->parts = PARTS_NONE; /* the other modes lack the strings that these stories write */

@@ -27,6 +27,7 @@ enum story_kind {
     STORY_TYPES, /* a late delete changes a score in a key that is also a stream */
     STORY_WITNESS, /* a damaged node meets only a peer that had just begun to fetch its data */
     STORY_HOLLOW, /* a hash is deleted while the walk of a snapshot is among its fields */
+    STORY_BASE, /* the history must shrink after a flush, and the link of its next base fails */
     STORY_COUNT
 };
 

@@ -405,7 +405,20 @@ TEST(node_lets_nothing_expire_for_good_by_a_clock_that_peers_object_to)
     pair_close(&p);
 }
 
-/* The stamps of all nodes then lead alike, so none move. */
+PAIR_TEST(2, node_that_is_cut_off_keeps_the_only_copy_that_a_jump_of_its_clock_hides)
+{
+    struct pair *p = *state;
+    pair_start_all(p);
+    pair_run(p, 3000);
+    pair_cut(p, 0, 1);
+    pair_command(p, 1, "SETEX k 600 v");
+    p->nodes[1].clock_ahead_ms = HOUR_MS;
+    pair_run(p, 30000);
+    p->nodes[1].clock_ahead_ms = 0;
+    assert_string_equal(pair_command(p, 1, "GET k"), "v");
+}
+
+/* The stamps of all nodes then have the same skew, so none move. */
 TEST(node_shows_again_what_its_wrong_clock_has_hidden_though_no_stamps_move)
 {
     struct pair p;

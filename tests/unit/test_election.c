@@ -142,6 +142,25 @@ PAIR_TEST(3, election_keeps_its_leader_if_the_successor_dies_during_the_transfer
 }
 
 /* As after a report of a voter that has heard a faster clock. The other voters know only what this leader tells them. */
+PAIR_TEST(3, election_lets_a_leader_run_nothing_after_its_clock_has_jumped_ahead)
+{
+    struct pair *p = *state;
+    pair_start_with_leader(p);
+    assert_true(election_may_run(&p->nodes[0].node->mesh, pair_now(p, 0)));
+    p->nodes[0].clock_ahead_ms = 3600000;
+    assert_false(election_may_run(&p->nodes[0].node->mesh, pair_now(p, 0)));
+}
+
+PAIR_TEST(3, election_does_not_wait_for_the_time_from_before_all_clocks_were_set_back)
+{
+    struct pair *p = *state;
+    pair_start_with_leader(p);
+    p->now.wall_ms -= 20000;
+    pair_stop(p, 0);
+    pair_run(p, 17000);
+    assert_true(election_may_run(&p->nodes[1].node->mesh, pair_now(p, 1)));
+}
+
 PAIR_TEST(3, election_waits_for_a_clock_that_the_last_leader_was_waiting_for)
 {
     struct pair *p = *state;

@@ -2,6 +2,8 @@
 #include "stored.h"
 #include "unit.h"
 
+#include "../../src/disk/history.h"
+#include "kv/data/shift.h"
 #include "kv/disk/history_names.h"
 #include "kv/disk/rewind.h"
 
@@ -498,6 +500,47 @@ TEST(storage_history_keeps_a_flush_beyond_its_size_limit_for_one_period)
     overwrite_for(&t, 15000);
     assert_false(disk_has_text(&t, "precious"));
     assert_true(memory_disk_history_bytes(&t.disk) <= LIMIT_BYTES);
+    stored_close(&t);
+}
+
+TEST(storage_history_keeps_the_shift_that_corrects_the_time_of_a_flush)
+{
+    struct stored t;
+    open_with_limit(&t);
+    put_keys(&t, FLUSHED_KEYS);
+    flush_database(&t, 0);
+    overwrite_for(&t, MINUTE_MS);
+    live_for(&t, 2000);
+    put_value(&t, "key", bytes_text("in the segment of the shift"));
+    uint64_t last = t.node->replica.clock.stamps.last;
+    struct stamp_shift shift = {.after = last, .by = 2, .floor = last, .origin = PEER};
+    assert_true(storage_may_shift(t.storage) && shift_reserve(&t.node->replica, &shift));
+    assert_int_equal(storage_shift(t.storage, t.now, &shift), 0);
+    shift_apply(&t.node->replica, t.now, &shift);
+    put_value(&t, "key", bytes_text("value"));
+    overwrite_for(&t, PERIOD_MS / 2);
+    assert_true(disk_has_text(&t, "in the segment of the shift"));
+    stored_close(&t);
+}
+
+TEST(storage_history_reports_no_time_before_a_gap_while_a_start_cannot_write)
+{
+    struct stored t;
+    struct history_name name;
+    open_with_history(&t, PERIOD_MS);
+    overwrite_for(&t, MINUTE_MS);
+    assert_int_equal(storage_snapshot(t.storage), 0);
+    live_for(&t, 2000);
+    stored_crash(&t, MEMORY_KILL);
+    for (uint32_t i = t.disk.link_count; i-- > 0;) {
+        struct memory_link link = t.disk.links[i];
+        if (history_path_parse(&name, link.name) && name.number > 1)
+            assert_int_equal(t.disk.disk.remove_now(&t.disk.disk, link.name), 0);
+    }
+    t.disk.dials.request_error_one_in = 1;
+    assert_int_equal(stored_start(&t), 0);
+    history_note_oldest(t.storage);
+    assert_in_range(covered_ms(&t), 0, 2000);
     stored_close(&t);
 }
 
