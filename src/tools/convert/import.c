@@ -1,10 +1,10 @@
 /* --import: converts JSON lines to a backup, one line at a time. */
-#define _GNU_SOURCE /* getline */
 #include "exchange_internal.h"
 
 #include "kv/base/base64.h"
 #include "kv/data/libraries.h"
 #include "kv/data/score.h"
+#include "kv/formats/json_line.h"
 #include "kv/options/escape.h"
 
 #include <errno.h>
@@ -404,60 +404,21 @@ static int import_line(struct exchange *x, struct bytes line)
     return result;
 }
 
-static bool exchange_is_blank(struct bytes line)
-{
-    for (size_t i = 0; i < line.size; i++) {
-        uint8_t c = line.data[i];
-        if (c != ' ' && c != '\t' && c != '\r' && c != '\n')
-            return false;
-    }
-    return true;
-}
-
-/* Windows writes a byte order mark at the beginning of a text. If files were joined, it is also in
- * other lines. */
-static struct bytes without_order_mark(struct bytes line)
-{
-    bool marked = line.size >= 3 && memcmp(line.data, "\xef\xbb\xbf", 3) == 0;
-    return marked ? bytes_after(line, 3) : line;
-}
-
-static bool is_utf16(struct bytes line)
-{
-    return line.size >= 2 &&
-           (memcmp(line.data, "\xff\xfe", 2) == 0 || memcmp(line.data, "\xfe\xff", 2) == 0);
-}
-
-static bool begins_backup(struct bytes line)
-{
-    return line.size >= SEGMENT_MAGIC_BYTES &&
-           memcmp(line.data, SEGMENT_MAGIC, SEGMENT_MAGIC_BYTES) == 0;
-}
-
 static int import_lines(struct exchange *x)
 {
-    char *text = NULL;
-    size_t room = 0;
-    ssize_t size;
-    int result = 0;
-    errno = 0;
-    while (result == 0 && (size = getline(&text, &room, x->in)) >= 0) {
-        struct bytes line = without_order_mark(bytes_of(text, (size_t)size));
-        x->line_number++;
-        if (x->line_number == 1 && is_utf16(line))
-            result = wrong(x, "this is UTF-16; save the file as UTF-8, or convert it with: iconv "
-                              "-f UTF-16 -t UTF-8");
-        else if (x->line_number == 1 && begins_backup(line))
-            result = wrong(x, "this is a backup; use restore, not import");
-        else if (!exchange_is_blank(line))
-            result = import_line(x, line);
-    }
-    if (result == 0 && !feof(x->in)) {
+    struct buffer line;
+    const char *fault = NULL;
+    int more = 0, result = 0;
+    buffer_init(&line, &x->allocator);
+    while (result == 0 && (more = json_line_read(x->in, RECORD_VALUE_BYTES_MAX, &line,
+                                                 &x->line_number, &fault)) > 0)
+        result = import_line(x, buffer_bytes(&line));
+    if (more == -EIO)
         fprintf(x->messages, "simple-kv: cannot read: %s\n", strerror(errno));
-        result = -EIO;
-    }
-    free(text);
-    return result;
+    else if (more < 0)
+        wrong(x, "%s", more == -ENOMEM ? "out of memory" : fault);
+    buffer_close(&line);
+    return more < 0 ? more : result;
 }
 
 int exchange_import(FILE *in, FILE *out, FILE *messages, uint32_t databases)
