@@ -6,10 +6,16 @@
 
 #include <errno.h>
 #include <string.h>
+#include <zstd_errors.h>
 
 #define MAGIC_BYTES      4u
 #define GZIP_MAGIC       0x8b1fu
 #define GZIP_WINDOW_BITS (16 + MAX_WBITS) /* with 16, zlib expects the header of gzip */
+
+/* The window is memory, up to 2 GiB, that a node in the same container may need. So zstd's default limit stays. */
+#define LONG_WINDOW                                                                                \
+    "the file was packed with a window of more than 128 MiB; unpack it first, with zstd -d "       \
+    "--long=31"
 
 /* pzstd writes a skippable frame before each frame of data. */
 static bool is_packed(uint32_t magic)
@@ -46,6 +52,8 @@ int plain_open_with_gzip(struct plain *p, FILE *file, struct allocator *allocato
 static bool step_zstd(struct plain *p, ZSTD_outBuffer *out)
 {
     p->frame_left = ZSTD_decompressStream(p->zstd, out, &p->in);
+    p->has_long_window =
+        ZSTD_getErrorCode(p->frame_left) == ZSTD_error_frameParameter_windowTooLarge;
     return !ZSTD_isError(p->frame_left);
 }
 
@@ -78,7 +86,7 @@ static size_t unpack(struct plain *p, uint8_t *at, size_t size)
                 return 0;
         }
         if (!(p->is_gzip ? step_gzip(p, &out) : step_zstd(p, &out))) {
-            p->damage = "what was compressed is damaged";
+            p->damage = p->has_long_window ? LONG_WINDOW : "what was compressed is damaged";
             return 0;
         }
     }

@@ -22,6 +22,7 @@ struct plain {
     uint8_t *in_bytes; /* owned; PLAIN_READ_BYTES */
     size_t frame_left; /* > 0 while a frame of zstd or a member of gzip is incomplete */
     const char *damage; /* what is wrong with the compressed data; NULL = nothing */
+    bool has_long_window; /* `damage` says only this: the file may be intact */
 };
 
 /* Reads the first bytes to detect zstd. The file may be a pipe. Returns 0 or -ENOMEM; call

@@ -33,6 +33,8 @@ int export_unreadable(struct exchange *x, int error)
                 strerror(errno));
     else if (error != -EBADMSG)
         fprintf(x->messages, "simple-kv: cannot read: %s\n", strerror(errno));
+    else if (x->backup.file.plain.has_long_window)
+        fprintf(x->messages, "simple-kv: %s\n", x->backup.file.plain.damage);
     else if (x->backup.file.plain.damage != NULL)
         fprintf(x->messages, "simple-kv: the backup is damaged: %s\n", x->backup.file.plain.damage);
     else if (x->backup.file.reader.offset == 0)

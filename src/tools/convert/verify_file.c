@@ -61,6 +61,8 @@ static int verify_file_report(const struct verification *v)
                                         [SEGMENT_SNAPSHOT] = "snapshot",
                                         [SEGMENT_BACKUP] = "backup"};
     const struct segment_reader *r = &v->flat.file.reader;
+    if (v->flat.file.plain.has_long_window)
+        return say(v, v->flat.file.plain.damage);
     printf("%-11s%s  %" PRIu64 " bytes of data\n", kinds[r->header.kind], v->path, r->offset);
     printf("records    %" PRIu64 "\n", r->records);
     printf("keys       %" PRIu64 "%s\n", v->keys,
