@@ -132,6 +132,7 @@ describe_script() { # for the program's advice; see src/tools/shared/tool.h
     SIMPLE_KV_IMPLIED=" ${FROM_FILE[*]-} "
     [[ -n $VERSION || $ROOT -ef . ]] || SIMPLE_KV_SCRIPT=$ROOT/${SIMPLE_KV_SCRIPT#./}
     [[ ${WORK%/*} -ef ${TMPDIR:-/tmp} ]] || TMPDIR=${WORK%/*} # the script has found no room there
+    [[ -z ${KV_NODES-} ]] || KV_NODES=${KV_NODES%%$'\n'*}     # parse_nodes reads only the first line
     export "${PASSED[@]}"
 }
 

@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#define NODE_SEPARATORS ", \r\n"
 #define NAME_CHARACTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._-"
 
 const char *tool_option_value(char ***at, const char *option)
@@ -75,12 +76,13 @@ static int read_nodes(struct tool *t)
     size_t most = 1;
     int status = 0;
     for (const char *at = text; *at != '\0'; at++)
-        most += *at == ',' || *at == ' ';
+        most += strchr(NODE_SEPARATORS, *at) != NULL;
     t->nodes = calloc(most, sizeof *t->nodes);
     if (t->nodes == NULL)
         return tool_fail(t, STATUS_FAILED, "out of memory");
-    for (text += strspn(text, ", "); *text != '\0' && status == 0; text += strspn(text, ", ")) {
-        size_t size = strcspn(text, ", ");
+    for (text += strspn(text, NODE_SEPARATORS "\t"); *text != '\0' && status == 0;
+         text += strspn(text, NODE_SEPARATORS "\t")) {
+        size_t size = strcspn(text, NODE_SEPARATORS);
         status = add_node(t, text, (int)size);
         text += size;
     }

@@ -9,7 +9,7 @@ import subprocess
 from backupfile import File
 from clitest import SERVER, Cli, fails, nodes_list
 from gateway import prepare_gateway
-from kvtest import REPOSITORY, free_ports
+from kvtest import BINARY, REPOSITORY, free_ports
 from leadertest import leader_port, wait_leader
 
 
@@ -39,7 +39,7 @@ def test_the_entry_point_of_the_images_passes_each_subcommand_on(kv, tmp_path):
             assert done.stdout == f"{name} x\n", done
 
 
-def test_variables_start_no_task(kv, tmp_path):
+def test_variables_start_no_task_beside_the_flags_of_a_node(kv, tmp_path):
     node = kv.node(env={"KV_CHECK": str(tmp_path), "KV_RESHARD": "copy"})
     assert node.cmd("SET", "key", "value") == "OK"
     for name in "KV_CHECK", "KV_RESHARD":
@@ -88,3 +88,10 @@ def test_get_says_how_to_read_a_stream(kv):
     node = kv.node()
     node.cmd("XADD", "events", "*", "a", "b")
     fails(Cli([node])("get", "events"), SERVER, "events is a stream", "XRANGE")
+
+
+def test_kv_nodes_may_have_white_space(kv):
+    address = kv.node().address
+    for nodes in f"{address}\n", f" a={address} , b=\t{address},\n", f"a={address},\n\tb={address}\n":
+        assert Cli(nodes, KV_BINARY=BINARY).out("backup", "-") and Cli(nodes, script=BINARY).out("backup", "-")
+    assert Cli(f"{address}\n# the script reads one line", KV_BINARY=BINARY).out("backup", "-")
