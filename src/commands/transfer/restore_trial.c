@@ -155,6 +155,7 @@ int trial_take(struct restore_trial *t, struct moment now, const struct record *
     struct store *s = t->replica->store;
     struct record old;
     *into = NULL;
+    same_keys_take(&t->same, s, now.wall_ms, rec, is_first);
     if (rec->database >= t->databases)
         t->databases = rec->database + 1u;
     t->libraries += record_is_library(rec) && libraries_find(s, library_name(rec), &old) &&
@@ -221,6 +222,8 @@ void trial_answer(const struct restore_trial *t, uint64_t keys, struct reply *re
                   "keys:%" PRIu64 "\noverwritten_keys:%" PRIu64 "\nnewer_keys:%" PRIu64
                   "\nexample:%s\noverwritten_libraries:%" PRIu64 "\n",
                   keys, t->overwritten, t->newer, t->example, t->libraries);
+    if (t->same.count > 0)
+        buffer_printf(&text, "same_keys:%" PRIu64 "\n", t->same.count);
     buffer_append(&text, buffer_bytes(&t->obstacles));
     if (buffer_failed(&text) || buffer_failed(&t->obstacles))
         reply_error(reply, "out of memory");

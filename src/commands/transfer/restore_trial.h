@@ -5,6 +5,7 @@
 
 #include "kv/client/reply.h"
 #include "kv/data/replica.h"
+#include "same_keys.h"
 
 #define RESTORE_KEY_TEXT_BYTES 160u
 
@@ -15,6 +16,7 @@ struct restore_trial {
     bool has_deletes; /* the backup; set by the caller */
     unsigned databases; /* that the records need */
     uint64_t overwritten, newer; /* keys; those of them that were written after the backup */
+    struct same_keys same;
     uint64_t libraries; /* that would be replaced */
     char example[RESTORE_KEY_TEXT_BYTES]; /* of an overwritten key */
 
