@@ -18,6 +18,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
+#include <unistd.h>
 
 #define REASON_BYTES 1024 /* of an error line before escaping */
 
@@ -656,6 +657,34 @@ static void keep_sources(struct parser *p)
     }
 }
 
+/* A job whose file is missing must fail, and not run as a node. */
+static bool means_check(const struct options *o)
+{
+    const bool is_like_path = strpbrk(o->check, "/.") != NULL && strstr(o->check, "://") == NULL;
+    const bool has_cluster =
+        o->peer_count > 0 || o->discover[0] != '\0' || options_are_for_gateway(o);
+    return access(o->check, F_OK) == 0 || (is_like_path && !has_cluster);
+}
+
+/* Up to 0.5.0, KV_CHECK stood for --check. In 0.6.0, a node started beside it, so it may belong to another program. */
+static void read_check_variable(struct parser *p, int argc, char **argv, char **env)
+{
+    const char *path = find_variable(env, "KV_CHECK");
+    struct options *o = p->o;
+    for (int i = 1; i < argc; i++) {
+        if (strcmp(argv[i], "--repair-tail") != 0 && strcmp(argv[i], "--skip-unsupported") != 0)
+            return;
+    }
+    if (path == NULL || p->redis.is_server)
+        return;
+    const struct option *option = &OPTION_TABLE[OPTION_CHECK_ID];
+    if (set_written(p, option, (struct source){SOURCE_ENVIRONMENT, 0}, path, false) != 0 ||
+        !means_check(o)) {
+        o->check[0] = '\0';
+        p->sources[OPTION_CHECK_ID].kind = SOURCE_DEFAULT;
+    }
+}
+
 static int parse(struct parser *p, int argc, char **argv, char **env)
 {
     int result = set_defaults(p);
@@ -677,6 +706,8 @@ static int parse(struct parser *p, int argc, char **argv, char **env)
         result = read_environment(p, env);
     if (result == 0)
         result = read_flags(p, argv, argc);
+    if (result == 0)
+        read_check_variable(p, argc, argv, env);
     if (result == 0 && means_gateway(p, env, file_has_gateway))
         return check_gateway(p, env);
     if (result == 0)

@@ -180,12 +180,13 @@ static void warn_of_staleness(struct tool *t, struct order *o, const struct deli
 /* --- show ------------------------------------------------------------------------------------- */
 
 /* Scripts around kv-cli.sh take any message for a failure, except where it has always printed some. So it stays
- * silent unless the source is suspect, or there is a rewind to offer. */
+ * silent unless the source is suspect, or values change and there is a rewind to offer. */
 static bool may_talk(const struct order *o, const struct delivery_facts *f)
 {
     return getenv("SIMPLE_KV_CLI") == NULL || tool_is_terminal(STDERR_FILENO) || o->asks ||
            o->only_tries || o->forces || f->has_shards || o->may_be_stale ||
-           ((f->undo_ms != 0 || o->follows_move) && f->overwritten_keys > 0);
+           ((f->undo_ms != 0 || o->follows_move) && f->overwritten_keys > 0 &&
+            f->overwritten_keys + f->overwritten_libraries > f->same_keys);
 }
 
 static void tell_overwrites(const struct delivery_facts *f)

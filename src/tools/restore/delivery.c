@@ -256,6 +256,7 @@ static void add_trial(struct delivery_facts *f, struct bytes trial)
         snprintf(f->example, sizeof f->example, "%.*s", (int)example.size, example.data);
     f->keys += info_text_number(trial, "keys");
     f->overwritten_keys += info_text_number(trial, "overwritten_keys");
+    f->same_keys += info_text_number(trial, "same_keys");
     f->newer_keys += info_text_number(trial, "newer_keys");
     f->overwritten_libraries += info_text_number(trial, "overwritten_libraries");
 }

@@ -30,6 +30,7 @@ struct delivery_facts {
     uint32_t databases;
     /* After delivery_check(), for all shards together: */
     uint64_t keys, overwritten_keys, overwritten_libraries;
+    uint64_t same_keys; /* overwritten, but with the value that they have */
     uint64_t newer_keys; /* of the overwritten ones: written after the backup was made */
     char example[DELIVERY_EXAMPLE_BYTES]; /* of an overwritten key, escaped */
     /* After delivery_write(): */
