@@ -215,7 +215,7 @@ void session_stop_waiting(struct session *s)
     s->may_be_pipe = false; /* the connection ends in order */
     if (s->route != NULL)
         route_stop_input(s);
-    if (s->job == NULL ? !s->is_paused : !s->job->waits)
+    if (s->job == NULL ? !s->is_paused : !s->job->waits && !job_is_held_at_start(s))
         return;
     job_end(s);
     buffer_close(&s->in);

@@ -21,6 +21,9 @@ struct job_kind {
     /* Consumes the client's input, and returns the bytes used. NULL = it is for later commands. */
     size_t (*read)(struct job *j, struct session *s, struct moment now, struct bytes from);
 
+    /* True if the job writes, or begins to with this input: then it waits during a pause. NULL = as its command. */
+    bool (*writes)(const struct job *j, struct bytes from);
+
     /* Writes the reply, for job_answer. NULL if the job never calls that. */
     void (*answer)(const struct job *j, struct reply *reply);
 
@@ -60,6 +63,9 @@ size_t job_read(struct session *s, struct moment now, struct bytes from);
 
 /* Continues a job that has set `reads` or `sleeps` to wait for the server. */
 void job_wake(struct session *s);
+
+/* True if a pause holds the job before its first write. */
+bool job_is_held_at_start(const struct session *s);
 
 /* Replies to the job's command. */
 void job_answer(struct session *s, struct moment now);

@@ -82,8 +82,10 @@ bool pause_counts_as_write(const struct command_call *call)
 bool pause_delays(const struct command_call *call)
 {
     const struct pause *p = &call->clients->pause;
+    /* Only the input that follows RESTORE shows whether it is a trial. So its job decides. */
+    bool is_job = (call->command->flags & COMMAND_TAKES_OVER) != 0;
     if (call->in_exec || call->session == p->owner ||
-        (p->mode != PAUSE_ALL && !pause_counts_as_write(call)))
+        (p->mode != PAUSE_ALL && (is_job || !pause_counts_as_write(call))))
         return false;
     call->session->is_paused = call->served == NULL; /* a blocked command can still time out */
     return true;

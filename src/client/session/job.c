@@ -42,20 +42,27 @@ static void end_if_done(struct session *s, struct moment now)
 }
 
 /* Jobs that take over their connection send or write data. */
-static bool must_wait(struct session *s)
+static bool must_wait(struct session *s, struct bytes from)
 {
     if (s->job->kind->read == NULL || s->job->kind->carries)
         return false;
-    s->is_paused = s->clients->pause.is_on && (s->last_command->flags & COMMAND_WRITE) != 0;
+    s->is_paused = s->clients->pause.is_on && (s->last_command->flags & COMMAND_WRITE) != 0 &&
+                   (s->job->kind->writes == NULL || s->job->kind->writes(s->job, from));
     if (!s->is_paused && replica_take_store(s->clients->replica))
         return false;
     s->job->reads = false;
     return true;
 }
 
+bool job_is_held_at_start(const struct session *s)
+{
+    const struct job *j = s->job;
+    return s->is_paused && j->kind->writes != NULL && !j->kind->writes(j, bytes_of(NULL, 0));
+}
+
 size_t job_step(struct session *s, struct moment now)
 {
-    if (must_wait(s))
+    if (must_wait(s, bytes_of(NULL, 0)))
         return 0;
     size_t before = buffer_size(&s->out);
     s->job->kind->step(s->job, s, now);
@@ -66,7 +73,7 @@ size_t job_step(struct session *s, struct moment now)
 
 size_t job_read(struct session *s, struct moment now, struct bytes from)
 {
-    if (s->job->kind->read == NULL || must_wait(s))
+    if (s->job->kind->read == NULL || must_wait(s, from))
         return 0;
     size_t taken = s->job->kind->read(s->job, s, now, from);
     end_if_done(s, now);
