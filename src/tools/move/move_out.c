@@ -7,7 +7,6 @@
 #include "redis_replicas.h"
 
 #include <inttypes.h>
-#include <poll.h>
 
 /* The name of a run's connection to Redis. */
 #define CLIENT_NAME "simple-kv-move"
@@ -175,8 +174,9 @@ int64_t move_out_save_rules(struct remote *redis)
 
 static void await_save(struct remote *redis)
 {
+    struct waiting waiting = {0};
     do {
-        poll(NULL, 0, SAVE_LOOK_MS);
+        waiting_sleep(&waiting, SAVE_LOOK_MS, redis->name, "it saves its data");
         remote_query(redis, "INFO persistence");
     } while (remote_field_is(redis, "rdb_bgsave_in_progress", "1"));
 }

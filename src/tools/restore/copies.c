@@ -2,10 +2,9 @@
 
 #include "../shared/info_text.h"
 
-#define COPIES_WAIT_MS  300000u
-#define COPIES_QUIET_MS 10000u
-#define COPIES_POLL_MS  100u
-#define CLOCK_DRIFT_MS  6000u /* timestamps can be ahead of the clock (--max-clock-drift) */
+#define COPIES_WAIT_MS 300000u
+#define COPIES_POLL_MS 100u
+#define CLOCK_DRIFT_MS 6000u /* timestamps can be ahead of the clock (--max-clock-drift) */
 
 static bool may_have_leader_ports(const struct remote *r)
 {
@@ -48,8 +47,8 @@ static struct copies count_copies(struct bytes peers, uint64_t waited_ms)
 static struct copies await_copies(struct remote *r)
 {
     struct copies c = {0};
-    bool has_told = false;
-    for (uint64_t begin_ms = upstream_clock_ms();; uv_sleep(COPIES_POLL_MS)) {
+    struct waiting waiting = {0};
+    for (uint64_t begin_ms = upstream_clock_ms();;) {
         uint64_t waited_ms = upstream_clock_ms() - begin_ms;
         remote_query(r, "PEERS");
         if (r->status != 0)
@@ -58,10 +57,7 @@ static struct copies await_copies(struct remote *r)
         if (2 * c.present > c.members || 2 * (c.present + c.coming) <= c.members ||
             waited_ms >= COPIES_WAIT_MS)
             return c;
-        if (!has_told && waited_ms >= COPIES_QUIET_MS) {
-            tool_say("Waiting until most nodes have the keys");
-            has_told = true;
-        }
+        waiting_sleep(&waiting, COPIES_POLL_MS, "most nodes", "they do not have the keys yet");
     }
 }
 

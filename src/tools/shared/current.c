@@ -182,8 +182,9 @@ struct current current_choose_node(struct tool *t)
     struct kin k = {0};
     bool answers = tool_look(t, t->node, &r) == 0;
     copy_shard_name(&r, k.shard);
-    /* A node that refuses runs, and the tool gets its own answer. */
-    bool is_down = !answers && !remote_refused_with(&r, "") && !tool_is_too_old(&r);
+    /* If a node refuses for another reason, the tool gets its own answer. */
+    bool is_down =
+        remote_is_busy(&r) || (!answers && !remote_refused_with(&r, "") && !tool_is_too_old(&r));
     enum currency currency = answers                             ? catch_up(t, &r)
                              : remote_refused_with(&r, "NOPERM") ? catch_up_without_info(t)
                                                                  : IS_CURRENT;

@@ -5,15 +5,26 @@
 #include <errno.h>
 #include <inttypes.h>
 
+/* Has a file or a visitor. */
+struct download_sink {
+    FILE *out;
+    download_visitor *visit;
+    void *owner;
+};
+
 /* Returns how many bytes at the front are verified, or an error. */
-static int64_t verify_arrived(struct segment_reader *reader, struct bytes in)
+static int64_t verify_arrived(struct segment_reader *reader, struct bytes in,
+                              struct download_sink to)
 {
     struct segment_entry e;
     int64_t size = 1, verified = 0;
     while (size > 0 && !reader->complete) {
         struct bytes rest = bytes_after(in, (size_t)verified);
-        size = reader->offset == 0 ? segment_reader_begin(reader, rest, false)
-                                   : segment_reader_next(reader, rest, false, &e);
+        bool is_header = reader->offset == 0;
+        size = is_header ? segment_reader_begin(reader, rest, false)
+                         : segment_reader_next(reader, rest, false, &e);
+        if (size > 0 && !is_header && to.visit != NULL)
+            to.visit(to.owner, &e);
         verified += size;
     }
     return size < 0 ? size : verified;
@@ -26,28 +37,29 @@ static enum download_end download_broken(struct upstream *io, const struct segme
     return DOWNLOAD_BROKEN;
 }
 
-static enum download_end download_rest(struct upstream *io, FILE *out, struct meter *meter)
+static enum download_end download_rest(struct upstream *io, struct download_sink to,
+                                       struct meter *meter)
 {
     struct segment_reader reader = {0};
     for (;;) {
         struct bytes in = buffer_bytes(&io->replies);
-        int64_t size = verify_arrived(&reader, in);
+        int64_t size = verify_arrived(&reader, in, to);
         if (size < 0)
             return download_broken(
                 io, &reader, size == -EBADMSG ? "is damaged" : "is of another format version");
-        if (fwrite(in.data, 1, (size_t)size, out) != (size_t)size)
+        if (to.out != NULL && fwrite(in.data, 1, (size_t)size, to.out) != (size_t)size)
             return DOWNLOAD_UNWRITTEN;
         buffer_consume(&io->replies, (size_t)size);
         meter_add(meter, (size_t)size);
         if (reader.complete)
-            return fflush(out) == 0 ? DOWNLOAD_WHOLE : DOWNLOAD_UNWRITTEN;
+            return to.out == NULL || fflush(to.out) == 0 ? DOWNLOAD_WHOLE : DOWNLOAD_UNWRITTEN;
         if (upstream_read_more(io) != 0)
             return BIO_should_retry(io->in) ? DOWNLOAD_SILENT
                                             : download_broken(io, &reader, "is cut off");
     }
 }
 
-enum download_end download_backup(struct remote *node, FILE *out)
+static enum download_end download_to(struct remote *node, struct download_sink to)
 {
     struct upstream *io = &node->io;
     struct meter meter = {0};
@@ -62,9 +74,19 @@ enum download_end download_backup(struct remote *node, FILE *out)
         remote_read(node, (uint8_t)SEGMENT_MAGIC[0]); /* fails, with the node's reason */
     if (node->status != 0)
         return DOWNLOAD_REFUSED;
-    enum download_end end = download_rest(io, out, &meter);
+    enum download_end end = download_rest(io, to, &meter);
     int error = errno;
     meter_end(&meter);
     errno = error;
     return end;
+}
+
+enum download_end download_backup(struct remote *node, FILE *out)
+{
+    return download_to(node, (struct download_sink){.out = out});
+}
+
+enum download_end download_entries(struct remote *node, download_visitor *visit, void *owner)
+{
+    return download_to(node, (struct download_sink){.visit = visit, .owner = owner});
 }

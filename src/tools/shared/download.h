@@ -19,4 +19,10 @@ enum download_end {
 /* Sends BACKUP, and writes the backup to `out`, which it flushes. The connection is of no use afterwards. */
 enum download_end download_backup(struct remote *node, FILE *out);
 
+struct segment_entry;
+typedef void download_visitor(void *owner, const struct segment_entry *e);
+
+/* The same, but only passes each record and mark to `visit`. */
+enum download_end download_entries(struct remote *node, download_visitor *visit, void *owner);
+
 #endif

@@ -3,9 +3,8 @@
 
 #include <stdlib.h>
 
-#define JOIN_WAIT_MS  30000u
-#define JOIN_QUIET_MS 3000u /* every start takes a moment, which needs no explanation */
-#define JOIN_POLL_MS  100u
+#define JOIN_WAIT_MS 30000u
+#define JOIN_POLL_MS 100u
 
 #define NO_NODE "what answers there is not simple-kv"
 
@@ -149,13 +148,8 @@ static bool is_joining(struct tool *t, char *why, size_t why_bytes)
 void tool_await_joined(struct tool *t)
 {
     char why[2 * UPSTREAM_TEXT_BYTES];
-    bool has_told = false;
+    struct waiting waiting = {0};
     uint64_t begin_ms = upstream_clock_ms();
-    while (is_joining(t, why, sizeof why) && upstream_clock_ms() - begin_ms < JOIN_WAIT_MS) {
-        if (!has_told && upstream_clock_ms() - begin_ms >= JOIN_QUIET_MS) {
-            tool_say("Waiting for %s: %s", t->node->name, why);
-            has_told = true;
-        }
-        uv_sleep(JOIN_POLL_MS);
-    }
+    while (is_joining(t, why, sizeof why) && upstream_clock_ms() - begin_ms < JOIN_WAIT_MS)
+        waiting_sleep(&waiting, JOIN_POLL_MS, t->node->name, why);
 }

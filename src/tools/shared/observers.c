@@ -41,10 +41,11 @@ static uint64_t observer_lag_ms(struct remote *peer, const struct remote *node)
 static bool observer_sees_lag(struct remote *peer, struct remote *node)
 {
     uint64_t begun_ms = upstream_clock_ms(), waited_ms = 0;
+    struct waiting waiting = {0};
     while (observer_lag_ms(peer, node) > waited_ms) {
         if (waited_ms >= OBSERVER_PATIENCE_MS || observers_disk_fails(node))
             return true;
-        uv_sleep(OBSERVER_POLL_MS);
+        waiting_sleep(&waiting, OBSERVER_POLL_MS, node->name, "it lacks writes of a peer");
         waited_ms = upstream_clock_ms() - begun_ms;
         remote_query(node, "INFO everything");
         remote_query(peer, "INFO everything");

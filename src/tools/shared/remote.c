@@ -11,9 +11,10 @@
 
 void remote_init(struct remote *r, const char *name, struct allocator *allocator)
 {
-    *r = (struct remote){
-        .name = name,
-        .io = {.timeout_s = upstream_timeout_s(), .keeper.lock = PTHREAD_MUTEX_INITIALIZER}};
+    *r = (struct remote){.name = name,
+                         .io = {.name = name,
+                                .timeout_s = upstream_timeout_s(),
+                                .keeper.lock = PTHREAD_MUTEX_INITIALIZER}};
     buffer_init(&r->io.requests, allocator);
     buffer_init(&r->io.replies, allocator);
     buffer_init(&r->info, allocator);
@@ -81,6 +82,8 @@ void remote_ask(struct remote *r, const char *text, size_t count, const struct b
     size_t all = count;
     if (r->status != 0)
         return;
+    if (buffer_size(&r->io.requests) == 0)
+        snprintf(r->io.command, sizeof r->io.command, "%.*s", (int)strcspn(text, " "), text);
     for (struct bytes rest = bytes_text(text); bytes_take_word(&rest).size > 0;)
         all++;
     buffer_printf(&r->io.requests, "*%zu\r\n", all);
@@ -119,6 +122,12 @@ bool remote_refused_with(const struct remote *r, const char *code)
     size_t size = strlen(REMOTE_REFUSAL);
     return r->status == STATUS_SERVER && strncmp(r->io.reason, REMOTE_REFUSAL, size) == 0 &&
            strncmp(r->io.reason + size, code, strlen(code)) == 0;
+}
+
+bool remote_is_busy(const struct remote *r)
+{
+    return remote_refused_with(r, "ERR max number of clients") ||
+           remote_refused_with(r, "too many clients") || remote_refused_with(r, "BUSY ");
 }
 
 struct upstream_reply remote_read(struct remote *r, uint8_t kind)

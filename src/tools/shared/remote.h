@@ -61,6 +61,9 @@ void remote_check(struct remote *r, struct upstream_reply reply);
 /* True if the failure is an error reply that begins with `code`, such as "NOAUTH"; "" = any. */
 bool remote_refused_with(const struct remote *r, const char *code);
 
+/* True if the server has refused because it has too many clients, or runs a long script. */
+bool remote_is_busy(const struct remote *r);
+
 /* Passes the push messages that have arrived to `on_push`. No reply may be unread, here and in the functions below. */
 void remote_take_pushes(struct remote *r);
 

@@ -1,6 +1,7 @@
 #include "tool.h"
 
 #include <stdlib.h>
+#include <unistd.h>
 
 static const char COMMON_USAGE[] =
     "\n"
@@ -44,6 +45,9 @@ int tool_run(const struct subcommand *command, const char *program, char **argum
     t->allocator = allocator_of_c_library();
     t->cli = cli != NULL ? cli : "kv-cli";
     t->speaker = cli != NULL ? cli + strspn(cli, "./") : "simple-kv";
+    /* A large import always waits, and scripts take its stderr for a failure. */
+    if (strcmp(command->name, "import") == 0 && !tool_is_terminal(STDERR_FILENO))
+        waiting_silence();
     tool_begin(t);
     int status = command->usage != NULL ? tool_read_arguments(t, arguments) : 0;
     status = status != 0 ? status : command->run(t);

@@ -103,14 +103,31 @@ bool upstream_receive(struct upstream *c)
     return is_open;
 }
 
-static bool is_ready_within(struct upstream *c, BIO *bio, short events, double limit_s)
+static void tell_silence(struct upstream *c)
+{
+    char why[UPSTREAM_TEXT_BYTES];
+    snprintf(why, sizeof why, "it has not answered %s yet%s", c->command,
+             strcmp(c->command, "RESTORE") == 0
+                 ? "; if writes are paused, CLIENT UNPAUSE lets it go on"
+             : strcmp(c->command, "TRANSFER") == 0 ? "; it may wait for its peers"
+                                                   : "; it may be busy or paused");
+    if (c->name != NULL)
+        waiting_tell(&c->waiting, c->name,
+                     c->command[0] != '\0' ? why : "there is no connection yet");
+}
+
+static bool is_ready_within(struct upstream *c, BIO *bio, short events, double limit_s,
+                            uint64_t tell_ms)
 {
     struct pollfd ready[] = {
         {.fd = (int)BIO_get_fd(bio, NULL), .events = events},
         {.fd = c->beside == NULL ? -1 : (int)BIO_get_fd(c->beside->in, NULL), .events = POLLIN}};
     uint64_t now_ms = upstream_clock_ms(), end_ms = now_ms + (uint64_t)(limit_s * 1000);
     for (; now_ms < end_ms; now_ms = upstream_clock_ms()) {
-        if (poll(ready, 2, (int)(end_ms - now_ms)) < 0 || ready[0].revents != 0)
+        if (now_ms >= tell_ms)
+            tell_silence(c);
+        uint64_t wake_ms = now_ms < tell_ms && tell_ms < end_ms ? tell_ms : end_ms;
+        if (poll(ready, 2, (int)(wake_ms - now_ms)) < 0 || ready[0].revents != 0)
             return true;
         if (c->beside != NULL && !upstream_receive(c->beside))
             ready[1].fd = -1;
@@ -123,7 +140,7 @@ static int await(struct upstream *c, BIO *bio, short events)
     bool is_fixed = c->is_known && c->is_working == NULL;
     double limit_s = is_fixed ? UPSTREAM_SILENCE_S : c->timeout_s;
     uint64_t begin_ms = upstream_clock_ms();
-    while (!is_ready_within(c, bio, events, limit_s)) {
+    while (!is_ready_within(c, bio, events, limit_s, begin_ms + WAITING_QUIET_MS)) {
         if (c->is_working != NULL && c->is_working(c, upstream_clock_ms() - begin_ms))
             continue;
         if (c->is_working != NULL)

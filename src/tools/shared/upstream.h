@@ -5,6 +5,7 @@
 #define KV_TOOLS_SHARED_UPSTREAM_H
 
 #include "kv/base/buffer.h"
+#include "waiting.h"
 
 #include <openssl/ssl.h>
 #include <stdio.h>
@@ -38,6 +39,9 @@ struct upstream {
     struct buffer requests, replies;
     /* Borrowed, or NULL. While this connection waits, it calls upstream_receive() for that one. */
     struct upstream *beside;
+    const char *name; /* borrowed, for the message about a long wait; NULL = no message */
+    char command[16]; /* the name of the first of the last requests */
+    struct waiting waiting;
     size_t parsed; /* bytes of `replies` that belong to the last reply */
     double timeout_s; /* for an answer while `is_known` is false */
     bool is_connected; /* upstream_connect() has succeeded */
