@@ -106,6 +106,9 @@ void scan_note_shard(struct scan *c, const struct record *rec)
         bytes_equal(rec->part, bytes_text(CLUSTER_RECORD_SHARD)))
         snprintf(c->r->shard, sizeof c->r->shard, "%.*s", (int)rec->value.size,
                  (const char *)rec->value.data);
+    if (rec->kind == RECORD_CLUSTER && buffer_size(&c->r->first_map) == 0 &&
+        bytes_equal(rec->part, bytes_text(CLUSTER_RECORD_MAP)))
+        buffer_append(&c->r->first_map, rec->value);
 }
 
 int scan_take_record(void *scan, const struct record *rec)

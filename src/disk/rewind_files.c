@@ -16,6 +16,7 @@ void rewind_init(struct rewind *r, struct allocator *allocator, struct disk *his
     buffer_init(&r->faults, allocator);
     buffer_init(&r->at_sources, allocator);
     buffer_init(&r->flush_sources, allocator);
+    buffer_init(&r->first_map, allocator);
     buffer_init(&r->files, allocator);
     vector_init(&r->heard, allocator);
     vector_init(&r->vector, allocator);
@@ -28,6 +29,7 @@ void rewind_close(struct rewind *r)
     buffer_close(&r->faults);
     buffer_close(&r->at_sources);
     buffer_close(&r->flush_sources);
+    buffer_close(&r->first_map);
     buffer_close(&r->files);
     vector_close(&r->heard);
     vector_close(&r->vector);

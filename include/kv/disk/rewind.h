@@ -100,6 +100,7 @@ struct rewind {
     uint64_t written; /* the stamp of the newest write in the files, also after a gap */
     uint64_t begun_ms, ended_ms; /* the first and the last time in the files */
     char shard[REWIND_SHARD_BYTES]; /* its name; "" = unknown */
+    struct buffer first_map; /* the oldest value of CLUSTER_RECORD_MAP; empty = unknown */
 
     struct buffer files; /* private */
     struct vector vector; /* private: the node's, at the position of the scan */

@@ -5,6 +5,7 @@
 #include "account.h"
 #include "flushes.h"
 #include "kv/data/stamp.h"
+#include "reach.h"
 #include "rewound.h"
 
 #include <errno.h>
@@ -16,6 +17,9 @@
 
 /* Between the flushes of shards. */
 #define RECALL_ONE_ACCIDENT_MS 10000u
+
+#define RECALL_MAP_POLL_MS 400u
+#define RECALL_MAP_TRIES   (SEARCH_TRIES / 2)
 
 /* The steps return RECALL_DONE to go on, RECALL_REFUSED with r->reason, or an error with s->reason. */
 
@@ -171,6 +175,28 @@ static bool is_bystander(const struct search *s, const struct shard_search *shar
     return false;
 }
 
+/* A write may have come since the scan. So only a history that falls short twice is refused. */
+static int recall_require_reach(struct recall *r, struct search *s,
+                                const struct shard_search *shard, struct recall_shard *result)
+{
+    char reason[RECALL_REASON_BYTES];
+    if (!reach_falls_short(s, shard, reason))
+        return RECALL_DONE;
+    if (!s->has_fallen_short) {
+        s->has_fallen_short = true;
+        s->reason = "the files have changed while they were read";
+        return -ENOENT;
+    }
+    if (s->request->inexact)
+        tool_say("warning    %s", reason);
+    else if (is_bystander(s, shard))
+        result->fate = RECALL_SPARED;
+    else
+        return recall_refuse(r, s->shard_count > 1 ? shard->name : "",
+                             "%s; to take this history anyway, add --inexact", reason);
+    return RECALL_DONE;
+}
+
 /* A shard without a state at a time may not have existed yet. The slots of the others will show that. */
 static int recall_judge(struct recall *r, struct search *s, const struct shard_search *shard,
                         struct recall_shard *result)
@@ -313,6 +339,18 @@ static int recall_find_stale_shards(struct recall *r, const struct search *s)
     return RECALL_DONE;
 }
 
+/* A new shard serves for about a second before it stores its map. */
+static int recall_await_map(struct search *s, const struct shard_search *shard)
+{
+    const struct offer *best = shard->best;
+    if (best == NULL || !best->point.is_of_shard || !best->chain->is_running ||
+        buffer_size(&best->chain->rewind.first_map) > 0 || s->tries >= RECALL_MAP_TRIES)
+        return RECALL_DONE;
+    waiting_sleep(&s->map_wait, RECALL_MAP_POLL_MS, best->chain->all->place->name,
+                  "its shard has not stored a map yet");
+    return -ENOENT;
+}
+
 /* A backup that names no slots stands for all of them. That is right only for a cluster without shards. */
 static int recall_account_for_slots(struct recall *r, const struct search *s)
 {
@@ -346,7 +384,7 @@ static int recall_account_for_slots(struct recall *r, const struct search *s)
 
 static int recall_begin(struct recall *r, struct search *s)
 {
-    if (s->request->place_count > 1)
+    if (s->request->place_count > 1 && s->tries == 0)
         tool_say("==> Comparing the histories");
     int error = search_scan(s, s->request->inexact);
     if (error != 0 || s->shard_count == 0)
@@ -361,7 +399,7 @@ static int recall_begin(struct recall *r, struct search *s)
         result->place = shard->chains->all->place;
         buffer_init(&result->users, &r->allocator);
     }
-    return s->wants_flush ? recall_spare_shards(r, s) : RECALL_DONE;
+    return RECALL_DONE;
 }
 
 static int recall_try(struct recall *r, struct search *s)
@@ -370,9 +408,15 @@ static int recall_try(struct recall *r, struct search *s)
     if (outcome != RECALL_DONE)
         return outcome;
     recall_for_each (shard, result, r, s) {
-        if (outcome == RECALL_DONE && result->fate == RECALL_REWOUND)
+        if (outcome == RECALL_DONE)
             outcome = recall_choose(s, shard);
+        if (outcome == RECALL_DONE)
+            outcome = recall_await_map(s, shard);
+        if (outcome == RECALL_DONE)
+            outcome = recall_require_reach(r, s, shard, result);
     }
+    if (outcome == RECALL_DONE && s->wants_flush)
+        outcome = recall_spare_shards(r, s);
     recall_for_each (shard, result, r, s) {
         if (outcome == RECALL_DONE && result->fate == RECALL_REWOUND)
             outcome = recall_judge(r, s, shard, result);
@@ -402,7 +446,7 @@ enum recall_outcome recall_moment(struct recall *r, const struct recall_request 
     search_when(&s, r->when);
     r->undoes_flush = s.wants_flush;
     int outcome = -ENOENT;
-    for (int i = 0; i < SEARCH_TRIES && outcome == -ENOENT; i++) {
+    for (; s.tries < SEARCH_TRIES && outcome == -ENOENT; s.tries++) {
         recall_close(r);
         outcome = recall_try(r, &s);
     }

@@ -43,6 +43,7 @@ struct recall_command {
 struct recall_request {
     const struct recall_place *places; /* borrowed until recall_close(); the running nodes first */
     size_t place_count;
+    struct tool *cluster; /* borrowed; its nodes show what a history lacks. NULL = ask none */
     const char *when; /* "before-flush", "latest", or what when_parse() reads */
     const char *shard; /* of -n: the others count only if they need no decision. NULL = all count */
     bool inexact; /* --inexact: the user accepts parts of requests, and an early end */

@@ -2,6 +2,7 @@
 #ifndef KV_TOOLS_HISTORY_SEARCH_H
 #define KV_TOOLS_HISTORY_SEARCH_H
 
+#include "../shared/waiting.h"
 #include "chains.h"
 #include "choice.h"
 
@@ -51,6 +52,10 @@ struct search {
     struct shard_search *shards; /* owned */
     size_t shard_count;
     const char *reason; /* after an error; borrowed until the next call */
+    /* For the caller that begins again: */
+    unsigned tries;
+    bool has_fallen_short; /* see reach.h */
+    struct waiting map_wait;
 };
 
 /* Allocates nothing. Returns NULL, or what was expected in place of request->when, which may be NULL for a listing. */

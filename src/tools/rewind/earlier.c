@@ -22,7 +22,7 @@ static int add_directories(struct rewinding *w)
 static void add_nodes(struct rewinding *w, bool running)
 {
     for (const struct place *p = w->nodes.all; p < w->nodes.all + w->nodes.count; p++) {
-        const struct place *other = places_first_current(&w->nodes, p->shard, false);
+        const struct place *other = places_current_elsewhere(&w->nodes, p->shard);
         if (p->answers == running && p->directory[0] != '\0')
             w->sources[w->source_count++] =
                 (struct recall_place){.name = p->node->name,
@@ -51,27 +51,6 @@ static int require_history(const struct rewinding *w, const char *shard)
                      shard[0] != '\0' ? " of shard " : "", shard);
 }
 
-/* A node that is cut off lacks the writes of the majority, and may take an older flush for the last one. */
-static int require_current_history(const struct rewinding *w)
-{
-    for (const struct recall_place *p = w->sources; p < w->sources + w->source_count; p++) {
-        if (!p->lacks_majority || p->elsewhere == NULL ||
-            places_first_current(&w->nodes, p->shard, true) != NULL)
-            continue;
-        tool_say("warning    %s is cut off, or still joins, so its history may lack writes and "
-                 "flushes of the majority",
-                 p->name);
-        tool_say("warning      %s: %s", p->elsewhere,
-                 places_first_current(&w->nodes, p->shard, false)->lack);
-        if (w->request.when[0] != '\0' && !w->request.is_inexact)
-            return tool_fail(w->tool, STATUS_FAILED,
-                             "no history here is current. Run this on the machine of %s; to take "
-                             "that of %s anyway, add --inexact",
-                             p->elsewhere, p->name);
-    }
-    return 0;
-}
-
 int earlier_find(struct rewinding *w)
 {
     const struct rewind_request *q = &w->request;
@@ -89,9 +68,7 @@ int earlier_find(struct rewinding *w)
     add_nodes(w, false);
     for (size_t i = 0; i < w->nodes.count && status == 0; i++)
         status = w->nodes.all[i].answers ? require_history(w, w->nodes.all[i].shard) : 0;
-    if (status != 0)
-        return status;
-    return w->source_count == 0 ? require_history(w, "") : require_current_history(w);
+    return status == 0 && w->source_count == 0 ? require_history(w, "") : status;
 }
 
 /* --- reading them ----------------------------------------------------------------------------- */
@@ -117,8 +94,10 @@ static struct recall_request request_of_recall(struct rewinding *w)
     const struct rewind_request *q = &w->request;
     bool names_shard =
         w->tool->named != NULL && w->nodes.count == 1 && w->nodes.all->shard[0] != '\0';
+    bool has_cluster = w->nodes.count > 0 || getenv("KV_NODES") != NULL;
     return (struct recall_request){.places = w->sources,
                                    .place_count = w->source_count,
+                                   .cluster = has_cluster ? w->tool : NULL,
                                    .when = q->when,
                                    .shard = names_shard ? w->nodes.all->shard : NULL,
                                    .inexact = q->is_inexact,

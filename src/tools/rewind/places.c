@@ -2,7 +2,7 @@
 #include "places.h"
 
 #include "../shared/info_text.h"
-#include "../shared/tool.h"
+#include "../shared/observers.h"
 #include "kv/disk/segment.h"
 
 #include <dirent.h>
@@ -204,13 +204,15 @@ static int survey_node(struct place *p, struct tool *t)
     if (tool_look(t, p->node, &r) == 0) {
         struct bytes shard = remote_field(&r, "shard");
         p->answers = true;
+        p->disk_fails = observers_disk_fails(&r);
         p->is_current = tool_has_all_writes(&r);
         p->majority_lost_data = tool_majority_lost_data(&r);
         snprintf(p->shard, sizeof p->shard, "%.*s", (int)shard.size,
                  shard.size > 0 ? (const char *)shard.data : "");
         find_running(p, &r);
-    } else if (r.status == STATUS_CONNECT) {
-        p->is_stopped = !r.io.is_connected;
+    } else if (r.status == STATUS_CONNECT ||
+               (remote_is_busy(&r) && t->named == NULL && t->node_count > 1)) {
+        p->is_stopped = !r.io.is_connected || remote_is_busy(&r);
         snprintf(p->lack, sizeof p->lack, "it does not answer: %s", r.io.reason);
     } else {
         status = tool_complain(t, p->node, &r);
@@ -237,20 +239,21 @@ int places_survey(struct places *p, struct tool *t)
 
 const struct place *places_first_answering(const struct places *nodes, const char *shard)
 {
+    const struct place *found = NULL;
     for (size_t i = 0; i < nodes->count; i++) {
         const struct place *p = &nodes->all[i];
-        if (p->answers && (shard == NULL || strcmp(p->shard, shard) == 0))
-            return p;
+        if (p->answers && (shard == NULL || strcmp(p->shard, shard) == 0) &&
+            (found == NULL || (found->disk_fails && !p->disk_fails)))
+            found = p;
     }
-    return NULL;
+    return found;
 }
 
-const struct place *places_first_current(const struct places *nodes, const char *shard,
-                                         bool is_here)
+const struct place *places_current_elsewhere(const struct places *nodes, const char *shard)
 {
     for (size_t i = 0; i < nodes->count; i++) {
         const struct place *p = &nodes->all[i];
-        if (p->is_current && strcmp(p->shard, shard) == 0 && (p->directory[0] != '\0') == is_here)
+        if (p->is_current && strcmp(p->shard, shard) == 0 && p->directory[0] == '\0')
             return p;
     }
     return NULL;

@@ -16,7 +16,8 @@
 struct place {
     const struct tool_node *node;
     bool answers;
-    bool is_stopped; /* its port is closed */
+    bool is_stopped; /* its port is closed, or it is too busy to serve */
+    bool disk_fails;
     bool is_current; /* it has joined, and reaches a majority */
     bool majority_lost_data; /* see tool_majority_lost_data() */
     char shard[SHARD_NAME_BYTES + 1]; /* "" = none, or unknown */
@@ -33,12 +34,11 @@ struct places {
 int places_survey(struct places *p, struct tool *t);
 void places_close(struct places *p);
 
-/* Returns the first node of the shard that answers, or NULL. shard: NULL = any. */
+/* Returns the first node of the shard that answers, if possible with a disk that works; or NULL. shard: NULL = any. */
 const struct place *places_first_answering(const struct places *nodes, const char *shard);
 
-/* Returns the first current node of the shard whose history is on this machine, or is not; NULL = none. */
-const struct place *places_first_current(const struct places *nodes, const char *shard,
-                                         bool is_here);
+/* Returns the first current node of the shard whose history is not on this machine; NULL = none. */
+const struct place *places_current_elsewhere(const struct places *nodes, const char *shard);
 
 /* True if this user may not read the directory, or its journal. */
 bool places_are_forbidden(const char *directory);
