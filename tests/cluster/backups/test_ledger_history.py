@@ -21,14 +21,15 @@ ROUNDS = int(os.environ.get("KV_LEDGER_ROUNDS") or (8 if LONG else 1))
 
 @pytest.fixture
 def disks(tmp_path):
-    """Two file systems that a test can fill. Name them before `kv`: they must stay until the nodes have ended."""
+    """A small file system for each node, and one for the tools. Name them before `kv`, to outlive the nodes."""
+    sizes = {"disk1": "40m", "disk2": "40m", "disk3": "40m", "tools": "16m"}
     with ExitStack() as stack:
-        for name, size in ("nodes", "64m"), ("tools", "16m"):
+        for name, size in sizes.items():
             (tmp_path / name).mkdir()
             if subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={size}", "tmpfs", tmp_path / name]).returncode:
                 pytest.skip("no file system can be mounted")
             stack.callback(subprocess.run, ["umount", "-l", tmp_path / name], check=True)
-        yield tmp_path / "nodes", tmp_path / "tools"
+        yield [tmp_path / name for name in sizes]
 
 
 def take_all_steps(kind, kv, *arguments):

@@ -39,13 +39,15 @@ def test_a_node_that_is_cut_off_does_not_decide_for_the_majority(kv, tmp_path):
     here, far = kv.node("here", data_dir=tmp_path / "here"), kv.node("far")
     gone = kv.node("gone", peers=here.address)
     Cluster([here, gone]).wait_linked()
+    far.cmd("SET", "good", "v")
+    moment()
     here.cmd("SET", "stale", "v")
     here.cmd("FLUSHALL")
     gone.kill()
     eventually(lambda: here.number("reaches_majority") == 0, 30, "it is cut off")
     cli = Rewinder([far, here], tmp_path)
     assert "on the machine of far" in cli.rewind("before-flush", "--yes", status=1)
-    assert far.number("keys") == 0
+    assert far.lines("KEYS", "*") == ["good"]
     cli.rewind("before-flush", "--yes", "--inexact")
     assert far.cmd("GET", "stale") == "v"
 

@@ -7,14 +7,14 @@ import os
 import shutil
 import tempfile
 from collections import namedtuple
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from types import SimpleNamespace
 from unittest.mock import patch
 
 from bucket import Copier
-from kvtest import MIB, eventually, free_ports
-from leadertest import ask, start_cluster, wait_leader
+from kvtest import MIB, Cluster, eventually, free_ports
+from leadertest import ask, prepare_nodes, wait_leader
 from ledger import KEYS, PATIENT, Operator, ShardOperator
 from rewindcli import moment
 
@@ -31,6 +31,15 @@ def finish_segment(node):
     name = max(data_dir(node).glob("journal-" + "?" * 16)).name
     assert node.cmd("SNAPSHOT") == "OK"
     eventually(lambda: list(data_dir(node).glob(f"history/*/{name}")), 30, f"the history of {node.name} has {name}")
+
+
+def use_up_journal(writer, full):
+    """A journal has reserved room, which outlasts a full disk."""
+    def has_failed():
+        writer.cmd("SET", "padding", "x" * 200_000)
+        return full.info()["disk_error"] != "none"
+    eventually(has_failed, 60, f"the journal of {full.name} has no room")
+    writer.cmd("DEL", "padding")
 
 
 class Rewinds(Operator):
@@ -157,9 +166,13 @@ class HistoryOperator(Rewinds):
                            "recover_rolled_back_node", "recover_restarted", "recover_beside_staging",
                            "recover_beside_images"], 1)
 
-    def __init__(self, kv, stack, seed, disk=None):
+    def __init__(self, kv, stack, seed, disks=()):
         super().__init__(kv, stack, seed)
-        self.kv, self.clusters = kv, {"cluster": start_cluster(kv, directory=disk, join_timeout="500ms")}
+        nodes = prepare_nodes(kv, join_timeout="500ms")
+        for node, disk in zip(nodes, disks):
+            node.options["data_dir"] = disk / "data"
+        self.kv, self.clusters = kv, {"cluster": Cluster([node.start() for node in nodes])}
+        self.wait_whole()
 
     def owner(self, key):
         return "cluster"
@@ -342,13 +355,13 @@ class HistoryOperator(Rewinds):
 
 
 class FullDiskOperator(HistoryOperator):
-    """Other files nearly fill a disk for one command: that of the nodes, or that of TMPDIR and the backups."""
+    """Other files nearly fill a disk for one command: those of the nodes, or that of TMPDIR and the backups."""
 
     STEPS = dict.fromkeys(["backup_without_room", "restore_without_room", "rewind_without_room",
-                           "rewind_on_full_nodes"], 1)
+                           "rewind_on_full_nodes", "rewind_beside_full_node"], 1)
 
     def __init__(self, kv, stack, seed, disks):
-        self.of_nodes, self.of_tools = disks
+        *self.of_nodes, self.of_tools = disks
         super().__init__(kv, stack, seed, self.of_nodes)
         self.variables["TMPDIR"] = str(self.of_tools)
 
@@ -400,13 +413,34 @@ class FullDiskOperator(HistoryOperator):
         """The nodes may give up their history, except for the data before the flush."""
         data = self.flush_after_write()
         self.forget_moments(self.nodes)
-        with self.nearly_full(self.of_nodes, self.rng.choice([2, 8]) * MIB), patch.dict(self.variables):
-            self.variables["TMPDIR"] = str(self.of_nodes)
+        with ExitStack() as stack, patch.dict(self.variables, TMPDIR=str(self.rng.choice(self.of_nodes))):
+            for disk in self.of_nodes:
+                stack.enter_context(self.nearly_full(disk, self.rng.choice([2, 8]) * MIB))
             self.tool(self.nodes, "rewind", "before-flush", "--try", succeeds=None)
             self.check()
             is_done = self.go_back(["before-flush"], data, succeeds=None)
         if not is_done:
             self.go_back(["before-flush"], data)
+
+    def rewind_beside_full_node(self):
+        """The history of one node stops, and the others go on. The user tries that history first."""
+        self.write()
+        full, *others = self.rng.sample(self.nodes, 3)
+        self.forget_moments(self.nodes)
+        with self.nearly_full(data_dir(full).parent, 0), patch.dict(self.clusters, cluster=Cluster(others)):
+            use_up_journal(others[0], full)
+            wait_leader(others)
+            self.write()
+            past = self.moments[-1]
+            accident, when = self.rng.choice([(self.write, past.when), (self.flush, past.when),
+                                              (self.flush, "before-flush")])
+            accident()
+            self.go_back([when, "--from", data_dir(full)], past.data, succeeds=False, nodes=[full, *others])
+            self.go_back([when], past.data, nodes=[full, *others])
+        eventually(lambda: full.info()["disk_error"] == "none", 60, "the disk works again")
+        self.wait_whole()
+        self.settle()
+        self.go_back([past.when, "--from", data_dir(full)], past.data, succeeds=None)
 
 
 class ShardHistoryOperator(Rewinds, ShardOperator):
