@@ -644,6 +644,14 @@ static void begin_turn(struct job *j, struct session *s, struct moment now)
         restore_read(j, s, now, bytes_of(NULL, 0));
 }
 
+static bool restore_writes(const struct job *j, struct bytes from)
+{
+    const struct restore *b = restore_of_job(j);
+    size_t size = from.size < strlen(TRIAL_LINE) ? from.size : strlen(TRIAL_LINE);
+    return !b->is_trial &&
+           (b->reader.offset > 0 || (size > 0 && memcmp(from.data, TRIAL_LINE, size) != 0));
+}
+
 static void restore_shift(struct job *j, const struct stamp_shift *shift)
 {
     struct restore *b = restore_of_job(j);
@@ -670,6 +678,7 @@ static void cmd_restore_backup(struct command_call *call)
 {
     static const struct job_kind KIND = {.step = begin_turn,
                                          .read = restore_read,
+                                         .writes = restore_writes,
                                          .answer = restore_answer,
                                          .shift = restore_shift,
                                          .close = restore_close_job};

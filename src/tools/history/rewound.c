@@ -42,18 +42,26 @@ static bool rewound_holds(struct dump_view *v, bool is_last)
     return true;
 }
 
-/* Like shard_view_apply(), with the map that the shard had stored. */
-static void rewound_apply_slots(struct dump *d, struct backup_slots *slots)
+/* Like shard_view_apply(), with the map that the shard had stored. Until then, a shard has the slots of the epoch 1, because
+ * none can move without a stored map. later: the history that may have this map, or NULL. */
+static void rewound_apply_slots(struct dump *d, struct backup_slots *slots,
+                                const struct rewind *later)
 {
     const struct store *store = d->replica->store;
     struct record map = {.kind = RECORD_CLUSTER,
                          .part = bytes_text(CLUSTER_RECORD_BACKUP_MAP),
                          .value = cluster_records_get(store, CLUSTER_RECORD_MAP)};
+    struct bytes name = cluster_records_get(store, CLUSTER_RECORD_SHARD);
+    bool is_early = map.value.size == 0 && later != NULL;
+    if (is_early) {
+        map.value = buffer_bytes(&later->first_map);
+        name = bytes_text(later->shard);
+    }
     if (map.value.size == 0)
         return;
     backup_slots_note(slots, &map);
-    uint32_t own = shard_map_index(&slots->map, cluster_records_get(store, CLUSTER_RECORD_SHARD));
-    if (own == slots->map.shard_count)
+    uint32_t own = shard_map_index(&slots->map, name);
+    if (own == slots->map.shard_count || (is_early && slots->map.version.epoch != 1))
         return;
     for (uint32_t slot = 0; slot < SHARD_SLOTS; slot++)
         slots->named[slot] = slots->map.owners[slot] == own;
@@ -65,9 +73,10 @@ static void rewound_apply_slots(struct dump *d, struct backup_slots *slots)
 
 /* --- the backup ---------------------------------------------------------------------------- */
 
-static int rewound_dump(struct chains *all, struct replica *r, const struct rewind_point *point,
+static int rewound_dump(struct chain *c, struct replica *r, const struct rewind_point *point,
                         struct recall_shard *shard)
 {
+    struct chains *all = c->all;
     struct segment_header header = {.kind = SEGMENT_BACKUP,
                                     .created_ms = point->stamp_ms,
                                     .origin = r->last_origin != 0 ? r->last_origin : r->origin};
@@ -81,7 +90,7 @@ static int rewound_dump(struct chains *all, struct replica *r, const struct rewi
     buffer_init(&out, r->allocator);
     dump_begin(&d, r, &header);
     d.header.may_have_changes = false; /* so readers need only one pass */
-    rewound_apply_slots(&d, slots);
+    rewound_apply_slots(&d, slots, point->is_of_shard ? &c->rewind : NULL);
     shard->names_slots = d.view.clients != NULL;
     for (uint32_t slot = 0; slot < SHARD_SLOTS; slot++)
         shard->slots[slot] = !shard->names_slots || slots->named[slot] != 0;
@@ -216,7 +225,7 @@ int rewound_write(struct chain *c, const struct rewind_point *point, struct mome
     int error = rewound_load(&r, c, point, now);
     if (error == 0)
         error = rewound_take_users(r.store, shard);
-    if (error == 0 && (error = rewound_dump(all, &r, point, shard)) != 0) {
+    if (error == 0 && (error = rewound_dump(c, &r, point, shard)) != 0) {
         snprintf(all->reason, sizeof all->reason, "cannot write the backup: %s; it is incomplete",
                  strerror(-error));
         error = error == -ENOENT ? -EIO : error;

@@ -14,12 +14,13 @@
 static int require_majority(struct tool *t)
 {
     uint64_t begun_ms = upstream_clock_ms();
+    struct waiting waiting = {0};
     struct remote r;
     int status = 0;
     while (tool_look(t, t->node, &r) == 0 && !tool_reaches_majority(&r) &&
            upstream_clock_ms() - begun_ms < LINKING_WAIT_MS) {
         remote_close(&r);
-        uv_sleep(LINKING_POLL_MS);
+        waiting_sleep(&waiting, LINKING_POLL_MS, t->node->name, "it reaches no majority");
     }
     if (r.status != 0)
         status = tool_complain(t, t->node, &r);
