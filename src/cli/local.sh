@@ -323,6 +323,7 @@ expect_option() { # prints it: empty nodes wait for all others, unless one of th
     [[ -z ${KV_BOOTSTRAP_EXPECT-} ]] && ((count > 2)) || return 0
     for node in "${NAMES[@]}"; do
         [[ " ${SELECTED[*]} " == *" $node "* || -d $(data_dir "$node") ]] || count=0
+        ! grep -qs '^=forgotten ' "$(data_dir "$node")/members" || count=0 # the cluster has shrunk
     done
     echo "--bootstrap-expect=$count"
 }

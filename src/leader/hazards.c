@@ -19,18 +19,33 @@ static void tell_policy(struct mesh *mesh)
                              eviction_policy_name(mesh->replica->config.eviction_policy));
 }
 
-/* Without a leader, the policy of the last one holds. Before the first one, any key of the log can be protected. */
+static void obey_leader(struct mesh *mesh, enum eviction_policy policy)
+{
+    struct hazards *h = &mesh->election.hazards;
+    enum eviction_guard before = mesh->replica->eviction.guard;
+    eviction_obey(mesh->replica, policy);
+    if (h->has_begun && (!h->knows_guard || mesh->replica->eviction.guard != before))
+        mesh->notes_generation++;
+    h->knows_guard = true;
+}
+
+/* Without a leader, the policy of the last one holds, also after a restart. Before the first one, any key of the log can be
+ * protected. EVICTION_ALLKEYS_LRU protects no key. */
 void hazards_follow_policy(struct mesh *mesh)
 {
     const struct election *e = &mesh->election;
     const struct link *l = e->leader_link;
     tell_policy(mesh);
-    if (l != NULL && l->has_told_policy)
-        eviction_obey(mesh->replica, l->policy);
-    else if (e->leader != NULL || !mesh_has_leader_ports(mesh))
-        eviction_obey(mesh->replica, EVICTION_ALLKEYS_LRU); /* it protects no key */
-    else if (e->changes == 0)
-        eviction_obey(mesh->replica, EVICTION_NONE);
+    if (l != NULL)
+        obey_leader(mesh, l->has_told_policy ? l->policy : EVICTION_ALLKEYS_LRU);
+    else if (e->leader == &e->self)
+        obey_leader(mesh, mesh->replica->config.eviction_policy);
+    else if (!e->hazards.knows_guard)
+        eviction_obey(mesh->replica,
+                      mesh_has_leader_ports(mesh) ? EVICTION_NONE : EVICTION_ALLKEYS_LRU);
+    else if (!mesh_has_leader_ports(mesh) &&
+             mesh_linked_count(mesh) >= members_expected(&mesh->members))
+        obey_leader(mesh, EVICTION_ALLKEYS_LRU); /* the cluster no longer has leader ports */
 }
 
 static const struct link *find_other_policy(const struct mesh *mesh)

@@ -166,10 +166,10 @@ void time_faults_tell(struct sim *s)
 static void check_sweep(struct sim *s, const struct sim_node *n)
 {
     const struct replica *r = &n->node->replica;
-    uint64_t swept_ms = n->node->mesh.sweep.goal_ms;
-    if (r->log.newest_record != 0 && replica_has_log(r) && r->has_peers &&
-        s->leader->excused == 0 && swept_ms <= sim_now(s, n).wall_ms &&
-        swept_ms > time_faults_agreed_ms(s))
+    struct record lock;
+    if (replica_has_log(r) && r->has_peers && s->leader->excused == 0 &&
+        store_find_in(r->store, 1, bytes_text("lock"), &lock) && lock.tombstone &&
+        lock.expires_ms > time_faults_agreed_ms(s))
         sim_fail(s, 29, "%s sweeps committed keys by a clock that no other node has", n->name);
 }
 

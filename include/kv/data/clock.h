@@ -36,6 +36,7 @@ struct clock {
     struct notices *notices; /* borrowed */
     uint64_t drift_max_ms; /* --max-clock-drift */
     struct moment started;
+    uint64_t restored; /* the greatest stamp from the disk */
     uint64_t suspect_ms; /* this clock has made no wrong stamp before this time; 0 = unknown */
     int64_t offset_ms; /* wall clock minus monotonic clock, when last checked */
     int64_t agreed_offset_ms; /* the same at the start, or when a majority last agreed */

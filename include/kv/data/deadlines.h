@@ -82,6 +82,9 @@ bool store_has_freed_by(const struct store *s, const struct record *rec, uint64_
 /* Returns a lower bound for all deadlines. */
 uint64_t store_earliest_deadline(const struct store *s);
 
+/* Lets the sweep pass over each expiry that was written up to this stamp, and over all due fields. 0 ends that. */
+void store_spare_expiries(struct store *s, uint64_t stamp);
+
 /* Returns true if the counts of live keys may be too high, because the sweep has not caught up since the node started, or
  * waits for the peers to confirm the clock. */
 bool store_awaits_first_sweep(const struct store *s, uint64_t started_ms, uint64_t wall_ms);

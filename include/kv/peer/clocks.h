@@ -42,10 +42,14 @@ void clocks_refused(struct mesh *mesh, const struct member *m);
 
 /* Returns the time up to which the sweep may end values: that of the slowest clock among the nodes that agree. A node that
  * gets a tombstone instead of the value would otherwise see the key expire by another node's clock.
- * A jump ahead counts only once a majority agrees with it, or the memory is nearly full. A node with committed keys
- * also waits for a majority after its start. Unless it may evict, it waits even if its memory is full.
+ * A jump ahead counts only once a majority agrees with it, or the memory is nearly full. A node that has committed keys
+ * and may not evict waits even then.
  * needs_room: the node does not wait for objections to its clock if it has a reason to trust it. */
 uint64_t clocks_expiry_ms(const struct mesh *mesh, struct moment now, bool needs_room);
+
+/* A start cannot tell a clock that is ahead from a downtime, and a node must not lead without the keys that such a clock ends.
+ * So until a majority confirms the clock of a node with a log, the sweep spares the expiries up to this stamp. 0 = none. */
+uint64_t clocks_spared_stamp(const struct mesh *mesh);
 
 /* Returns true in the first seconds after a jump ahead, until a majority agrees. A leader must run no command meanwhile,
  * because the stamps in its log could never move back. */

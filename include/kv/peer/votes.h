@@ -185,6 +185,7 @@ struct last_leader {
 
 /* See leader/hazards.h. */
 struct hazards {
+    bool knows_guard; /* eviction.guard comes from a leader, in this run or an earlier one */
     bool has_begun, is_expect_chosen; /* hazards_begin() */
     bool has_warned_of_expect;
     char other_log[MEMBER_NAME_BYTES + 1]; /* a peer that came with one of other founders, or "" */

@@ -127,6 +127,7 @@ void clock_restored(struct clock *c, uint64_t greatest, const struct stamp_shift
     uint64_t wall_ms = c->started.wall_ms, greatest_ms = stamp_wall_ms(greatest);
     CHECK(due->origin == 0); /* a shift that is still due has no new run yet */
     c->due = *due;
+    c->restored = greatest;
     c->doubts_expiries = doubts_expiries;
     c->doubt_mono_ms = c->started.mono_ms + CLOCK_DOUBT_MS;
     if (due->by == 0)

@@ -6,6 +6,7 @@
  *     =of-0.6 1 HASH             of the name of each member that has 0.6.0 or later
  *     =missed STAMP NAME         see membership.h
  *     =synced STAMP ID TERM      see synced.h
+ *     =guard 1 GUARD             the keys that the last leader's policy protects: enum eviction_guard
  *     =alone PAST 0              see wiped.h
  *     =forgotten COUNT HASH      see expect.h; with the hash of this node's name, because a copy has not seen them go
  *
@@ -21,6 +22,7 @@
 #define LINE_FORCED_REMOVAL "=write-off"
 #define LINE_OF_0_6         "=of-0.6"
 #define LINE_MISSED         "=missed"
+#define LINE_GUARD          "=guard"
 #define LINE_ALONE          "=alone"
 #define LINE_FORGOTTEN      "=forgotten"
 
@@ -40,6 +42,12 @@ static void restore_version(struct members *members, uint64_t name_hash)
         if (hash_key(bytes_text(members->list[i]->name)) == name_hash)
             members->list[i]->is_of_0_6 = true;
     }
+}
+
+static void restore_guard(struct mesh *mesh, enum eviction_guard guard)
+{
+    mesh->replica->eviction.guard = guard;
+    mesh->election.hazards.knows_guard = true;
 }
 
 static void parse_hashes(struct mesh *mesh, struct bytes text)
@@ -63,6 +71,8 @@ static void parse_hashes(struct mesh *mesh, struct bytes text)
             forced_removals_merge(&mesh->forced_removals, (struct forced_removal){hash, version});
         else if (bytes_equal(kind, bytes_text(LINE_OF_0_6)))
             restore_version(&mesh->members, hash);
+        else if (bytes_equal(kind, bytes_text(LINE_GUARD)) && hash <= EVICTION_GUARDS_ALL)
+            restore_guard(mesh, (enum eviction_guard)hash);
         else if (bytes_equal(kind, bytes_text(LINE_ALONE)) && version <= WIPED_IS_REMEMBERED)
             mesh->wiped.past = (enum wiped_past)version;
         else if (bytes_equal(kind, bytes_text(LINE_FORGOTTEN)) && version <= ROSTER_ROWS_MAX &&
@@ -110,6 +120,9 @@ static void print_hashes(const struct mesh *mesh, struct buffer *out)
     for (uint32_t i = 0; i < mesh->members.missed_count; i++)
         buffer_printf(out, LINE_MISSED " %" PRIu64 " %s\n", mesh->members.missed[i].stamp,
                       mesh->members.missed[i].name);
+    const struct hazards *h = &mesh->election.hazards;
+    if (h->has_begun && h->knows_guard && mesh->members.count > 0)
+        print_hash(out, LINE_GUARD, 1, mesh->replica->eviction.guard);
     if (mesh->wiped.past != WIPED_IN_CLUSTER)
         print_hash(out, LINE_ALONE, mesh->wiped.past, 0);
     if (mesh->expect.forgotten != 0)

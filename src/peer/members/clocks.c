@@ -165,20 +165,29 @@ static bool is_nearly_full(const struct replica *r)
     return limit != 0 && eviction_counted_bytes(r) > limit - limit / NEARLY_FULL_PART;
 }
 
+/* A full memory ends the wait for a majority, unless the node must keep each key of the leader port. */
+static bool sweep_needs_majority(const struct replica *r)
+{
+    bool has_commits = r->log.newest_record != 0 && replica_has_log(r);
+    return r->has_peers && (!is_nearly_full(r) || (has_commits && !eviction_is_on(&r->config)));
+}
+
+uint64_t clocks_spared_stamp(const struct mesh *mesh)
+{
+    const struct replica *r = mesh->replica;
+    if (r->clock.is_start_confirmed || !replica_has_log(r) || !sweep_needs_majority(r))
+        return 0;
+    return stamp_greater(r->clock.restored, r->log.newest_record);
+}
+
 uint64_t clocks_expiry_ms(const struct mesh *mesh, struct moment now, bool needs_room)
 {
     const struct replica *r = mesh->replica;
-    /* A node that has swept committed keys by a wrong clock could lead without them. */
-    bool has_commits = r->log.newest_record != 0 && replica_has_log(r);
-    bool needs_majority =
-        r->has_peers && (!is_nearly_full(r) || (has_commits && !eviction_is_on(&r->config)));
-    if (needs_majority && has_commits && !r->clock.is_start_confirmed)
-        return 0;
     uint64_t own_ms = needs_room && is_trusted(mesh, now)
                           ? now.wall_ms
                           : clock_expiry_ms(&r->clock, now, r->has_peers);
     /* If no peer can object to a jump, no peer may have the values that it would end, either. */
-    uint64_t jumped_ms = needs_majority ? clock_unconfirmed_ms(&r->clock, now) : 0;
+    uint64_t jumped_ms = sweep_needs_majority(r) ? clock_unconfirmed_ms(&r->clock, now) : 0;
     if (own_ms + jumped_ms > now.wall_ms)
         own_ms = now.wall_ms - jumped_ms;
     uint64_t lag_ms = 0;

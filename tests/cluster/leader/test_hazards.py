@@ -108,8 +108,25 @@ def test_a_follower_evicts_no_key_that_the_leader_protects(kv, policy, expiry):
     assert small.number("evicted_keys") == 1 and small.cmd("EXISTS", "cached") == "0"
     assert small.cmd("SET", "more", "v").startswith("ERROR")
     assert_reported(small, "allkeys-lru", "eviction_policy_differs")
+    assert small.stop().start().wait_ready().number("keys") == 41
     ask(leader, "CONFIG", "SET", "maxmemory-policy", "allkeys-lru")
     eventually(lambda: ask(leader, "DBSIZE") < 30 and "policy" not in problems(small), 10, "the follower evicts")
+
+
+def test_a_cache_node_that_restarts_alone_evicts_old_keys_for_new_ones(kv):
+    nodes = start(prepare(kv, max_memory="1MiB", max_memory_policy="allkeys-lru"))
+    alone = followers(nodes)[0]
+    with connect(alone) as conn:
+        for i in range(200):
+            conn.value("SET", f"old{i}", "v" * 10000)
+    alone.stop()
+    for node in nodes:
+        if node.running:
+            node.kill()
+    alone.start().wait_ready()
+    for i in range(20):
+        assert alone.cmd("SET", f"new{i}", "v" * 10000) == "OK"
+    assert sum(alone.cmd("EXISTS", f"new{i}") == "1" for i in range(20)) >= 10
 
 
 def test_a_voter_with_an_old_image_of_its_disk_counts_as_failed(kv, tmp_path):
