@@ -21,8 +21,10 @@
 static const struct {
     const char *controllers; /* as /proc/self/cgroup names them, between colons */
     const char *root, *file;
-} MEMORY_HIERARCHIES[] = {{"::", "/sys/fs/cgroup", "memory.max"},
-                          {":memory:", "/sys/fs/cgroup/memory", "memory.limit_in_bytes"}};
+} MEMORY_HIERARCHIES[] = {
+    {"::", "/sys/fs/cgroup", "memory.max"},
+    {"::", "/sys/fs/cgroup", "memory.high"}, /* above it, the kernel stalls the process */
+    {":memory:", "/sys/fs/cgroup/memory", "memory.limit_in_bytes"}};
 
 static uint64_t memory_lower(uint64_t a, uint64_t b)
 {
@@ -42,7 +44,7 @@ static uint64_t memory_read_limit(const char *root, const char *group, const cha
     return bytes != 0 ? bytes : UINT64_MAX;
 }
 
-/* line: "ID:CONTROLLERS:/GROUP"; is cut short. A container may see its own group as the root, whatever the line says. */
+/* line: "ID:CONTROLLERS:/GROUP"; loses its newline. A container may see its own group as the root, whatever the line says. */
 static uint64_t memory_limit_of_group(char *line)
 {
     uint64_t least = UINT64_MAX;
@@ -52,8 +54,9 @@ static uint64_t memory_limit_of_group(char *line)
         size_t size = strlen(MEMORY_HIERARCHIES[i].controllers);
         if (strncmp(line, MEMORY_HIERARCHIES[i].controllers, size) != 0)
             continue;
-        for (char *group = line + size, *end = strchr(group, 0); end != NULL;
-             end = strrchr(group, '/')) {
+        char group[PATH_MAX];
+        (void)snprintf(group, sizeof group, "%s", line + size);
+        for (char *end = strchr(group, 0); end != NULL; end = strrchr(group, '/')) {
             *end = 0;
             least = memory_lower(least, memory_read_limit(MEMORY_HIERARCHIES[i].root, group,
                                                           MEMORY_HIERARCHIES[i].file));
