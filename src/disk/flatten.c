@@ -36,6 +36,7 @@ static int note_change(struct flatten *f, const struct record *rec)
         f->store = store_new(f->allocator, hash_mix(rec->origin, rec->stamp));
     if (f->store == NULL)
         return -ENOMEM;
+    f->is_flushed[rec->database] |= rec->flush;
     if (rec->flush)
         return store_merge(f->store, rec, false) < 0 ? -ENOMEM : 0;
     return hash_set_add(&f->changed, record_hash(rec->database, rec->key));
@@ -66,14 +67,46 @@ int flatten_survey(struct flatten *f, const struct segment_entry *e)
 
 /* --- the second pass ----------------------------------------------------------------------- */
 
+static uint64_t count_rounds(const struct flatten *f)
+{
+    return f->round_bytes == 0 || f->changed_bytes < f->round_bytes
+               ? 0
+               : f->changed_bytes / f->round_bytes + 1;
+}
+
+/* A cluster record belongs to no key. */
+static bool has_changed(const struct flatten *f, const struct record *rec)
+{
+    return f->store != NULL && rec->kind != RECORD_CLUSTER &&
+           (f->is_flushed[rec->database] ||
+            hash_set_has(&f->changed, record_hash(rec->database, rec->key)));
+}
+
 int flatten_filter(struct flatten *f, const struct record *rec)
 {
-    if (rec->kind == RECORD_CLUSTER) /* it belongs to no key */
-        return FLATTEN_RECORD;
-    if (f->store == NULL || (store_flushed(f->store, rec->database) == 0 &&
-                             !hash_set_has(&f->changed, record_hash(rec->database, rec->key))))
-        return FLATTEN_RECORD;
-    return replica_replay(f->store, rec) < 0 ? -ENOMEM : FLATTEN_NONE;
+    if (!has_changed(f, rec))
+        return f->round == 0 ? FLATTEN_RECORD : FLATTEN_NONE;
+    if (f->round == 0)
+        f->changed_bytes += record_bytes(rec);
+    uint64_t rounds = count_rounds(f);
+    bool is_due =
+        rounds == 0 || rec->flush || record_hash(rec->database, rec->key) % rounds + 1 == f->round;
+    return is_due && replica_replay(f->store, rec) < 0 ? -ENOMEM : FLATTEN_NONE;
+}
+
+bool flatten_needs_round(const struct flatten *f)
+{
+    return f->round < count_rounds(f);
+}
+
+int flatten_begin_round(struct flatten *f)
+{
+    store_cursor_close(&f->cursor);
+    f->cursor = (struct store_cursor){0};
+    store_free(f->store);
+    f->round++;
+    f->store = store_new(f->allocator, hash_mix(f->changed_bytes, f->round));
+    return f->store == NULL ? -ENOMEM : 0;
 }
 
 /* --- the changed keys ---------------------------------------------------------------------- */
@@ -96,12 +129,12 @@ static bool next_in_store(struct flatten *f)
     bool found = store_pass_next(&f->cursor, &work, STEP_BUDGET, &f->key);
     if (!f->cursor.open)
         flush_all(f->store);
-    return found;
+    return found && !(f->key.flush && f->round > 1); /* each round has all flushes */
 }
 
 enum flatten_step flatten_next(struct flatten *f, struct record *rec)
 {
-    if (f->store == NULL)
+    if (f->store == NULL || (f->round == 0 && flatten_needs_round(f)))
         return FLATTEN_END;
     if (f->cursor.store == NULL)
         store_pass_begin(&f->cursor, f->store, STORE_RECORDS, 0, STORE_PARTITIONS);

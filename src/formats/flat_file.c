@@ -2,6 +2,8 @@
 #define _GNU_SOURCE /* memfd_create, mkostemp */
 #include "kv/formats/flat_file.h"
 
+#include "kv/formats/new_backup.h"
+
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -11,6 +13,11 @@
 
 /* With the default of stdio, each page would take a system call. */
 #define COPY_BUFFER_BYTES (256u << 10)
+
+/* A tool may share its memory limit with a node. So the changed keys of one round take this part of the backup's size, or
+ * the minimum. */
+#define ROUND_PART      16u
+#define ROUND_BYTES_MIN (4u << 20)
 
 int flat_file_open(struct flat_file *f, FILE *in, struct allocator *allocator)
 {
@@ -100,7 +107,11 @@ static int begin_again(struct flat_file *f)
         f->copy_failed = f->copy != NULL;
         return -EIO;
     }
+    if (f->pass != FLAT_FIRST)
+        segment_file_close(&f->again);
     f->pass = FLAT_SECOND;
+    uint64_t part_bytes = f->file.reader.offset / ROUND_PART;
+    f->flatten.round_bytes = part_bytes > ROUND_BYTES_MIN ? part_bytes : ROUND_BYTES_MIN;
     int error = segment_file_open(&f->again, in, f->flatten.allocator);
     return error != 0 ? error : segment_file_header(&f->again);
 }
@@ -117,6 +128,11 @@ static int next_step(struct flat_file *f, struct record *rec)
         f->pass = FLAT_CHANGED_KEYS;
     if (f->pass == FLAT_CHANGED_KEYS) {
         enum flatten_step step = flatten_next(&f->flatten, rec);
+        if (step == FLATTEN_END && flatten_needs_round(&f->flatten)) {
+            error = flatten_begin_round(&f->flatten);
+            error = error != 0 ? error : begin_again(f);
+            return error != 0 ? error : FLATTEN_NONE;
+        }
         return step == FLATTEN_END && f->outcome < 0 ? f->outcome : (int)step;
     }
     int more = segment_file_next(changes ? &f->again : &f->file, &e);
@@ -135,4 +151,44 @@ int flat_file_next(struct flat_file *f, struct record *rec)
         step = next_step(f, rec);
     while (step == FLATTEN_NONE);
     return step < 0 ? step : step == FLATTEN_RECORD;
+}
+
+/* --- a flat copy --------------------------------------------------------------------------- */
+
+static int copy_entries(struct segment_file *f, FILE *out)
+{
+    struct segment_entry e;
+    int more = 1;
+    for (; more > 0; more = segment_file_next(f, &e)) {
+        if (fwrite(buffer_bytes(&f->in).data, f->taken, 1, out) != 1)
+            return -EIO;
+    }
+    return more;
+}
+
+static int copy_final_records(struct flat_file *f, FILE *out)
+{
+    const struct segment_header *header = &f->file.reader.header;
+    struct new_backup made;
+    struct record rec;
+    new_backup_init(&made, out, f->flatten.allocator);
+    made.has_deletes = header->has_deletes;
+    int more = new_backup_begin(&made, header->origin, header->created_ms);
+    while (more == 0 && (more = flat_file_next(f, &rec)) > 0)
+        more = f->outcome < 0 ? f->outcome : new_backup_copy(&made, &rec);
+    more = more != 0 ? more : new_backup_end(&made);
+    new_backup_close(&made);
+    return more;
+}
+
+int flat_file_copy(FILE *in, FILE *out, struct allocator *allocator)
+{
+    struct flat_file f;
+    int error = flat_file_open(&f, in, allocator);
+    error = error != 0 ? error : segment_file_header(&f.file);
+    if (error == 0)
+        error = f.file.reader.header.may_have_changes ? copy_final_records(&f, out)
+                                                      : copy_entries(&f.file, out);
+    flat_file_close(&f);
+    return error;
 }

@@ -2,7 +2,10 @@
  *
  * The caller reads the backup twice. In the first pass, flatten_survey() notes which keys have changed. In the second
  * pass, flatten_filter() lets the other keys through, and merges the changed ones into a store of its own. Then
- * flatten_next() returns the records of this store. So memory is needed only for the changed keys. */
+ * flatten_next() returns the records of this store. So memory is needed only for the changed keys.
+ *
+ * If these exceed round_bytes, the second pass only measures them. The caller then repeats the pass in *rounds*, and each
+ * round gives some of the changed keys. */
 #ifndef KV_DISK_FLATTEN_H
 #define KV_DISK_FLATTEN_H
 
@@ -22,6 +25,12 @@ struct flatten {
     struct shown keys; /* of the walk */
     struct hash_set walked; /* the keys of the partition that the walk is in */
     uint32_t walked_partition;
+
+    /* The second pass: */
+    uint64_t round_bytes; /* the caller may set it before the pass; 0 = no rounds */
+    uint64_t changed_bytes; /* of the records of all changed keys */
+    uint64_t round; /* from 1; 0 = none has begun */
+    bool is_flushed[STORE_DATABASES]; /* during the backup: all its keys count as changed */
 
     /* flatten_next(): */
     struct store_cursor cursor; /* without a store before the first call */
@@ -51,5 +60,11 @@ int flatten_filter(struct flatten *f, const struct record *rec);
 
 /* After the second pass: returns the records of the changed keys. *rec is borrowed until the next call. */
 enum flatten_step flatten_next(struct flatten *f, struct record *rec);
+
+/* After FLATTEN_END: true if changed keys are left. */
+bool flatten_needs_round(const struct flatten *f);
+
+/* Then call this, and repeat the second pass and flatten_next(). Returns 0 or -ENOMEM. */
+int flatten_begin_round(struct flatten *f);
 
 #endif

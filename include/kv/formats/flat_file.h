@@ -1,6 +1,7 @@
 /* Reads the records of a file so that those of each key are together and final: see flatten.h.
  *
- * A backup with changes is read twice. If it comes from a pipe, the first pass copies it to a temporary file in TMPDIR.
+ * A backup with changes is read twice, and again for each round of changed keys.
+ * If it comes from a pipe, the first pass copies it to a temporary file in TMPDIR.
  * If there is no such directory, the copy is in memory. */
 #ifndef KV_FORMATS_FLAT_FILE_H
 #define KV_FORMATS_FLAT_FILE_H
@@ -33,6 +34,10 @@ int flat_file_survey(struct flat_file *f, struct segment_entry *e);
 /* Reads the next record, which is borrowed until the next call. Returns 1, 0 at the end, or an error of
  * segment_file_next(). -EBADMSG comes after the records of the intact beginning. */
 int flat_file_next(struct flat_file *f, struct record *rec);
+
+/* Copies a backup or snapshot so that RESTORE can write each key as it arrives. in: from its position. Returns 0 or an
+ * error; then the copy has no end mark. */
+int flat_file_copy(FILE *in, FILE *out, struct allocator *allocator);
 
 /* Returns an empty file without a name, in the place of the copy; NULL with errno set. */
 FILE *flat_file_temporary(void);

@@ -1,5 +1,5 @@
 /* Each recipient gets its keys twice: first as a trial, and then to be written. Without shards, the only recipient is the
- * node, and it gets one input as it is. */
+ * node, and it gets one input, flattened. */
 #include "delivery.h"
 
 #include "../shards/fanout.h"
@@ -9,12 +9,12 @@
 #include "payload.h"
 #include "recipient.h"
 
+#include "kv/formats/flat_file.h"
+
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <unistd.h>
-
-#define PIECE_BYTES 65536u
 
 /* The fixed replies of RESTORE. */
 #define NO_BACKUP    "this is not a backup"
@@ -172,19 +172,12 @@ void delivery_close(struct delivery *d)
 
 static int copy_file(struct delivery *d, FILE *stream, struct meter *meter)
 {
-    uint8_t piece[PIECE_BYTES];
     if (fseeko(d->file, 0, SEEK_END) != 0)
         return -errno;
     meter->total_bytes = (uint64_t)ftello(d->file);
     if (fseeko(d->file, 0, SEEK_SET) != 0)
         return -errno;
-    for (size_t size = sizeof piece; size == sizeof piece;) {
-        size = fread(piece, 1, sizeof piece, d->file);
-        if (ferror(d->file))
-            return -errno;
-        fwrite(piece, 1, size, stream);
-    }
-    return 0;
+    return flat_file_copy(d->file, stream, &d->tool->allocator);
 }
 
 static void send_keys(struct delivery *d, bool is_trial)
