@@ -29,6 +29,7 @@
 #include "kv/peer/renewals.h"
 #include "kv/peer/restored.h"
 #include "kv/peer/tombstone_gc.h"
+#include "kv/peer/unfinished_restore.h"
 #include "kv/script/scripts.h"
 
 #include <inttypes.h>
@@ -388,6 +389,7 @@ static void tick(struct node *n, struct moment now)
     link_tidy_backlog(&n->mesh);
     bus_tick(&n->clients, now);
     catch_up_tick(&n->mesh, now);
+    unfinished_restore_tick(&n->mesh, now);
     if (clocks_check(&n->mesh, now))
         move_stamps(n, now);
     else

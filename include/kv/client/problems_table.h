@@ -133,6 +133,10 @@
       "Clients had changed data before this node brought its dump, which could have undone "       \
       "their writes. The file in {path} is unchanged. To write its keys over the data of the "     \
       "cluster, use `./kv-cli.sh import`. A restart of this node clears this message.")            \
+    X(UNFINISHED, WARNING, BOTH, "a-restore-was-interrupted", "A restore was interrupted",         \
+      "a restore, import or rewind was interrupted, so keys may be missing or outdated; run it "   \
+      "again",                                                                                     \
+      "A restore, import or rewind has written only a part of its keys. Run it again.")            \
     X(MERGED, WARNING, BOTH, "a-node-returns-after-a-restore", "Restored keys may be missing",     \
       "this node has started from a file, but a peer had newer writes and deletes, which count. "  \
       "To get the file's keys back, run ./kv-cli.sh restore {path}/{detail}; otherwise remove "    \

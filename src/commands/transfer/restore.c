@@ -3,11 +3,13 @@
 
 #include "kv/base/check.h"
 #include "kv/client/clients.h"
+#include "kv/client/large.h"
 #include "kv/client/problems.h"
 #include "kv/client/user.h"
 #include "kv/commands/table.h"
 #include "kv/data/libraries.h"
 #include "kv/data/replica.h"
+#include "kv/peer/unfinished_restore.h"
 #include "kv/script/functions.h"
 
 #include <errno.h>
@@ -17,6 +19,9 @@
 
 /* A line between RESTORE and the backup, not an argument: older nodes refuse it, and do not run the backup as commands. */
 #define TRIAL_LINE "CHECK\n"
+
+/* While RESTORE keeps a backup in memory, it asks for room in steps of this size. */
+#define KEPT_STEP_BYTES (1u << 20)
 
 static struct restore *restore_of_job(const struct job *j)
 {
@@ -218,7 +223,11 @@ static int write_for_good(struct restore *b, struct moment now, struct record *r
 {
     struct replica *r = b->clients->replica;
     uint64_t owed_bytes = r->eviction.owed_bytes;
-    int error = write_value(b, r, now, rec);
+    /* Once per turn, because another restore may have finished meanwhile. */
+    int error =
+        b->is_noted ? 0 : unfinished_restore_note(r, now, RESTORE_IS_RUNNING, &b->job.written);
+    b->is_noted = true;
+    error = error != 0 ? error : write_value(b, r, now, rec);
     r->eviction.owed_bytes = owed_bytes;
     if (error == 0 && b->first_write == 0) {
         b->first_write = rec->stamp;
@@ -395,23 +404,38 @@ static void take_record(struct restore *b, struct moment now, const struct recor
         name_key(b, read->key, read->database);
 }
 
+/* Near the limit, the question also returns the pages of consumed entries to the kernel: the store has its own heap, and
+ * cannot reuse them. size: of the entry that was read last. */
+static bool has_room_for_step(const struct restore *b, size_t size)
+{
+    return b->reader.offset % KEPT_STEP_BYTES >= size ||
+           large_has_room(b->clients, size + KEPT_STEP_BYTES);
+}
+
+static void check_room_to_keep(struct restore *b, size_t size)
+{
+    char text[RESTORE_REASON_BYTES], room[48] = "the free memory of the node";
+    uint64_t limit = b->clients->replica->config.max_memory_bytes;
+    if (limit != 0 && b->reader.offset > limit)
+        (void)snprintf(room, sizeof room, "%" PRIu64 " bytes (--max-memory)", limit);
+    else if (has_room_for_step(b, size))
+        return;
+    (void)snprintf(text, sizeof text,
+                   "the backup is larger than %s, and RESTORE must keep it in memory; use the "
+                   "command simple-kv restore of 0.7.0 or later, which needs no such copy",
+                   room);
+    object(b, text);
+    b->is_too_large = true;
+}
+
 /* The first pass over a backup that may have changes. */
 static void keep_entry(struct restore *b, const struct segment_entry *entry, struct bytes encoded)
 {
-    uint64_t limit = b->clients->replica->config.max_memory_bytes;
     if (entry->kind == ENTRY_RECORD && !entry->record.tombstone &&
         entry->record.database >= b->databases)
         b->databases = entry->record.database + 1u;
-    if (limit != 0 && b->reader.offset > limit && !b->is_too_large) {
-        char text[RESTORE_REASON_BYTES];
-        (void)snprintf(text, sizeof text,
-                       "the backup is larger than %" PRIu64
-                       " bytes (--max-memory), and RESTORE must keep it in memory; convert it with "
-                       "simple-kv --export, and use ./kv-cli.sh import",
-                       limit);
-        object(b, text);
-        b->is_too_large = true;
-    }
+    if (!b->is_too_large)
+        check_room_to_keep(b, encoded.size);
     if (b->is_too_large) {
         b->trial.databases = b->databases;
         if (b->is_trial && b->reader.complete)
@@ -530,7 +554,7 @@ static void write_kept_entry(struct restore *b, struct moment now)
     CHECK(size > 0); /* the first pass has verified the entry */
     int step =
         entry.kind == ENTRY_RECORD ? flatten_filter(&b->flatten, &entry.record) : FLATTEN_NONE;
-    if (step < 0)
+    if (step < 0 || !has_room_for_step(b, (size_t)size))
         fail(b, "out of memory at offset %" PRIu64, b->reader.offset);
     else if (step == FLATTEN_RECORD)
         take_record(b, now, &entry.record);
@@ -573,6 +597,14 @@ static void check_keys(struct restore *b)
                   "restore it again");
 }
 
+/* Returns false if the write fails. */
+static bool note_progress(struct restore *b, struct moment now, enum restore_progress progress)
+{
+    return b->is_trial || clients_state(b->clients) != NODE_UP ||
+           closing_read(b->clients).is_closed ||
+           unfinished_restore_note(b->clients->replica, now, progress, &b->job.written) == 0;
+}
+
 static void finish_writing(struct restore *b, struct moment now)
 {
     if (!write_counter(b, now, NULL))
@@ -584,6 +616,8 @@ static void finish_writing(struct restore *b, struct moment now)
     char text[RESTORE_SLOTS_TEXT_BYTES];
     if (restore_slots_explain(&b->slots, text))
         object(b, text);
+    if (b->state != RESTORE_FAILED && !note_progress(b, now, RESTORE_HAS_FINISHED))
+        fail(b, "out of memory, or the disk takes no writes");
     if (b->state == RESTORE_FAILED)
         return;
     b->state = b->first_write != 0 ? RESTORE_CONFIRMING : RESTORE_DONE;
@@ -619,6 +653,8 @@ static size_t restore_read(struct job *j, struct session *s, struct moment now, 
         write_changed_record(b, now);
     if (b->state == RESTORE_COMPLETE)
         finish_writing(b, now);
+    if (b->state == RESTORE_FAILED && b->first_write != 0)
+        (void)note_progress(b, now, RESTORE_HAS_FAILED); /* only the peers need this */
     if (b->state == RESTORE_CONFIRMING)
         confirm_keys(b, now);
     j->done = b->state == RESTORE_DONE || b->state == RESTORE_FAILED;
@@ -637,6 +673,7 @@ static void begin_turn(struct job *j, struct session *s, struct moment now)
     struct restore *b = restore_of_job(j);
     b->turn_records = RESTORE_TURN_RECORDS;
     b->turn_bytes = RESTORE_TURN_BYTES;
+    b->is_noted = false;
     if (b->state == RESTORE_AWAITING)
         await_majority(b, now);
     j->reads = b->state != RESTORE_AWAITING;

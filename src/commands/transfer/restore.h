@@ -5,7 +5,7 @@
  * the backup that shows no value, and each library without code.
  *
  * If the backup may have changes (dump.h), no key is final before the end mark. Then RESTORE keeps all entries in memory
- * until the end mark, and writes the keys in a second pass (flatten.h).
+ * until the end mark, and writes the keys in a second pass (flatten.h). The tools avoid this: they send a flat backup.
  *
  * RESTORE waits for a majority (majority.h) before its first write, and after its last one. If the line CHECK comes before
  * the backup, it takes the same way, but hands the records to a trial (restore_trial.h) instead of the store. */
@@ -56,6 +56,7 @@ struct restore {
     struct majority majority;
     struct restore_trial trial;
     bool is_trial;
+    bool is_noted; /* as running, in this turn: unfinished_restore.h */
     bool is_too_large; /* a trial no longer keeps the entries, and only looks at their limits */
     unsigned databases; /* that the entries of the first pass use */
     uint64_t skipped_bytes; /* a trial still has to skip them: the rest of a long value */

@@ -10,6 +10,7 @@
 #include "kv/leader/hazards.h"
 #include "kv/leader/regions.h"
 #include "kv/peer/link.h"
+#include "kv/peer/unfinished_restore.h"
 #include "kv/peer/versions.h"
 #include "kv/server/given_file.h"
 #include "kv/server/view.h"
@@ -270,6 +271,8 @@ static void check_data(struct diagnosis *g, const struct replica *r)
     if (r->counters.divergence_repaired > 0)
         report(g, PROBLEM_REPAIRED,
                &(struct problem_details){.n = r->counters.divergence_repaired});
+    if (unfinished_restore_exists(&g->loop->node->mesh))
+        report(g, PROBLEM_UNFINISHED, &d);
     if (r->lacks_own_dump)
         report(g, PROBLEM_DUMP, &d);
     else if (given_file_is_merged(d.path, &r->vector, name))

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from cgroupfiles import container
 from gateway import start_gateway
 from kvtest import PLAIN_BINARY, eventually, free_ports
 from leadertest import LONG, changes, connect, followers, prepare_nodes, start_cluster, wait_voters
@@ -36,17 +37,6 @@ def limit_of(conn):
 
 def is_oom(reply):
     return reply.raw.startswith((b"-OOM ", b"-EXECABORT Transaction discarded because of: OOM "))
-
-
-def container(mib, version=2):
-    """Options of a node that sees a memory limit in a /sys/fs/cgroup of its own. Nothing enforces the limit."""
-    if os.geteuid() != 0:
-        pytest.skip("needs root, to give the node a cgroup file of its own")
-    controllers, file = ("", "memory.max") if version == 2 else ("memory", "memory/memory.limit_in_bytes")
-    if f":{controllers}:" not in Path("/proc/self/cgroup").read_text():
-        return container(mib, 3 - version)
-    mounts = f"mount -t tmpfs none /sys/fs/cgroup && cd /sys/fs/cgroup && mkdir memory && echo {mib * MIB} >{file}"
-    return {"prefix": ["unshare", "-m", "sh", "-c", f'({mounts}) && exec "$@"', "sh"], "binary": PLAIN_BINARY}
 
 
 def ulimit(mib):

@@ -1,0 +1,75 @@
+"""A node can restore its own backup under the same memory limit."""
+
+import pytest
+import redis
+
+from backuptest import backup_of, fill, restore
+from cgroupfiles import container
+from clitest import MISSING, Cli, fails
+from kvtest import PLAIN_BINARY
+
+MIB = 1 << 20
+KEYS, VALUE = 16000, "v" * 4000
+
+
+def program(nodes):
+    return Cli(nodes, script=PLAIN_BINARY)
+
+
+@pytest.mark.parametrize("count", [1, 3])
+def test_a_restore_needs_little_more_memory_than_the_writes(kv, tmp_path, count):
+    nodes = kv.cluster(count, binary=PLAIN_BINARY, replication_backlog="4MiB")
+    fill(nodes[0], KEYS, VALUE)
+    nodes.wait_equal()
+    (tmp_path / "backup").write_bytes(backup_of(nodes[0]))
+    before = max(node.rss_bytes(peak=True) for node in nodes)
+    assert program(nodes)("restore", "--yes", tmp_path / "backup").stdout == b"OK %d keys\n" % KEYS
+    nodes.wait_equal()
+    assert max(node.rss_bytes(peak=True) for node in nodes) < 1.2 * before
+
+
+@pytest.mark.parametrize("flushes", [False, True])
+def test_the_command_needs_little_memory_if_all_keys_have_changed_during_the_backup(kv, tmp_path, flushes):
+    source, target = kv.node(binary=PLAIN_BINARY), kv.node(binary=PLAIN_BINARY)
+    keys, value = [f"hash{i}" for i in range(600)], b"v" * 100000
+    with redis.Redis(source.host, source.port) as client, source.connect(receive_bytes=64 << 10) as conn:
+        for key in keys:
+            client.hset(key, mapping={"large": value, "deleted": 1})
+        conn.send(b"BACKUP\n")
+        data = bytearray()
+        while len(data) < 45 * MIB:
+            data += conn.sock.recv(MIB) or pytest.fail("the backup has ended")
+        transaction = client.pipeline()  # the backup could end right after a flush
+        if flushes:
+            transaction.flushall()
+        for key in keys:
+            transaction.hset(key, "added", key).hdel(key, "deleted")
+        transaction.execute()
+        (tmp_path / "backup").write_bytes(data + conn.rest())
+    done = Cli([target], script="prlimit")(f"--data={40 * MIB}", PLAIN_BINARY, "restore", "--yes", tmp_path / "backup")
+    assert done.stdout == b"OK 600 keys\n", done
+    with redis.Redis(target.host, target.port) as client:
+        for key in keys:
+            assert client.hgetall(key) == {b"added": key.encode(), **({} if flushes else {b"large": value})}
+
+
+def test_a_file_that_is_damaged_near_its_end_changes_nothing(kv, tmp_path):
+    source, target = kv.node(), kv.node()
+    fill(source, 500, VALUE)
+    data = backup_of(source)
+    for damaged in data[:-1], data[:-2000] + b"?" + data[-1999:]:
+        (tmp_path / "backup").write_bytes(damaged)
+        fails(program([target])("restore", "--yes", tmp_path / "backup"), MISSING, "nothing was written")
+    assert target.cmd("COUNT") == "0" and b"interrupted" not in Cli([target]).out("status")
+
+
+@pytest.mark.parametrize("name", ["memory.max", "memory.high"])
+def test_a_node_that_must_keep_the_file_stays_within_its_limit(kv, name):
+    """Older tools, and kv-cli.sh without the program, send the file as it is."""
+    source, target = kv.node(binary=PLAIN_BINARY), kv.node(**container(110, name=name))
+    fill(source, KEYS, VALUE)
+    data = backup_of(source)
+    assert restore(target, data) == f"OK {KEYS} keys"
+    refusal = restore(target, data)
+    assert "larger than the free memory" in refusal and refusal.endswith("; 0 keys were written")
+    assert target.rss_bytes(peak=True) < 110 * MIB

@@ -1,0 +1,19 @@
+"""A memory limit that a node only sees."""
+
+import os
+from pathlib import Path
+
+import pytest
+
+from kvtest import PLAIN_BINARY
+
+
+def container(mib, version=2, name="memory.max"):
+    """Options of a node that sees a memory limit in a /sys/fs/cgroup of its own. Nothing enforces the limit."""
+    if os.geteuid() != 0:
+        pytest.skip("needs root, to give the node a cgroup file of its own")
+    controllers, file = ("", name) if version == 2 else ("memory", "memory/memory.limit_in_bytes")
+    if f":{controllers}:" not in Path("/proc/self/cgroup").read_text():
+        return container(mib, 3 - version, name)
+    mounts = f"mount -t tmpfs none /sys/fs/cgroup && cd /sys/fs/cgroup && mkdir memory && echo {mib << 20} >{file}"
+    return {"prefix": ["unshare", "-m", "sh", "-c", f'({mounts}) && exec "$@"', "sh"], "binary": PLAIN_BINARY}
