@@ -420,6 +420,7 @@ static void history_begin_link(struct storage *s, struct moment now)
                                    .since_ms = h->snapshot.since_ms,
                                    .stamp_ms = h->snapshot.stamp_ms,
                                    .ended_ms = now.wall_ms,
+                                   .flush_size = history_live_flush_size(s, h->next),
                                    .has_flush = history_live_has_flush(s, h->next)};
         h->next++;
     }
@@ -494,6 +495,7 @@ static void history_measured(struct storage *s, int status, struct moment now)
     struct history_state *h = s->history.state;
     size_t count;
     struct history_file *files = history_files(h, &count);
+    history_note_lock(s, now);
     if (h->must_measure) /* files have changed meanwhile */
         return;
     h->disk_bytes = s->history.request.bytes;
@@ -576,6 +578,7 @@ void storage_history_tick(struct storage *s, struct moment now)
     s->history.is_due = true;
     h->has_refused_write = h->has_refused_write && s->error != 0;
     history_note_stall(s, now);
+    history_note_lock(s, now);
     if (h->must_list && now.mono_ms - h->measured_mono_ms >= HISTORY_MEASURE_MS &&
         !s->history.request.busy && h->doomed == 0)
         history_list_again(s, now);

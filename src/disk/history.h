@@ -12,6 +12,7 @@ struct history_file {
     uint64_t since_ms, stamp_ms;
     uint64_t ended_ms; /* of a segment: Unix ms after its last write */
     uint64_t walked; /* of a base: its walk has ended in this segment, or earlier */
+    uint32_t flush_size; /* with has_flush: see segment_flush_size(); 0 = unknown */
     bool is_missing;
     bool has_flush; /* of a segment; false again after --history */
     bool is_pinned; /* see history_pin() */
@@ -45,6 +46,9 @@ struct history_state {
     uint64_t disk_bytes, free_bytes; /* disk_bytes 0 = unknown */
     uint64_t measured_mono_ms;
     bool must_measure;
+    enum history_lock lock; /* of a tool, now or a moment ago: see history_note_lock() */
+    bool has_told_lock; /* the log says that this lock keeps the disk full */
+    uint64_t locked_mono_ms; /* when the lock was last seen; 0 = since the last tick */
     bool probes_chain; /* the last DISK_MEASURE has looked for the current chain */
     bool was_removed; /* the file of the running DISK_REMOVE was also removed to make room */
     bool has_linked; /* in this run */
@@ -85,14 +89,24 @@ bool history_read_header(struct disk *d, const struct history_file *f,
 /* True if the data directory knows of a flush in this segment. */
 bool history_live_has_flush(const struct storage *s, uint64_t number);
 
-/* The same for any of its segments. */
+/* Returns segment_flush_size() for this segment of the data directory; 0 = no flush, or one of unknown size. */
+uint32_t history_live_flush_size(const struct storage *s, uint64_t number);
+
+/* True if the data directory knows of a flush in any of its segments. */
 bool history_live_has_any_flush(const struct storage *s);
 
 /* Sets `has_flush` and `walked` of the listed files, and corrects `stamp_ms` of the bases. Blocks: it reads the header of each segment. */
 void history_find_flushes(struct storage *s);
 
-/* Sets `is_pinned`: of each span that a flush needs, for the files up to the flush. No file may be doomed. */
+/* Sets `is_pinned`: of each span that the largest flush needs, for the files up to the flush. No file may be doomed. */
 void history_pin(struct storage *s);
+
+/* history_room.c */
+/* Updates `lock`. */
+void history_note_lock(struct storage *s, struct moment now);
+
+/* For a full disk: true if a tool has locked the history, so that no file may give way. Logs that once for each lock. */
+bool history_must_stay(struct storage *s);
 
 /* history_limits.c */
 /* Returns the Unix ms of the newest stamps. A rewind goes by them, and they can be ahead of the wall clock. */

@@ -1,15 +1,50 @@
-/* Finds the files that a rewind before a flush needs. They are the only copy of the keys, so they are pinned.
+/* Finds the files that a rewind before the largest flush needs. They are the only copy of the keys, so they are pinned.
+ * If each flush pinned its files, a cache that is flushed regularly would fill the disk. A flush of unknown size could be
+ * the largest one, so it also pins its files, but displaces no other.
  *
  * A segment has a flush if the store has merged one while the segment was the current one. The record can still go to the next
- * segment. The header of the next segment tells of the flush, so a start need not read the entries of the history. */
+ * segment. The header of the next segment tells of the flush and its size, so a start need not read the entries of the history. */
 #include "history.h"
 
 #include "kv/data/replica.h"
+
+struct largest_flush {
+    uint64_t number; /* of its segment, which several chains can have */
+    uint32_t size;
+};
 
 bool storage_current_has_flush(const struct storage *s)
 {
     return s->flushes != store_deleting_flushes(s->replica->store) ||
            (s->flushed_number != 0 && s->flushed_number >= s->current.number);
+}
+
+/* An unknown size stays unknown. */
+static uint32_t raised_flush_size(const struct storage *s)
+{
+    uint32_t size = segment_flush_size(store_flushed_bytes(s->replica->store));
+    return s->flushed_size != 0 && size > s->flushed_size ? size : s->flushed_size;
+}
+
+uint32_t storage_current_flush_size(const struct storage *s)
+{
+    if (s->flushed_number != 0 && s->flushed_number >= s->current.number)
+        return raised_flush_size(s);
+    return segment_flush_size(store_flushed_bytes(s->replica->store));
+}
+
+void storage_take_flush_size(struct storage *s)
+{
+    s->flushed_size = raised_flush_size(s);
+    store_reset_flushed_bytes(s->replica->store);
+}
+
+uint32_t history_live_flush_size(const struct storage *s, uint64_t number)
+{
+    const struct storage_file *next = history_find_live(s, false, number + 1);
+    if (next != NULL && next->follows_flush)
+        return next->flush_size;
+    return number == s->current.number ? storage_current_flush_size(s) : 0;
 }
 
 bool history_live_has_flush(const struct storage *s, uint64_t number)
@@ -29,8 +64,10 @@ static void note_flush_in_earlier_chain(struct storage *s, struct history_file *
     for (struct history_file *f = files; f->name.chain != next->name.chain; f++) {
         if (!f->name.is_base && f->name.number + 1 == next->name.number &&
             history_read_header(s->disk, f, &earlier) &&
-            earlier.position + f->bytes == header->position)
+            earlier.position + f->bytes == header->position) {
             f->has_flush = true;
+            f->flush_size = header->flush_size;
+        }
     }
 }
 
@@ -47,7 +84,10 @@ void history_find_flushes(struct storage *s)
             f->walked = f->name.number > s->current.number ? f->name.number : s->current.number;
             continue;
         }
-        f->has_flush |= is_last_chain && history_live_has_flush(s, f->name.number);
+        if (!f->has_flush && is_last_chain) {
+            f->has_flush = history_live_has_flush(s, f->name.number);
+            f->flush_size = history_live_flush_size(s, f->name.number);
+        }
         bool is_read = history_read_header(s->disk, f, &header);
         /* A later run can have linked the base. It then counts from that run on, and not from the time of its file. */
         if (is_read && walking != NULL && header.position + f->bytes <= walking->name.needed)
@@ -58,31 +98,43 @@ void history_find_flushes(struct storage *s)
         }
         size_t before = i > 1 && files[i - 1].name.is_base ? i - 2 : i - 1;
         if (i > 0 && files[before].name.chain == f->name.chain &&
-            files[before].name.number + 1 == f->name.number)
+            files[before].name.number + 1 == f->name.number) {
             files[before].has_flush |= !is_read || header.follows_flush;
-        else if (is_read && header.follows_flush)
+            if (is_read && header.follows_flush)
+                files[before].flush_size = header.flush_size;
+        } else if (is_read && header.follows_flush) {
             note_flush_in_earlier_chain(s, files, f, &header);
+        }
     }
     if (walking != NULL)
         walking->stamp_ms = stamp_greater(walking->stamp_ms, s->recovery.begun.wall_ms);
 }
 
-/* Returns the number of the first segment of the data directory with a flush, from `next` on, or UINT64_MAX. */
-static uint64_t first_live_flush(const struct storage *s, uint64_t next)
+static bool flush_pins(const struct largest_flush *largest, uint64_t number, uint32_t size)
+{
+    return size == 0 || (number == largest->number && size == largest->size);
+}
+
+/* Returns the number of the first segment of the data directory whose flush pins files, from `next` on, or UINT64_MAX.
+ * largest: NULL = any flush counts. */
+static uint64_t first_live_flush(const struct storage *s, uint64_t next,
+                                 const struct largest_flush *largest)
 {
     size_t count;
     const struct storage_file *files = storage_files(s, &count);
     for (size_t i = 0; i < count; i++) {
-        if (files[i].kind == STORAGE_JOURNAL && files[i].number >= next &&
-            history_live_has_flush(s, files[i].number))
-            return files[i].number;
+        uint64_t number = files[i].number;
+        if (files[i].kind == STORAGE_JOURNAL && number >= next &&
+            history_live_has_flush(s, number) &&
+            (largest == NULL || flush_pins(largest, number, history_live_flush_size(s, number))))
+            return number;
     }
     return UINT64_MAX;
 }
 
 bool history_live_has_any_flush(const struct storage *s)
 {
-    return first_live_flush(s, 0) != UINT64_MAX;
+    return first_live_flush(s, 0, NULL) != UINT64_MAX;
 }
 
 bool storage_history_has_flush(const struct storage *s)
@@ -98,11 +150,25 @@ bool storage_history_has_flush(const struct storage *s)
     return history_live_has_any_flush(s);
 }
 
-/* Returns the number of the first segment with a flush that the history has not linked yet, or UINT64_MAX. */
-static uint64_t first_unlinked_flush(const struct storage *s, uint64_t chain)
+/* Of equal flushes, the first one stays. next: the first segment that the history has not linked yet. */
+static struct largest_flush find_largest_flush(const struct storage *s, uint64_t next)
 {
-    const struct history_name *last = &history_last_file(s->history.state)->name;
-    return first_live_flush(s, last->chain == chain ? last->number + !last->is_base : 0);
+    struct largest_flush largest = {0};
+    size_t count;
+    const struct history_file *files = history_files(s->history.state, &count);
+    for (size_t i = 0; i < count; i++) {
+        if (files[i].has_flush && files[i].flush_size > largest.size)
+            largest = (struct largest_flush){files[i].name.number, files[i].flush_size};
+    }
+    const struct storage_file *live = storage_files(s, &count);
+    for (size_t i = 0; i < count; i++) {
+        if (live[i].kind != STORAGE_JOURNAL || live[i].number < next)
+            continue;
+        uint32_t size = history_live_flush_size(s, live[i].number);
+        if (size > largest.size)
+            largest = (struct largest_flush){live[i].number, size};
+    }
+    return largest;
 }
 
 /* Returns the last segment whose flush needs the span that ends here. The next base has no state before the end of its walk. */
@@ -123,14 +189,20 @@ void history_pin(struct storage *s)
     struct history_file *files = history_files(h, &count);
     if (count == 0)
         return;
-    uint64_t live_chain = h->chain != 0 ? h->chain : files[count - 1].name.chain;
-    uint64_t unlinked = first_unlinked_flush(s, live_chain);
+    const struct history_name *newest = &files[count - 1].name;
+    uint64_t live_chain = h->chain != 0 ? h->chain : newest->chain;
+    uint64_t next = newest->chain == live_chain ? newest->number + !newest->is_base : 0;
+    struct largest_flush largest = find_largest_flush(s, next);
+    uint64_t unlinked = first_live_flush(s, next, &largest);
     for (size_t first = 0, end; first < count; first = end) {
         end = history_span_end(files, count, first);
         uint64_t chain = files[first].name.chain, served = last_served_segment(h, end), last = 0;
         size_t i = first > 0 && files[first - 1].name.chain == chain ? first - 1 : first;
-        for (; i < count && files[i].name.chain == chain && files[i].name.number <= served; i++)
-            last = files[i].has_flush ? files[i].name.number + 1 : last;
+        for (; i < count && files[i].name.chain == chain && files[i].name.number <= served; i++) {
+            if (files[i].has_flush &&
+                flush_pins(&largest, files[i].name.number, files[i].flush_size))
+                last = files[i].name.number + 1;
+        }
         if (chain == live_chain && unlinked <= served)
             last = unlinked + 1;
         for (i = first; i < end; i++)

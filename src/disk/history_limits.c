@@ -9,7 +9,6 @@
 
 #include "kv/base/check.h"
 #include "kv/data/replica.h"
-#include "kv/disk/history_reserve.h"
 
 #include <errno.h>
 
@@ -23,6 +22,10 @@
  * left of the data. It takes two spans if they have come during a snapshot. */
 #define LIMIT_DISK_PART 10u
 #define LIMIT_SPANS     2u
+
+/* The node shortens the history to keep this part of the disk free. */
+#define RESERVE_DISK_PART 5u
+#define RESERVE_BYTES_MAX (UINT64_C(10) << 30)
 
 /* More segments than this make a snapshot due: the node looks at each of them every second. */
 #define LIVE_FILES_MAX 256u
@@ -125,7 +128,8 @@ static uint64_t history_reserve(const struct storage *s)
 {
     const struct dump_file *dump = &s->snapshot.dump;
     uint64_t live = store_live_bytes(s->replica->store);
-    uint64_t reserve = history_reserve_of_disk(s->history.state->disk_bytes);
+    uint64_t reserve = s->history.state->disk_bytes / RESERVE_DISK_PART;
+    reserve = reserve < RESERVE_BYTES_MAX ? reserve : RESERVE_BYTES_MAX;
     uint64_t written = dump->stage == DUMP_FILE_NONE ? 0 : dump->bytes;
     return live > written + reserve ? live - written : reserve;
 }
@@ -145,7 +149,7 @@ static uint64_t history_allowance(const struct storage *s, uint64_t extra_bytes)
         limit = h->disk_bytes == 0 ? UINT64_MAX : h->disk_bytes / LIMIT_DISK_PART + extra_bytes;
         limit = most != 0 && most < limit ? most : limit;
     }
-    if (h->disk_bytes == 0)
+    if (h->disk_bytes == 0 || h->lock != HISTORY_UNLOCKED)
         return limit;
     uint64_t room = history_unpinned_bytes(s) + h->free_bytes;
     room = room > reserve ? room - reserve : 0;
@@ -213,6 +217,8 @@ static bool history_shorten(struct storage *s, bool spares_pinned)
 bool history_give_way(struct storage *s)
 {
     bool is_vital = s->history.state->is_room_vital || s->lost.stage != STORAGE_WHOLE;
+    if (s->lost.stage == STORAGE_WHOLE && history_must_stay(s))
+        return false;
     history_pin(s);
     return history_shorten(s, true) || (is_vital && history_shorten(s, false));
 }

@@ -104,6 +104,7 @@ static int write_header(struct storage *s, uint64_t number, uint64_t position, u
         .origin = s->replica->origin,
         .share_run = s->replica->share_run,
         .follows_flush = storage_current_has_flush(s),
+        .flush_size = storage_current_flush_size(s),
         .may_move_expiries = !clock->due.keeps_expiries && !clock->doubts_expiries,
         .is_unsharded = !s->replica->config.is_shard || s->replica->was_unsharded};
     segment_header_encode(&h, header);
@@ -143,9 +144,11 @@ int storage_rotate(struct storage *s)
     size_t count;
     struct storage_file *files = storage_files(s, &count);
     files[count - 1].follows_flush = storage_current_has_flush(s);
+    files[count - 1].flush_size = storage_current_flush_size(s);
     /* A flush that came while a start could not write belongs to the new segment: the history may have the old one already. */
     if (old.file != NULL) {
         s->flushes = store_deleting_flushes(s->replica->store);
+        store_reset_flushed_bytes(s->replica->store);
         s->ended = s->current;
         note_end(s, &s->ended, true); /* until the sync has cut off the unused space */
     }
@@ -613,8 +616,10 @@ int storage_shift(struct storage *s, struct moment now, const struct stamp_shift
     if (error == 0)
         shift_marked(s);
     /* Without the mark, a rewind would date the pinned files by the wrong clock. */
-    if (error == 0 && storage_history_has_flush(s))
+    if (error == 0 && storage_history_has_flush(s)) {
         s->flushed_number = s->current.number;
+        s->flushed_size = 0;
+    }
     s->shifted_number = s->current.number;
     s->shift = (struct stamp_shift){0};
     return error;

@@ -102,9 +102,13 @@ static void suspect(struct storage *s, const char *what)
 /* The header counts even if the segment has no entries, and this run creates it again. */
 static void recovery_note_flush_before(struct storage *s, struct storage_file *f)
 {
-    if (s->recovery.header.follows_flush)
+    storage_take_flush_size(s);
+    if (s->recovery.header.follows_flush) {
         s->flushed_number = f->number - 1;
+        s->flushed_size = s->recovery.header.flush_size;
+    }
     f->follows_flush = s->flushed_number != 0 && s->flushed_number + 1 == f->number;
+    f->flush_size = f->follows_flush ? s->flushed_size : 0;
 }
 
 /* The gap tells each later start of the loss, until a new snapshot has replaced this one. Returns the position after it. */
@@ -367,6 +371,7 @@ static int go_on_writing(struct storage *s)
     if (trusted && r->lacks_walked)
         tell_lost_walk(s);
     s->flushes = store_deleting_flushes(s->replica->store);
+    storage_take_flush_size(s);
     r->stage = RECOVERY_SEGMENT;
     storage_history_open(s);
     if (trusted)

@@ -132,6 +132,16 @@ int recovery_note_witness(struct recovery *r, uint64_t origin)
     return error == -ENOSPC ? 0 : error; /* a full vector has enough of them */
 }
 
+/* If the snapshot has the flush already, the replay deletes nothing, and the size stays unknown. */
+static void note_replayed_flush(struct storage *s, const struct record *rec)
+{
+    if (s->flushed_number != s->recovery.header.number)
+        s->flushed_size = 1;
+    if (rec->stamp <= store_flushed(s->replica->store, rec->database))
+        s->flushed_size = 0;
+    s->flushed_number = s->recovery.header.number;
+}
+
 static int merge_record(void *storage, const struct record *rec)
 {
     struct storage *s = storage;
@@ -139,9 +149,8 @@ static int merge_record(void *storage, const struct record *rec)
     if (rec->origin == REPLICA_NOTE_ORIGIN)
         return replica_restore_note(s->replica, rec, &r->entry, merge_record, s);
     r->records++;
-    /* Also if it deletes nothing now: the snapshot may have the flush already. */
     if (rec->flush && r->header.kind == SEGMENT_JOURNAL)
-        s->flushed_number = r->header.number;
+        note_replayed_flush(s, rec);
     if (record_is_backup_slots(rec))
         return 0;
     if (r->pass == RECOVERY_SALVAGE && rec->origin != r->salvaged_origin) {
@@ -154,6 +163,8 @@ static int merge_record(void *storage, const struct record *rec)
     int error = r->version == 3 ? format3_make_way(s, rec) : 0;
     if (error == 0)
         error = replica_restore_record(s->replica, rec);
+    if (rec->flush && r->header.kind != SEGMENT_JOURNAL)
+        store_keep_flushed_bytes(s->replica->store, rec->database);
     if (rec->drop && store_has_removed(s->replica->store))
         store_free_removed(s->replica->store, FREE_PAGES);
     return error;

@@ -36,6 +36,17 @@ enum {
 #define MARK_PAYLOAD_MAX (MARK_PAYLOAD_MIN + MARK_SHIFT_BYTES + 2 * 16u * VECTOR_ORIGINS_MAX)
 _Static_assert(MARK_FLAGS > (RECORD_EXPIRES | RECORD_SINCE), "no record has the flags of a mark");
 
+#define FLUSH_SIZE_SHIFT    8u /* in the word of the flags */
+#define FLUSH_MANTISSA_BITS 18u
+
+uint32_t segment_flush_size(uint64_t bytes)
+{
+    uint32_t exponent = 0;
+    for (; bytes >> FLUSH_MANTISSA_BITS != 0; bytes >>= 1)
+        exponent++;
+    return exponent << FLUSH_MANTISSA_BITS | (uint32_t)bytes;
+}
+
 void segment_header_encode(const struct segment_header *h, uint8_t at[SEGMENT_HEADER_BYTES])
 {
     CHECK(h->kind >= SEGMENT_JOURNAL && h->kind <= SEGMENT_BACKUP);
@@ -49,7 +60,8 @@ void segment_header_encode(const struct segment_header *h, uint8_t at[SEGMENT_HE
     put_u64(at + AT_SHARE, h->share_run);
     put_u32(at + AT_FLAGS, (h->may_have_changes ? 1u : 0u) | (h->is_unsharded ? 2u : 0u) |
                                (h->has_deletes ? 4u : 0u) | (h->follows_flush ? 8u : 0u) |
-                               (h->may_move_expiries ? 16u : 0u));
+                               (h->may_move_expiries ? 16u : 0u) |
+                               h->flush_size << FLUSH_SIZE_SHIFT);
     put_u32(at + AT_HEADER_CHECKSUM, hash_checksum(bytes_of(at, AT_HEADER_CHECKSUM)));
 }
 
@@ -76,6 +88,7 @@ int segment_header_decode(struct segment_header *h, struct bytes from)
                                  .has_deletes = kind == SEGMENT_BACKUP && (at[AT_FLAGS] & 4) != 0,
                                  .is_unsharded = (at[AT_FLAGS] & 2) != 0,
                                  .follows_flush = (at[AT_FLAGS] & 8) != 0,
+                                 .flush_size = get_u32(at + AT_FLAGS) >> FLUSH_SIZE_SHIFT,
                                  .may_move_expiries = (at[AT_FLAGS] & 16) != 0};
     return kind < SEGMENT_JOURNAL || kind > SEGMENT_BACKUP ? -EBADMSG : (int)SEGMENT_HEADER_BYTES;
 }

@@ -140,6 +140,10 @@ bool storage_history_yields(struct storage *s, int error);
 int storage_history_objection(struct storage *s, struct moment now);
 /* True if a flush has deleted keys during the current segment, or during the last one before the start. */
 bool storage_current_has_flush(const struct storage *s);
+/* Returns segment_flush_size() for the same segment; 0 = no flush, or one of unknown size. */
+uint32_t storage_current_flush_size(const struct storage *s);
+/* For a start, after each file: moves the size of the replayed flushes from the store to `flushed_size`. */
+void storage_take_flush_size(struct storage *s);
 /* True if the history keeps files for a flush, or is about to. */
 bool storage_history_has_flush(const struct storage *s);
 /* True if this file must not be removed yet. */

@@ -55,7 +55,7 @@
  *  49 it names the moment of this state, which is neither after the wanted one nor needlessly early; it refuses no time in
  *     the range that the node reports
  *  50 the history keeps its bounds, its files never change, and it never makes the node refuse a write; the files before
- *     a flush go only by their age, or on a full disk
+ *     the largest flush go only by their age, or on a full disk
  *
  * With a leader port (leader.h):
  *  28 the requests that count form one sequence that respects real time. A request without a reply takes effect before

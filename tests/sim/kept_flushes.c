@@ -1,4 +1,4 @@
-/* Part of invariant 50: the files before a flush go only by their age, or because the journal has found the disk full. */
+/* Part of invariant 50: the files before the largest flush go only by their age, or because the journal has found the disk full. */
 #include "keeping.h"
 
 #include "kv/disk/history_names.h"
@@ -11,8 +11,30 @@
 struct kept_flush {
     uint64_t position, segment; /* the journal had reached them before, and after the flush */
     uint64_t wall_ms; /* by the clock of the node */
+    uint64_t merged_in; /* the segment that was the current one */
     bool is_kept; /* the history has had all files for a rewind */
+    bool is_displaced; /* another flush has been the largest one while this one was kept */
 };
+
+/* Returns the segment with the largest flush, by the headers on the disk and by the store; 0 = none. */
+static uint64_t segment_of_largest_flush(const struct sim_node *n)
+{
+    const struct memory_disk *d = &n->disk.memory;
+    const struct storage *storage = n->disk.storage;
+    uint32_t size = segment_flush_size(store_flushed_bytes(n->node->replica.store));
+    if (storage->flushed_number >= storage->current.number && storage->flushed_size > size)
+        size = storage->flushed_size;
+    uint64_t segment = size == 0 ? 0 : storage->current.number;
+    for (uint32_t i = 0; i < d->file_count; i++) {
+        struct segment_header h;
+        if (segment_header_decode(&h, memory_file_bytes(d->files[i])) > 0 &&
+            (h.flush_size > size || (h.flush_size == size && h.number <= segment))) {
+            size = h.flush_size;
+            segment = h.number - 1;
+        }
+    }
+    return size == 0 ? 0 : segment;
+}
 
 static uint64_t count_segments(const struct memory_disk *d, const struct history_name *first,
                                uint64_t last)
@@ -64,7 +86,11 @@ void kept_flushes_note(struct sim *s, struct sim_node *n)
     const struct storage_segment *current = &n->disk.storage->current;
     uint32_t flushes = store_deleting_flushes(n->node->replica.store);
     if (flushes != h->deleting_flushes) {
-        struct kept_flush f = {h->position, current->number, sim_now(s, n).wall_ms, false};
+        bool has_rotated = store_flushed_bytes(n->node->replica.store) == 0;
+        struct kept_flush f = {.position = h->position,
+                               .segment = current->number,
+                               .wall_ms = sim_now(s, n).wall_ms,
+                               .merged_in = current->number - has_rotated};
         buffer_append(&h->flushes, bytes_of(&f, sizeof f));
         h->flushed_ms = s->now_ms;
     }
@@ -79,6 +105,7 @@ void kept_flushes_check(struct sim *s, struct sim_node *n)
     struct sim_history *h = &n->history;
     const struct memory_disk *d = &n->disk.memory;
     uint64_t now_ms = sim_now(s, n).wall_ms;
+    uint64_t largest = buffer_size(&h->flushes) == 0 ? 0 : segment_of_largest_flush(n);
     size_t kept = 0;
     struct kept_flush *all = (void *)h->flushes.data;
     for (size_t i = 0; i < buffer_size(&h->flushes) / sizeof *all; i++) {
@@ -87,7 +114,8 @@ void kept_flushes_check(struct sim *s, struct sim_node *n)
         if (now_ms + AGE_MARGIN_MS >= f.wall_ms + n->disk.config.history_ms)
             continue;
         bool has_files = has_files_for(d, &f);
-        if (f.is_kept && !has_files && !h->lacked_room)
+        f.is_displaced |= largest != 0 && largest != f.merged_in;
+        if (f.is_kept && !has_files && !f.is_displaced && !h->lacked_room)
             sim_fail(s, 50, "%s has removed the history before its flush in segment %llu", n->name,
                      (unsigned long long)f.segment);
         f.is_kept = has_files;

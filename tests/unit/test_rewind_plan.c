@@ -5,11 +5,11 @@
 
 #define ROOMY                                                                                      \
     {                                                                                              \
-        .device = 1, .free_bytes = 1000, .total_bytes = 1000                                       \
+        .device = 1, .free_bytes = 1000                                                            \
     }
 #define ANOTHER                                                                                    \
     {                                                                                              \
-        .device = 2, .free_bytes = 1000, .total_bytes = 1000                                       \
+        .device = 2, .free_bytes = 1000                                                            \
     }
 
 static const struct changes_summary EQUAL = {.keys[FATE_EQUAL] = 9, .matched = 9};
@@ -56,11 +56,9 @@ TEST(rewind_plan_follows_its_table)
         {{.changes = &SOME, .agrees = true, .undoes_one_shard = true}, {REWIND_WRITES, 0}},
         {{.changes = &MOVED, .agrees = true, .undoes_one_shard = true}, {REWIND_REFUSES, REWIND_LEAVES_MOVED_KEYS}},
 
-        {{.changes = &SOME, .only_tries = true, .temporary = {1, 599, 1000, false}},
+        {{.changes = &SOME, .only_tries = true, .temporary = {1, 599}},
          {REWIND_REFUSES, REWIND_LACKS_TEMPORARY_ROOM}},
-        {{.changes = &SOME, .only_tries = true, .temporary = {1, 799, 1000, true}},
-         {REWIND_REFUSES, REWIND_LACKS_TEMPORARY_ROOM}},
-        {{.changes = &SOME, .only_tries = true, .temporary = {1, 800, 1000, true}}, {REWIND_ONLY_SHOWS, 0}},
+        {{.changes = &SOME, .only_tries = true, .temporary = {1, 600}}, {REWIND_ONLY_SHOWS, 0}},
         {{.changes = &SOME, .agrees = true, .saved_bytes = 1000}, {REWIND_WRITES, 0}},
         {{.changes = &SOME, .agrees = true, .saved_bytes = 401, .saved = ROOMY},
          {REWIND_REFUSES, REWIND_LACKS_SAVED_ROOM}},
@@ -77,14 +75,6 @@ TEST(rewind_plan_follows_its_table)
         if (plan.step != ROWS[i].plan.step || plan.obstacles != ROWS[i].plan.obstacles)
             fail_msg("row %zu: step %d, obstacles %u", i, (int)plan.step, plan.obstacles);
     }
-}
-
-TEST(rewind_plan_can_undo_a_flush_on_a_disk_without_reserve)
-{
-    (void)state;
-    assert_int_equal(
-        plan_usable_bytes(&(struct room){.free_bytes = 100, .total_bytes = 1000, .has_node = true}),
-        50);
 }
 
 TEST(rewind_plan_is_shown_again_if_clearly_more_gets_lost)

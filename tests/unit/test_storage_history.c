@@ -669,20 +669,85 @@ TEST(storage_history_keeps_a_flush_that_came_while_a_start_could_not_write)
     }
 }
 
-TEST(storage_history_keeps_each_flush_that_has_deleted_keys)
+/* way: 0 = no restart, 1 = after a kill, 2 = after a stop. */
+static void flush_and_restart(struct stored *t, int way)
+{
+    /* So a start replays the flush over a snapshot that has all keys, and the earlier flush. */
+    assert_int_equal(storage_snapshot(t->storage), 0);
+    live_for(t, 2000);
+    flush_database(t, 0);
+    if (way == 1)
+        stored_crash(t, MEMORY_KILL);
+    if (way == 2)
+        stored_stop(t);
+    if (way != 0)
+        assert_int_equal(stored_start(t), 0);
+}
+
+TEST(storage_history_keeps_only_the_largest_flush_beyond_its_limit)
+{
+    for (int way = 0; way <= 2; way++) {
+        struct stored t;
+        open_with_limit(&t);
+        for (int flush = 0; flush < 20; flush++) {
+            overwrite_for(&t, 20000);
+            if (flush == 3)
+                put_keys(&t, FLUSHED_KEYS);
+            flush_and_restart(&t, way);
+        }
+        overwrite_for(&t, 2 * MINUTE_MS);
+        size_t index = 0; /* earlier flushes can share the pinned files */
+        while (keys_before_flush(&t, index) == 8)
+            index++;
+        assert_int_equal(keys_before_flush(&t, index), FLUSHED_KEYS + 8);
+        assert_in_range(memory_disk_history_bytes(&t.disk), 0, 4 * LIMIT_BYTES);
+        stored_close(&t);
+    }
+}
+
+TEST(storage_history_compares_flushes_by_bytes_and_does_not_add_up_small_ones)
+{
+    static const uint8_t value[2 * LIMIT_BYTES];
+    struct stored t;
+    open_with_limit(&t);
+    put_value(&t, "large", bytes_of(value, sizeof value));
+    flush_database(&t, 0);
+    overwrite_for(&t, 2 * MINUTE_MS);
+    for (int flush = 0; flush < 5; flush++) {
+        put_value(&t, "key", bytes_of(value, sizeof value / 2));
+        flush_database(&t, 0);
+    }
+    overwrite_for(&t, 2 * MINUTE_MS);
+    assert_int_equal(keys_before_flush(&t, 0), 1);
+    assert_int_equal(keys_before_flush(&t, 1), -1);
+    stored_close(&t);
+}
+
+static enum history_lock answer_locked(struct disk *disk)
+{
+    (void)disk;
+    return HISTORY_LOCKED;
+}
+
+TEST(storage_history_gives_no_room_while_a_tool_has_locked_it_or_has_just_ended)
 {
     struct stored t;
     open_with_limit(&t);
-    put_keys(&t, FLUSHED_KEYS);
-    flush_database(&t, 0);
-    overwrite_for(&t, 2 * MINUTE_MS);
-    flush_database(&t, 1); /* which is empty */
-    overwrite_for(&t, 2 * MINUTE_MS);
-    flush_database(&t, 0);
-    overwrite_for(&t, 2 * MINUTE_MS);
-    assert_int_equal(keys_before_flush(&t, 0), FLUSHED_KEYS);
-    assert_int_equal(keys_before_flush(&t, 1), 8);
-    assert_int_equal(keys_before_flush(&t, 2), -1);
+    overwrite_for(&t, 40000);
+    uint64_t oldest_ms = t.storage->history.oldest_ms;
+    t.disk.disk.history_lock = answer_locked;
+    t.disk.dials.capacity_bytes = memory_disk_used(&t.disk);
+    t.disk.dials.other_bytes = 100 * t.disk.dials.capacity_bytes;
+    while (t.disk.times_full == 0)
+        put_value(&t, "key0", bytes_of(LARGE, sizeof LARGE));
+    live_for(&t, 5000);
+    t.disk.disk.history_lock = NULL;
+    live_for(&t, 1000);
+    assert_int_equal(t.storage->history.oldest_ms, oldest_ms);
+    assert_int_equal(stored_told(&t, "the history stays while"), 1);
+    live_for(&t, 3000);
+    assert_true(t.storage->history.oldest_ms > oldest_ms);
+    assert_int_equal(t.storage->error, 0);
     stored_close(&t);
 }
 

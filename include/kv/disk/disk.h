@@ -50,6 +50,13 @@ struct disk_listed {
     uint64_t written_ms; /* Unix ms of the last write */
 };
 
+/* A tool locks the history with a read lock of fcntl() on the data directory, at the byte with this number. */
+enum history_lock {
+    HISTORY_UNLOCKED,
+    HISTORY_LOCKED_WEAKLY, /* the tool writes keys: files give way only to a write that finds the disk full */
+    HISTORY_LOCKED /* no file gives way for free space */
+};
+
 /* The caller owns a request. It must stay at its address until it is done. */
 struct disk_request {
     enum disk_operation operation;
@@ -92,6 +99,9 @@ struct disk {
 
     /* Returns a message, borrowed until the next call. */
     const char *(*error_text)(struct disk *d, int error);
+
+    /* Returns the strongest lock that a tool holds. NULL = this disk has no locks. */
+    enum history_lock (*history_lock)(struct disk *d);
 
     /* The functions below block. Call them only before the node serves clients, or while the disk
      * accepts no writes. Only bypass_file.c and members_file.c also call them at other times, which is rare. */

@@ -14,8 +14,9 @@
  *         32      8  created, Unix ms
  *         40      8  origin of the run that wrote the file
  *         48      8  share_run (replica.h), only in a segment
- *         56      4  flags: 1 = a backup that may have changes (dump.h); 2 = is_unsharded; 4 = has_deletes;
+ *         56      1  flags: 1 = a backup that may have changes (dump.h); 2 = is_unsharded; 4 = has_deletes;
  *                           8 = follows_flush; 16 = may_move_expiries
+ *         57      3  flush_size; 0.6.0 and earlier write 0, and ignore it
  *         60      4  checksum: hash_checksum() of the 60 bytes before it
  *
  * Mark:
@@ -80,7 +81,11 @@ struct segment_header {
     bool is_unsharded; /* of a segment: the data has been served without --shards */
     bool follows_flush; /* of a segment: a flush has deleted keys during the one before it */
     bool may_move_expiries; /* of a segment: a shift moves expiries, until a mark forbids it */
+    uint32_t flush_size; /* with follows_flush: see segment_flush_size(); 0 = unknown */
 };
+
+/* Packs store_flushed_bytes() into 24 bits that keep the order: an exponent of 6 bits, and a mantissa of 18. */
+uint32_t segment_flush_size(uint64_t bytes);
 
 enum mark_type { MARK_VECTOR = 1, MARK_END = 2, MARK_SHIFT = 3, MARK_STOP = 4, MARK_CHANGES = 5 };
 

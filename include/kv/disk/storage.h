@@ -87,7 +87,7 @@ struct storage_config {
     bool repair_tail; /* with read_only: still cut off a torn tail */
     uint32_t look_ms; /* how often to check whether the files were changed; 0 = never */
     uint64_t history_ms; /* how far back a rewind can go; 0 = keep no history, and remove it */
-    /* Limit for the files that only the history has, and that no flush needs; 0 = automatic. */
+    /* Limit for the files that only the history has, and that are not pinned; 0 = automatic. */
     uint64_t history_bytes;
     uint64_t history_automatic_bytes_max; /* the automatic limit is never greater; 0 = no maximum */
 };
@@ -105,6 +105,7 @@ struct storage_file {
     bool unused; /* a segment without entries, created ahead */
     bool padded; /* unused space follows the data, and could not be cut off */
     bool follows_flush; /* as in the header of a segment */
+    uint32_t flush_size; /* as in the header of a segment */
 };
 
 struct storage_segment {
@@ -253,7 +254,7 @@ struct storage_history {
     /* Unix ms of the oldest moment that a rewind can reach, without pinned files before a gap; 0 = none. */
     uint64_t oldest_ms;
     uint64_t bytes; /* of the files that only the history has */
-    uint64_t pinned_bytes; /* those of them that a flush needs */
+    uint64_t pinned_bytes; /* those of them that the largest flush needs */
     bool is_short; /* for lack of space, it covers less than half of config.history_ms */
     int link_error; /* of the last link; 0 = it succeeded */
     /* If the history should have newer writes by now: Unix ms up to which it has all. Otherwise 0. */
@@ -282,6 +283,7 @@ struct storage {
     uint64_t shifted_number; /* number of the segment with the last shift */
     /* Of the last segment in which the start has found a flush, or whose shift is pinned like one; 0 = none. */
     uint64_t flushed_number;
+    uint32_t flushed_size; /* segment_flush_size() of that segment; 0 = unknown, or a shift */
     uint32_t flushes; /* store_deleting_flushes() when the current segment began */
     bool marked_due; /* the last mark contains a shift that is due */
     bool marked_skew; /* the last mark of this run says that the stamps lead the clock */

@@ -42,6 +42,7 @@ struct store_database store_database(const struct store *s, uint8_t database)
 {
     const struct store_database *d = &s->databases[database];
     return (struct store_database){.live = store_counted(d->live),
+                                   .bytes = store_counted(d->bytes),
                                    .expiring = store_counted(d->expiring),
                                    .with_deadlines = store_counted(d->with_deadlines),
                                    .expiries_s = d->expiries_s};

@@ -357,6 +357,7 @@ int file_disk_open(struct file_disk *d, const char *path, enum file_disk_mode mo
                             .error_text = error_text,
                             .list = list_names,
                             .list_history = history_folders_list,
+                            .history_lock = history_folders_find_lock,
                             .open = file_disk_open_file,
                             .read = read_some,
                             .sync_now = sync_now,

@@ -30,5 +30,6 @@ int history_folders_link(const struct file_disk *d, const struct disk_request *r
 int history_folders_measure(const struct file_disk *d, struct disk_request *r);
 int history_folders_remove(const struct file_disk *d, const char *path);
 int history_folders_list(struct disk *disk, struct buffer *files);
+enum history_lock history_folders_find_lock(struct disk *disk);
 
 #endif

@@ -160,3 +160,15 @@ int history_folders_list(struct disk *disk, struct buffer *files)
     closedir(chains);
     return 0;
 }
+
+/* The lock is on the data directory, because the folders of the history come and go. */
+enum history_lock history_folders_find_lock(struct disk *disk)
+{
+    const struct file_disk *d = container_of(disk, struct file_disk, disk);
+    for (int level = HISTORY_LOCKED; level > HISTORY_UNLOCKED; level--) {
+        struct flock lock = {.l_type = F_WRLCK, .l_start = level, .l_len = 1};
+        if (fcntl(d->directory, F_GETLK, &lock) == 0 && lock.l_type != F_UNLCK)
+            return (enum history_lock)level;
+    }
+    return HISTORY_UNLOCKED;
+}

@@ -224,7 +224,6 @@ static int recall_cannot_copy(struct recall *r, struct search *s, int error)
     snprintf(r->reason, sizeof r->reason,
              "cannot copy the data to %.800s: %s; TMPDIR names another place",
              tool_temporary_directory(), strerror(-error));
-    r->lacks_room = error == -ENOSPC;
     s->reason = r->reason;
     return -EIO;
 }
@@ -240,8 +239,6 @@ static int recall_load(struct recall *r, struct search *s, const struct shard_se
     if (result->backup == NULL)
         return recall_cannot_copy(r, s, -errno);
     s->reason = best->chain->all->reason;
-    if (s->request->room_bytes != NULL)
-        result->most_bytes = s->request->room_bytes(s->request->owner);
     int error = rewound_write(best->chain, &best->point, s->now, result);
     if (ferror(result->backup) || error == -ENOSPC)
         return recall_cannot_copy(r, s, error);

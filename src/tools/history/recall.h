@@ -51,8 +51,6 @@ struct recall_request {
     bool is_for_file; /* --output: the backup of a single shard need not name its slots */
     /* Prints a command that the user can paste, without indentation or newline. */
     void (*print_command)(void *owner, const struct recall_command *command, FILE *out);
-    /* Returns the room that the next backup may take in TMPDIR; 0 or NULL = all that is free. */
-    uint64_t (*room_bytes)(void *owner);
     void *owner;
 };
 
@@ -69,7 +67,6 @@ struct recall_shard {
     const struct recall_place *place; /* the chosen one; of a spared shard, the first one */
     /* The other fields are only for RECALL_REWOUND. */
     FILE *backup; /* owned; has no name, and is at its start */
-    uint64_t most_bytes; /* of the backup; 0 = any number */
     uint64_t reached_ms; /* of its newest write */
     uint64_t keys;
     bool names_slots; /* false: it is the only backup, and is of a cluster that had no shards */
@@ -83,7 +80,6 @@ struct recall {
     struct allocator allocator;
     struct recall_shard *shards; /* owned; sorted by name */
     size_t shard_count, backup_count; /* after RECALL_DONE, there is at least one backup */
-    bool lacks_room; /* after RECALL_FAILED: a backup has not fitted into TMPDIR */
     char when[WHEN_TEXT_BYTES]; /* means the same moment in a later command, unlike "10m" */
     bool undoes_flush; /* `when` is before-flush */
     bool needs_consent; /* it is inexact or ends early, so --yes would need --inexact */

@@ -83,7 +83,6 @@ static int rewound_dump(struct chain *c, struct replica *r, const struct rewind_
     struct backup_slots *slots = allocator_zalloc(r->allocator, sizeof *slots);
     struct buffer out;
     struct dump d;
-    uint64_t bytes = 0;
     int error = 0;
     if (slots == NULL)
         return -ENOMEM;
@@ -98,9 +97,6 @@ static int rewound_dump(struct chain *c, struct replica *r, const struct rewind_
     for (bool more = true; more && error == 0; buffer_truncate(&out, 0)) {
         more = dump_read(&d, REWOUND_SLICE_BYTES, &out);
         error = buffer_failed(&out) ? -ENOMEM : d.walk.error;
-        bytes += buffer_size(&out);
-        if (error == 0 && shard->most_bytes != 0 && bytes > shard->most_bytes)
-            error = -ENOSPC;
         if (error == 0 && buffer_size(&out) > 0 &&
             fwrite(buffer_bytes(&out).data, buffer_size(&out), 1, shard->backup) != 1)
             error = -errno;

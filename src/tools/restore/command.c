@@ -1,6 +1,7 @@
 /* `restore` and `import`: their arguments, the question, and what they report. */
 #include "../move/fetch.h"
 #include "../move/move_sources.h"
+#include "../shared/history_lock.h"
 #include "../shared/info_text.h"
 #include "delivery.h"
 
@@ -145,6 +146,7 @@ static int make_inputs(struct tool *t, struct order *o, struct delivery *d)
     int status = 0;
     if (o->shard_count > 0 && !f->has_shards)
         return tool_misused(t, "--shard: %s is no node of a shard", t->node->name);
+    history_lock_node(t);
     if (tool_is_address(o->paths[0]))
         return fetch_input(t, o, d, &how);
     for (size_t i = 0; i < o->path_count && status == 0; i++)
@@ -259,6 +261,7 @@ static int write_keys(struct tool *t, const struct order *o, struct delivery *d)
 {
     const struct delivery_facts *f = delivery_facts(d);
     tool_last_words(t, "Some keys may have been written. To complete them, run the command again.");
+    history_lock_weaken(t);
     int status = delivery_write(d);
     tool_last_words(t, "%s", "");
     if (f->has_begun && (o->may_be_stale || f->overwritten_keys + f->overwritten_libraries > 0) &&

@@ -12,16 +12,12 @@
 /* Where the plain backup goes. A stream of its own keeps the reason of a failed write apart from the input's faults. */
 struct spool {
     FILE *file; /* NULL = the file is only verified */
-    uint64_t bytes, most_bytes;
     int error; /* errno */
 };
 
 static ssize_t write_spool(void *spool, const char *data, size_t size)
 {
     struct spool *s = spool;
-    s->bytes += size;
-    if (s->most_bytes != 0 && s->bytes > s->most_bytes)
-        s->error = ENOSPC;
     if (s->file != NULL && s->error == 0 &&
         (fwrite(data, 1, size, s->file) != size || fflush(s->file) != 0))
         s->error = errno;
@@ -78,8 +74,7 @@ int input_convert(struct tool *t, FILE *in, const struct unpacking *how, struct 
     p->file = tool_temporary_file();
     if (p->file == NULL)
         return tool_cannot_copy(t, p->name, errno, "; nothing was written");
-    return unpack_to_spool(t, p, in, how,
-                           &(struct spool){.file = p->file, .most_bytes = how->most_bytes});
+    return unpack_to_spool(t, p, in, how, &(struct spool){.file = p->file});
 }
 
 /* A pipe refuses pread(). */

@@ -16,7 +16,6 @@ struct unpacking {
     bool takes_json; /* JSON lines instead of a backup */
     bool skips_unsupported; /* of a dump.rdb */
     uint32_t databases; /* that the nodes have */
-    uint64_t most_bytes; /* that a temporary file may take; 0 = all that is free */
 };
 
 /* Returns 0, or the errno that says why input_open() cannot read this path. Prints nothing. */

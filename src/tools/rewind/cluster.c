@@ -1,5 +1,6 @@
 /* Rewinds a running cluster: looks, plans, asks, saves the present, and writes the changes. */
 #include "../backup/pull.h"
+#include "../shared/history_lock.h"
 #include "rewinding.h"
 
 #include <inttypes.h>
@@ -97,7 +98,7 @@ static int compare_with_present(struct rewinding *w)
     int status = pull_prepare(w->tool, &pull);
     scratch_close(&w->changes); /* of the look before the question */
     if (status == 0)
-        status = scratch_begin(&w->present, w->tool, &w->nodes, "the present data");
+        status = scratch_begin(&w->present, w->tool, "the present data");
     if (status == 0)
         status = scratch_end(&w->present, w->tool, pull_backup(w->tool, &pull, w->present.writer));
     if (status != 0)
@@ -115,7 +116,7 @@ static struct rewind_facts gather_facts(const struct rewinding *w)
         .has_patterns = q->filter.pattern_count > 0,
         .brings_users = w->users_count > 0,
         .undoes_one_shard = !w->was_named && earlier_flushed_shard(w) != NULL,
-        .temporary = scratch_room_in(tool_temporary_directory(), &w->nodes),
+        .temporary = scratch_room_in(tool_temporary_directory()),
         .saved = saving_room(w),
         .saved_bytes = ending != NULL && strcmp(ending, ".zst") == 0 ? 0 : w->present.bytes,
         .only_tries = q->only_tries,
@@ -127,7 +128,7 @@ static struct rewind_facts gather_facts(const struct rewinding *w)
 static int check_changes(struct rewinding *w)
 {
     tool_say("==> Checking that the cluster accepts the changes");
-    int status = scratch_begin(&w->changes, w->tool, &w->nodes, "the changes");
+    int status = scratch_begin(&w->changes, w->tool, "the changes");
     if (status == 0)
         status =
             scratch_end(&w->changes, w->tool,
@@ -194,6 +195,7 @@ static int apply_changes(struct rewinding *w)
     if (status != 0)
         return status;
     show_writing(w);
+    history_lock_weaken(w->tool);
     status = delivery_write(w->delivery);
     if (status == 0)
         status = users_bring_back(w);

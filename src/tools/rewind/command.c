@@ -2,6 +2,7 @@
  *
  * A job of the chart sets SIMPLE_KV_JOB to its way to undo. The rewind says that before it writes, because a pod can be
  * killed, and leaves out its commands for a shell. */
+#include "../shared/history_lock.h"
 #include "../shared/output.h"
 #include "rewinding.h"
 
@@ -65,6 +66,10 @@ static int run_rewind(struct tool *t)
     int status = request_read(&w->request, t);
     if (status == 0)
         status = earlier_find(w);
+    for (size_t i = 0; i < w->nodes.count; i++)
+        history_lock_directory(t, w->nodes.all[i].directory);
+    for (size_t i = 0; i < w->request.from_count; i++)
+        history_lock_directory(t, w->request.from[i]);
     if (status == 0)
         status = w->request.when[0] == '\0'  ? earlier_list(w)
                  : w->request.output != NULL ? write_earlier(w)

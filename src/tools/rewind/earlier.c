@@ -83,12 +83,6 @@ static void print_suggestion(void *rewinding, const struct recall_command *comma
     fputs(request_command(&w->request, w->tool, &c, (char[TOOL_COMMAND_BYTES]){0}), out);
 }
 
-static uint64_t tell_room(void *rewinding)
-{
-    const struct rewinding *w = rewinding;
-    return scratch_most_bytes(&w->nodes);
-}
-
 static struct recall_request request_of_recall(struct rewinding *w)
 {
     const struct rewind_request *q = &w->request;
@@ -105,7 +99,6 @@ static struct recall_request request_of_recall(struct rewinding *w)
                                        q->only_tries || (!q->agrees && q->output == NULL),
                                    .is_for_file = q->output != NULL && w->tool->named != NULL,
                                    .print_command = print_suggestion,
-                                   .room_bytes = tell_room,
                                    .owner = w};
 }
 
@@ -146,7 +139,7 @@ static int join_shards(struct rewinding *w)
     w->then = inputs[0].file;
     if (count == 1)
         return 0;
-    int status = scratch_begin(&w->joined, w->tool, &w->nodes, "the earlier data");
+    int status = scratch_begin(&w->joined, w->tool, "the earlier data");
     w->then = w->joined.file;
     return status != 0 ? status
                        : scratch_end(&w->joined, w->tool,
@@ -158,9 +151,8 @@ int earlier_make(struct rewinding *w, uint32_t databases)
     struct rewind_request *q = &w->request;
     if (q->is_file) {
         tool_say("==> Reading %s", q->when);
-        int status = input_open(
-            w->tool, q->when,
-            &(struct unpacking){.databases = databases, .most_bytes = tell_room(w)}, &w->given);
+        int status =
+            input_open(w->tool, q->when, &(struct unpacking){.databases = databases}, &w->given);
         w->then = w->given.file;
         return status;
     }
@@ -170,8 +162,7 @@ int earlier_make(struct rewinding *w, uint32_t databases)
     if (outcome == RECALL_MISUSED)
         return tool_misused(w->tool, "rewind %s", w->recall.reason);
     if (outcome != RECALL_DONE)
-        return tool_fail(w->tool, STATUS_FAILED, "%s%s", w->recall.reason,
-                         w->recall.lacks_room && tell_room(w) != 0 ? SCRATCH_NODE_NEEDS_ROOM : "");
+        return tool_fail(w->tool, STATUS_FAILED, "%s", w->recall.reason);
     /* A later command must mean the same data. */
     snprintf(q->when, sizeof q->when, "%s", w->recall.when);
     q->is_inexact |= w->recall.needs_consent;

@@ -1,6 +1,7 @@
 #define _GNU_SOURCE /* realpath */
 #include "places.h"
 
+#include "../shared/history_lock.h"
 #include "../shared/info_text.h"
 #include "../shared/observers.h"
 #include "kv/disk/segment.h"
@@ -107,19 +108,6 @@ static uint64_t ask_origin(struct remote *r)
     return strtoull(digits, NULL, 16);
 }
 
-/* CONFIG may be turned off. */
-static void ask_directory(struct remote *r, char told[PATH_MAX])
-{
-    struct bytes value = {0};
-    remote_ask(r, "CONFIG GET dir", 0, NULL);
-    struct upstream_reply a = remote_read_any(r);
-    for (int64_t i = 0; a.kind == '*' && i < a.number && r->status == 0; i++)
-        value = remote_read_any(r).text;
-    told[0] = '\0';
-    if (value.size > 0 && value.data[0] == '/')
-        snprintf(told, PATH_MAX, "%.*s", (int)value.size, value.data);
-}
-
 static void find_running(struct place *p, struct remote *r)
 {
     const char *host = r->address.host;
@@ -128,7 +116,7 @@ static void find_running(struct place *p, struct remote *r)
     if (!keeps_history(p, r))
         return;
     uint64_t origin = ask_origin(r);
-    ask_directory(r, told);
+    history_lock_ask_directory(r, told);
     if (strcmp(host, "localhost") == 0 || strncmp(host, "127.", 4) == 0 || strcmp(host, "::1") == 0)
         snprintf(p->lack, sizeof p->lack,
                  "its data directory%s%s is neither here nor in a container that this user can "

@@ -1,16 +1,5 @@
 #include "plan.h"
 
-#include "kv/disk/history_reserve.h"
-
-/* Without its reserve, a node has only the files that undo a flush. It keeps them until the disk is full. */
-uint64_t plan_usable_bytes(const struct room *r)
-{
-    uint64_t reserve = history_reserve_of_disk(r->total_bytes);
-    if (!r->has_node)
-        return r->free_bytes;
-    return r->free_bytes > reserve ? r->free_bytes - reserve : r->free_bytes / 2;
-}
-
 uint64_t plan_saved_bytes(const struct rewind_facts *f)
 {
     return f->saved_bytes + (f->saved.device == f->temporary.device ? f->changes->bytes : 0);
@@ -18,11 +7,10 @@ uint64_t plan_saved_bytes(const struct rewind_facts *f)
 
 static unsigned lacks_of_room(const struct rewind_facts *f)
 {
-    if (f->changes->bytes > plan_usable_bytes(&f->temporary))
+    if (f->changes->bytes > f->temporary.free_bytes)
         return REWIND_LACKS_TEMPORARY_ROOM;
-    return !f->only_tries && plan_saved_bytes(f) > plan_usable_bytes(&f->saved)
-               ? REWIND_LACKS_SAVED_ROOM
-               : 0;
+    return !f->only_tries && plan_saved_bytes(f) > f->saved.free_bytes ? REWIND_LACKS_SAVED_ROOM
+                                                                       : 0;
 }
 
 /* A person who is asked sees the deletions. --yes was typed before they were known. */

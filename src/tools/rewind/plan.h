@@ -6,8 +6,7 @@
 
 /* The file system of a directory. */
 struct room {
-    uint64_t device, free_bytes, total_bytes;
-    bool has_node; /* a node's data is there, too */
+    uint64_t device, free_bytes;
 };
 
 struct rewind_facts {
@@ -46,9 +45,6 @@ struct rewind_plan {
 };
 
 struct rewind_plan plan_rewind(const struct rewind_facts *f);
-
-/* Returns the bytes that a rewind may take. A node would give up its history to get its reserve back. */
-uint64_t plan_usable_bytes(const struct room *r);
 
 /* Returns the room that the disk of the saved file needs, also for the changes if TMPDIR is there. */
 uint64_t plan_saved_bytes(const struct rewind_facts *f);

@@ -5,34 +5,19 @@
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 
-struct room scratch_room_in(const char *directory, const struct places *nodes)
+struct room scratch_room_in(const char *directory)
 {
-    struct stat own, other;
+    struct stat own;
     struct statvfs disk;
     if (stat(directory, &own) != 0 || statvfs(directory, &disk) != 0 || disk.f_blocks == 0)
         return (struct room){.free_bytes = UINT64_MAX};
-    struct room r = {.device = own.st_dev,
-                     .free_bytes = (uint64_t)disk.f_bavail * disk.f_frsize,
-                     .total_bytes = (uint64_t)disk.f_blocks * disk.f_frsize};
-    for (size_t i = 0; i < nodes->count; i++) {
-        const struct place *p = &nodes->all[i];
-        r.has_node |= p->answers && stat(p->directory, &other) == 0 && other.st_dev == own.st_dev;
-    }
-    return r;
-}
-
-uint64_t scratch_most_bytes(const struct places *nodes)
-{
-    struct room room = scratch_room_in(tool_temporary_directory(), nodes);
-    uint64_t usable = plan_usable_bytes(&room);
-    return !room.has_node ? 0 : usable > 0 ? usable : 1;
+    return (struct room){.device = own.st_dev,
+                         .free_bytes = (uint64_t)disk.f_bavail * disk.f_frsize};
 }
 
 static ssize_t write_scratch(void *scratch, const char *data, size_t size)
 {
     struct scratch *s = scratch;
-    if (s->error == 0 && s->most_bytes != 0 && s->bytes + size > s->most_bytes)
-        s->error = ENOSPC;
     if (s->error == 0 && fwrite(data, 1, size, s->file) != size)
         s->error = errno;
     errno = s->error;
@@ -40,12 +25,10 @@ static ssize_t write_scratch(void *scratch, const char *data, size_t size)
     return s->error == 0 ? (ssize_t)size : 0;
 }
 
-int scratch_begin(struct scratch *s, const struct tool *t, const struct places *nodes,
-                  const char *what)
+int scratch_begin(struct scratch *s, const struct tool *t, const char *what)
 {
     scratch_close(s);
-    *s = (struct scratch){
-        .most_bytes = scratch_most_bytes(nodes), .what = what, .file = tool_temporary_file()};
+    *s = (struct scratch){.what = what, .file = tool_temporary_file()};
     if (s->file != NULL)
         s->writer = fopencookie(s, "w", (cookie_io_functions_t){.write = write_scratch});
     return s->writer != NULL ? 0 : tool_cannot_copy(t, what, errno, "");
@@ -59,9 +42,7 @@ int scratch_end(struct scratch *s, const struct tool *t, int status)
         s->error = errno;
     if (s->error == 0)
         return status;
-    return tool_cannot_copy(t, s->what, s->error,
-                            s->error == ENOSPC && s->most_bytes != 0 ? SCRATCH_NODE_NEEDS_ROOM
-                                                                     : "");
+    return tool_cannot_copy(t, s->what, s->error, "");
 }
 
 void scratch_close(struct scratch *s)

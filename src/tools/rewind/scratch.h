@@ -1,4 +1,4 @@
-/* Temporary files that take no more room than the nodes of this machine can spare.
+/* Temporary files that count their bytes, and keep the reason of a failed write.
  *
  *     scratch_begin(&s, …);  … write to s.writer …  scratch_end(&s, …);  … read s.file …  scratch_close(&s); */
 #ifndef KV_TOOLS_REWIND_SCRATCH_H
@@ -7,26 +7,20 @@
 #include "places.h"
 #include "plan.h"
 
-#define SCRATCH_NODE_NEEDS_ROOM ". A node needs the rest of this disk for its history"
-
 /* Begins zeroed, and must not move while it is written. */
 struct scratch {
     FILE *writer; /* cannot seek */
     FILE *file; /* has no name */
-    uint64_t bytes, most_bytes;
+    uint64_t bytes;
     int error; /* the errno of the first write that has failed, or 0 */
     const char *what; /* borrowed, for messages */
 };
 
 /* Without facts about the directory, the room is endless. */
-struct room scratch_room_in(const char *directory, const struct places *nodes);
-
-/* Returns the room for the next file; 0 = all that is free, because no node shares the disk. */
-uint64_t scratch_most_bytes(const struct places *nodes);
+struct room scratch_room_in(const char *directory);
 
 /* Drops the earlier content. These two return the exit status. */
-int scratch_begin(struct scratch *s, const struct tool *t, const struct places *nodes,
-                  const char *what);
+int scratch_begin(struct scratch *s, const struct tool *t, const char *what);
 
 /* Reports a failed write, and goes to the beginning of the file. status: that of the caller's writing. */
 int scratch_end(struct scratch *s, const struct tool *t, int status);

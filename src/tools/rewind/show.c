@@ -64,11 +64,9 @@ static void object_to_room(struct tool *t, const char *place, uint64_t needed, c
                            const char *way)
 {
     steps_object(&t->steps, STATUS_FAILED, NULL,
-                 "no space left for %s: the rewind needs %" PRIu64
-                 " MiB more, and may take %" PRIu64 " MiB%s; %s",
-                 place, whole_mebibytes(needed), plan_usable_bytes(r) >> 20,
-                 r->has_node ? ", because a node needs the rest of this disk for its history" : "",
-                 way);
+                 "no space left for %s: the rewind needs %" PRIu64 " MiB more, and %" PRIu64
+                 " MiB are free; %s",
+                 place, whole_mebibytes(needed), r->free_bytes >> 20, way);
 }
 
 int show_plan(struct rewinding *w, const struct rewind_facts *f, struct rewind_plan plan)

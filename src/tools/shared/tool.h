@@ -9,6 +9,7 @@
 
 #include <limits.h>
 
+#define TOOL_LOCKS_MAX        192u
 #define TOOL_NAME_BYTES       256u
 #define TOOL_COMMAND_BYTES    16384u
 #define TOOL_UNFINISHED_BYTES (PATH_MAX + 32) /* a path with a suffix */
@@ -37,6 +38,8 @@ struct tool {
         uv_mutex_t lock;
         char last_words[TOOL_COMMAND_BYTES], unfinished[TOOL_UNFINISHED_BYTES];
     } end; /* only for ending.c */
+    int locks[TOOL_LOCKS_MAX]; /* descriptors: see history_lock.h */
+    size_t lock_count;
 };
 
 struct subcommand {

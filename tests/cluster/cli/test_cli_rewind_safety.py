@@ -83,30 +83,29 @@ def test_a_full_directory_is_named(small_disk, kv, tmp_path):
     assert node.number("keys") == 513 and not os.listdir(small_disk)
 
 
-@pytest.mark.parametrize("spare_mib", [2, 7], ids=["the earlier data", "the changes"])
-def test_a_preview_leaves_the_node_the_room_for_its_history(small_disk, kv, tmp_path, spare_mib):
-    """The node keeps a fifth of its disk free. The preview needs 6 MiB twice, which would fit only in that fifth."""
+@pytest.mark.parametrize("way", ["rewind", "rewind --from", "restore"])
+def test_a_tool_on_the_disk_of_a_node_costs_no_history(small_disk, kv, tmp_path, way):
+    """The node keeps 12 MiB free. The rewind needs 2 MiB twice, which fit only in that reserve."""
     subprocess.run(["mount", "-o", "remount,size=60m", small_disk], check=True)
     node = kv.node(data_dir=small_disk / "data")
-    write_mib(node, 6)
-    node.cmd("FLUSHALL")
-    node.cmd("SNAPSHOT")  # the node may have begun one by itself
-    eventually(lambda: node.number("history_bytes") > 6 * MIB, 30, "only the history has the keys")
-    (small_disk / "other").write_bytes(bytes(free_bytes(small_disk) - (12 + spare_mib) * MIB))
-    shown = Rewinder([node], tmp_path, TMPDIR=str(small_disk)).rewind("before-flush", "--try", status=1)
-    assert "node needs the rest of this disk" in shown and "TMPDIR" in shown
+    write_mib(node, 2)
+    cli, then, backup = Rewinder([node], tmp_path, TMPDIR=str(small_disk)), moment(), tmp_path / "all.zst"
+    assert cli("backup", backup).returncode == 0
+    words = {"rewind": [then], "rewind --from": [then, "--from", small_disk / "data/history"], "restore": [backup]}
+    node.cmd("DEL", *(f"k{i}" for i in range(512)))
+    node.cmd("SNAPSHOT")
+    eventually(lambda: node.number("history_bytes") > 2 * MIB, 30, "only the history has the keys")
+    (small_disk / "other").write_bytes(bytes(free_bytes(small_disk) - 14 * MIB))
+    with cli.terminal(*words[way], command=way.split()[0]) as terminal:
+        terminal.wait("[y/N]")
+        (small_disk / "rest").write_bytes(bytes(free_bytes(small_disk)))
+        node.cmd("SNAPSHOT")
+        node.wait_log("the history stays while a rewind")
+        (small_disk / "rest").unlink()
+        terminal.process.kill()
+        terminal.end()
     (small_disk / "other").unlink()
-    assert "OK 1536 keys" in Rewinder([node], tmp_path).rewind("before-flush", "--yes")
-
-
-def test_a_packed_backup_is_not_unpacked_into_the_room_of_a_node(small_disk, kv, tmp_path):
-    subprocess.run(["mount", "-o", "remount,size=60m", small_disk], check=True)
-    source, node = kv.node("source"), kv.node(data_dir=small_disk / "data")
-    write_mib(source, 6)
-    assert Rewinder([source], tmp_path)("backup", tmp_path / "all.zst").returncode == 0
-    (small_disk / "other").write_bytes(bytes(free_bytes(small_disk) - (12 + 2) * MIB))
-    shown = Rewinder([node], tmp_path, TMPDIR=str(small_disk)).rewind(tmp_path / "all.zst", "--try", status=1)
-    assert f"all.zst to {small_disk}: No space left" in shown
+    assert "OK 512 keys" in cli.rewind(then, "--yes")
 
 
 def test_a_renewed_key_was_not_created_since(kv, tmp_path):

@@ -45,9 +45,9 @@ class Rewinder(Cli):
         return sorted(self.home.iterdir())
 
     @contextmanager
-    def terminal(self, *words):
+    def terminal(self, *words, command="rewind"):
         ours, theirs = pty.openpty()
-        with subprocess.Popen([self.script, "rewind", *words], cwd=self.home, env=self.environment(), stdin=theirs,
+        with subprocess.Popen([self.script, command, *words], cwd=self.home, env=self.environment(), stdin=theirs,
                               stdout=theirs, stderr=theirs, start_new_session=True,
                               preexec_fn=heed_interrupts) as process:
             os.close(theirs)
