@@ -99,3 +99,10 @@ def pytest_runtest_makereport(item, call):
     for node in lab.nodes:
         tail = "\n".join(node.log_lines()[-LOG_LINES_SHOWN:])
         report.sections.append((f"log of {node.name} ({node.log_path})", tail))
+
+
+@pytest.fixture(autouse=True)
+def silent_waits(request, monkeypatch):
+    """On a busy machine, any tool can wait for two seconds. Only the tests of that message get it on stderr."""
+    if request.path.stem not in ("test_cli_other_machines", "test_cli_released", "test_cli_rewind_trouble"):
+        monkeypatch.setenv("SIMPLE_KV_WAITS_SILENTLY", "1")
