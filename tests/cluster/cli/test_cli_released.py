@@ -19,6 +19,13 @@ OUTDATED = {
     # the tools work with nodes before 0.5.0
     "test_cli_majority.py::test_older_nodes_without_leader_ports_need_no_majority_either",
     "test_cli_rewind_places.py::test_a_node_without_history_says_why",
+    # an import that changes no value writes to stderr, unlike in 0.5.0
+    "test_cli_mishaps.py::test_a_script_is_told_the_rewind_that_brings_values_back",
+    # a rewind refuses the history of a node that is cut off, although it lacks no write
+    "test_cli_rewind_refusals.py::test_a_node_that_is_cut_off_does_not_decide_for_the_majority",
+    # a rewind refuses although the disk has room
+    "test_cli_rewind_safety.py::test_a_preview_leaves_the_node_the_room_for_its_history",
+    "test_cli_rewind_safety.py::test_a_packed_backup_is_not_unpacked_into_the_room_of_a_node",
 }
 
 
