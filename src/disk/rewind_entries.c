@@ -208,6 +208,9 @@ static void scan_mark_flushes(struct scan *c, uint64_t own_origin)
         f->before.was_away = f->origin != own_origin && (is_late || !scan_covers(c, &c->pending));
         f->before.was_apart |= may_lack_writes && scan_was_held_up(c, f->stamp);
         f->before.was_apart &= f->origin != own_origin && is_late;
+        /* When a full disk gets room, a punctual flush can share its batch with all writes of that time. */
+        f->before.was_apart |= f->origin != own_origin && f->before.lacked != 0 &&
+                               scan_was_held_up(c, f->before.lacked);
     }
 }
 

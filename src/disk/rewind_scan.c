@@ -6,8 +6,7 @@
 
 #include <errno.h>
 
-/* "before-flush" passes an earlier flush if it is so recent, and has deleted so many times what was written since. */
-#define SERIES_MS    60000u
+/* "before-flush" passes an earlier flush of a series if it has deleted so many times what was written since. */
 #define SERIES_TIMES 10u
 
 /* Older segments may lack the flag is_unsharded. */
@@ -15,6 +14,8 @@
 
 /* The skew of a running node can change with each pass. */
 #define SKEW_PASSES_MAX 6u
+
+_Static_assert(REWIND_DATABASES == STORE_DATABASES, "a record can have any database");
 
 /* --- files --------------------------------------------------------------------------------- */
 
@@ -99,8 +100,10 @@ static int scan_read_base(struct scan *c, uint64_t *in_database, struct vector *
         if (e.kind == ENTRY_RECORD) {
             in_database[rec->database] += !rec->tombstone && rec->kind != RECORD_CLUSTER;
             scan_note_shard(c, rec);
-            if (rec->flush)
+            if (rec->flush) {
                 c->base_flushed[rec->database] = rec->stamp;
+                c->r->base_flushes[rec->database].stamp = scan_corrected(c, rec->stamp);
+            }
             /* A shift can move the greatest stamp below one that stays. */
             c->base_stamp = stamp_greater(c->base_stamp, scan_corrected(c, rec->stamp));
             outcome = vector_advance(&c->base_records, rec->origin, rec->stamp);
@@ -214,6 +217,7 @@ static int scan_pass(struct scan *c, uint32_t count)
     c->marked_flushes = c->marked_early = r->written = c->s.position = 0;
     c->again = r->has_inexact = r->ends_broken = false;
     memset(c->in_database, 0, sizeof c->in_database);
+    memset(r->base_flushes, 0, sizeof r->base_flushes);
     c->lacked = c->early_lacked = 0;
     for (uint32_t i = 0; i < count; i++)
         c->reader.total += c->files[i].bytes;
@@ -294,6 +298,8 @@ static void date_results(const struct skews *l, struct rewind *r)
         flushes[i].ms = skews_time_ms(l, flushes[i].stamp);
         date_point(l, &flushes[i].before);
     }
+    for (size_t i = 0; i < REWIND_DATABASES; i++)
+        r->base_flushes[i].ms = skews_time_ms(l, r->base_flushes[i].stamp);
     date_point(l, &r->at);
     date_point(l, &r->nearest);
     date_sources(l, &r->at_sources);
@@ -348,7 +354,7 @@ const struct rewind_flush *rewind_meant_flush(const struct rewind *r)
             continue;
         last = last == NULL ? f : last;
         uint64_t since = last->records - f->records;
-        bool is_recent = stamp_wall_ms(f->stamp) + SERIES_MS >= stamp_wall_ms(last->stamp);
+        bool is_recent = stamp_wall_ms(f->stamp) + REWIND_SERIES_MS >= stamp_wall_ms(last->stamp);
         if (since == 0 || (is_recent && since * SERIES_TIMES <= f->ended))
             meant = f;
     }

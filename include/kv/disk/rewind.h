@@ -11,6 +11,10 @@
 
 #define REWIND_REASON_BYTES 384u
 #define REWIND_SHARD_BYTES  72u
+#define REWIND_DATABASES    256u
+
+/* Flushes that are further apart are not one series. */
+#define REWIND_SERIES_MS 60000u
 
 /* As a target: the end of the history. */
 #define REWIND_LATEST UINT64_MAX
@@ -60,6 +64,11 @@ struct rewind_flush {
     size_t sources_at, sources_bytes; /* of `before`, in `flush_sources` */
 };
 
+/* The last flush of a database that a base shows. The journal of that time may be gone. */
+struct rewind_base_flush {
+    uint64_t stamp, ms; /* stamp 0 = none */
+};
+
 /* Unix ms between which the files have no gap. */
 struct rewind_span {
     uint64_t oldest_ms;
@@ -91,6 +100,7 @@ struct rewind {
     struct buffer spans, flushes, faults; /* of the structs above */
     struct buffer at_sources,
         flush_sources; /* of struct rewind_source; the first is for `nearest` */
+    struct rewind_base_flush base_flushes[REWIND_DATABASES];
     uint64_t target; /* the last stamp of the wanted time */
     bool
         target_is_guess; /* the node's clock was wrong, and the files do not show by how much at that time */

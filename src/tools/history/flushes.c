@@ -60,6 +60,37 @@ const struct rewind_flush *flushes_find_meant(const struct shard_search *shard)
     return meant;
 }
 
+static bool flush_is_in_journal(const struct shard_search *shard, unsigned database,
+                                const struct rewind_base_flush *based)
+{
+    shard_for_each_chain (c, shard) {
+        results_for_each (struct rewind_flush, f, &c->rewind.flushes) {
+            if (flush_has(f, database) && f->stamp <= based->stamp &&
+                stamp_wall_ms(based->stamp) <= stamp_wall_ms(f->stamp) + FLUSH_SPREAD_MS)
+                return true;
+        }
+    }
+    return false;
+}
+
+uint64_t flushes_find_lost(const struct shard_search *shard, bool *is_series)
+{
+    uint64_t last_ms = 0;
+    *is_series = true;
+    for (unsigned i = 0; i < REWIND_DATABASES; i++) {
+        uint64_t ms = 0;
+        shard_for_each_chain (c, shard) {
+            const struct rewind_base_flush *f = &c->rewind.base_flushes[i];
+            if (f->stamp > shard->flush.stamp && !flush_is_in_journal(shard, i, f))
+                ms = stamp_greater(ms, f->ms);
+        }
+        *is_series &=
+            ms != 0 ? ms <= shard->flush.ms + REWIND_SERIES_MS : !flush_has(&shard->flush, i);
+        last_ms = stamp_greater(last_ms, ms);
+    }
+    return last_ms;
+}
+
 const struct rewind_flush *flushes_find_at(const struct shard_search *shard, uint64_t ms)
 {
     shard_for_each_chain (c, shard) {

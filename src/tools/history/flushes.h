@@ -16,6 +16,15 @@ const struct rewind_flush *flushes_find_at(const struct shard_search *shard, uin
 const struct rewind_flush *flushes_find_same(const struct chain *c,
                                              const struct rewind_flush *flush);
 
+/* Returns the Unix ms of the last flush after shard->flush that only a base shows; 0 = none.
+ * is_series  out: it has only emptied the databases of shard->flush again, soon after */
+uint64_t flushes_find_lost(const struct shard_search *shard, bool *is_series);
+
+static inline bool flush_has(const struct rewind_flush *f, unsigned database)
+{
+    return database < REWIND_DATABASES && (f->databases[database / 64] >> database % 64 & 1) != 0;
+}
+
 static inline bool flushes_are_same(const struct rewind_flush *a, const struct rewind_flush *b)
 {
     return a != NULL && b != NULL && a->origin == b->origin && a->stamp == b->stamp;

@@ -6,27 +6,20 @@
 
 #include <string.h>
 
-#define LISTING_DATABASES 256u
-
 static const char *listing_escaped(const char *name, char text[FILE_DISK_PATH_BYTES])
 {
     escape_text(text, FILE_DISK_PATH_BYTES, name, strlen(name), ESCAPE_TEXT);
     return text;
 }
 
-static bool flush_has(const struct rewind_flush *f, unsigned database)
-{
-    return database < LISTING_DATABASES && (f->databases[database / 64] >> database % 64 & 1) != 0;
-}
-
 void listing_print_flush(FILE *out, const struct rewind_flush *f, const char *remark)
 {
     char text[WHEN_TEXT_BYTES];
     unsigned count = 0;
-    for (unsigned i = 0; i < LISTING_DATABASES; i++)
+    for (unsigned i = 0; i < REWIND_DATABASES; i++)
         count += flush_has(f, i);
     fprintf(out, "flush      %s  database%s", when_text(f->ms, text), count > 1 ? "s" : "");
-    for (unsigned i = 0, separator = ' '; i < LISTING_DATABASES; i++) {
+    for (unsigned i = 0, separator = ' '; i < REWIND_DATABASES; i++) {
         bool continues = i > 0 && flush_has(f, i - 1);
         if (!flush_has(f, i) || (continues && flush_has(f, i + 1)))
             continue;

@@ -6,11 +6,14 @@
 #include "kv/data/stamp.h"
 #include "kv/disk/segment.h"
 
+#define REACH_ONLY_IN_MEMORY                                                                       \
+    "the last writes of %.200s are only in its memory, because its disk fails"
+
 struct reach {
     const struct recall_place *place; /* of the chosen history */
     struct vector heard; /* by the histories */
     uint64_t moment; /* its last stamp; 0 = only flushes count */
-    bool wants_flush;
+    bool wants_flush, wants_latest;
     bool is_past_moment; /* the files have ended after the moment, so they need no later write */
     struct vector present, mark, dropped; /* of the node's backup */
     bool lacks_write, has_failed;
@@ -82,7 +85,14 @@ static bool reach_ask(struct reach *r, struct remote *node, char reason[RECALL_R
     /* After a loss of all disks, the cluster is a new one. */
     if (!r->place->lacks_majority && !choice_are_related(&r->present, &r->heard))
         return false;
-    if (r->lacks_write)
+    bool is_lone_and_full =
+        observers_disk_fails(node) && remote_number(node, "peers_expected") == 0;
+    if (r->lacks_write && is_lone_and_full && r->wants_latest) /* no history has more */
+        tool_say("warning    " REACH_ONLY_IN_MEMORY "; this lacks them", node->name);
+    else if (r->lacks_write && is_lone_and_full)
+        (void)snprintf(reason, RECALL_REASON_BYTES,
+                       REACH_ONLY_IN_MEMORY ". Make room there, or repair the disk", node->name);
+    else if (r->lacks_write)
         (void)snprintf(reason, RECALL_REASON_BYTES,
                        "the history of %.300s lacks writes that %.200s has, as after a full disk "
                        "or a lost link. Run this on the machine of %.200s, with its history",
@@ -96,7 +106,9 @@ bool reach_falls_short(struct search *s, const struct shard_search *shard,
                        char reason[RECALL_REASON_BYTES])
 {
     struct tool *t = s->request->cluster;
-    struct reach r = {.place = shard->chains->all->place, .wants_flush = s->wants_flush};
+    struct reach r = {.place = shard->chains->all->place,
+                      .wants_flush = s->wants_flush,
+                      .wants_latest = !s->wants_flush && s->target_ms == REWIND_LATEST};
     struct vector *vectors[] = {&r.heard, &r.present, &r.mark, &r.dropped, NULL};
     for (struct vector **v = vectors; *v != NULL; v++)
         vector_init(*v, &s->allocator);

@@ -50,7 +50,43 @@ static int recall_refuse_lack(struct recall *r, const struct search *s,
     return recall_refuse(r, shard != NULL && s->shard_count > 1 ? shard->name : "", "%s", reason);
 }
 
+/* True if -n names another shard, which has a history here. That one needs this shard only if slots have moved, and the
+ * plan notices that. */
+static bool is_bystander(const struct search *s, const struct shard_search *shard)
+{
+    for (const struct shard_search *named = s->shards; named != NULL; named = named->next) {
+        if (s->request->shard != NULL && strcmp(named->name, s->request->shard) == 0)
+            return named != shard;
+    }
+    return false;
+}
+
 /* --- before-flush -------------------------------------------------------------------------- */
+
+/* The limits of the history spare only the largest flush. The user may mean a later one, and want the writes between.
+ * last_ms: of the last flush that any shard's history has. */
+static int recall_check_lost_flushes(struct recall *r, const struct search *s, uint64_t last_ms)
+{
+    char lost[WHEN_TEXT_BYTES], kept[WHEN_TEXT_BYTES];
+    recall_for_each (shard, result, r, s) {
+        bool is_series, is_spared = result->fate == RECALL_SPARED;
+        uint64_t ms = flushes_find_lost(shard, &is_series);
+        if (ms == 0 || is_bystander(s, shard) ||
+            (is_spared && ms <= last_ms + RECALL_ONE_ACCIDENT_MS))
+            continue;
+        tool_say("warning    the flush of %s is not in the history. This goes before the older "
+                 "flush of %s, and loses the writes between them",
+                 when_text(ms, lost), when_text(is_spared ? last_ms : shard->flush.ms, kept));
+        if (s->request->inexact || (is_series && !is_spared))
+            continue;
+        r->needs_consent = true;
+        if (!s->request->can_consent)
+            return recall_refuse(r, s->shard_count > 1 ? shard->name : "",
+                                 "the history lacks the last flush; try another node, or a backup. "
+                                 "To undo the older flush, give its time, or add --inexact");
+    }
+    return RECALL_DONE;
+}
 
 /* A shard's last flush may have been meant, or been undone long ago. To rewind it would lose its good writes. */
 static int recall_spare_shards(struct recall *r, const struct search *s)
@@ -82,7 +118,7 @@ static int recall_spare_shards(struct recall *r, const struct search *s)
             s, "  ", holder,
             (struct recall_command){.when = r->when, .shard = shard->name, .is_additional = true});
     }
-    return RECALL_DONE;
+    return recall_check_lost_flushes(r, s, last_ms);
 }
 
 /* --- the choice ---------------------------------------------------------------------------- */
@@ -162,17 +198,6 @@ static int recall_get_consent(struct recall *r, const struct search *s,
                              "the nearest state lacks earlier writes; to lose them, add --inexact");
     }
     return RECALL_DONE;
-}
-
-/* True if -n names another shard, which has a history here. That one needs this shard only if slots have moved, and the
- * plan notices that. */
-static bool is_bystander(const struct search *s, const struct shard_search *shard)
-{
-    for (const struct shard_search *named = s->shards; named != NULL; named = named->next) {
-        if (s->request->shard != NULL && strcmp(named->name, s->request->shard) == 0)
-            return named != shard;
-    }
-    return false;
 }
 
 /* A write may have come since the scan. So only a history that falls short twice is refused. */
