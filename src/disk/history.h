@@ -47,6 +47,7 @@ struct history_state {
     uint64_t measured_mono_ms;
     bool must_measure;
     enum history_lock lock; /* of a tool, now or a moment ago: see history_note_lock() */
+    bool awaits_retry; /* an unfinished rewind may need the files, so none goes for the reserve */
     bool has_told_lock; /* the log says that this lock keeps the disk full */
     uint64_t locked_mono_ms; /* when the lock was last seen; 0 = since the last tick */
     bool probes_chain; /* the last DISK_MEASURE has looked for the current chain */

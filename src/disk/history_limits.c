@@ -8,7 +8,9 @@
 #include "history.h"
 
 #include "kv/base/check.h"
+#include "kv/data/cluster_records.h"
 #include "kv/data/replica.h"
+#include "kv/data/restore_record.h"
 
 #include <errno.h>
 
@@ -149,7 +151,7 @@ static uint64_t history_allowance(const struct storage *s, uint64_t extra_bytes)
         limit = h->disk_bytes == 0 ? UINT64_MAX : h->disk_bytes / LIMIT_DISK_PART + extra_bytes;
         limit = most != 0 && most < limit ? most : limit;
     }
-    if (h->disk_bytes == 0 || h->lock != HISTORY_UNLOCKED)
+    if (h->disk_bytes == 0 || h->lock != HISTORY_UNLOCKED || h->awaits_retry)
         return limit;
     uint64_t room = history_unpinned_bytes(s) + h->free_bytes;
     room = room > reserve ? room - reserve : 0;
@@ -355,9 +357,20 @@ static void history_plan_base(struct storage *s, const struct history_sums *t, s
         p->wanted = true;
 }
 
+/* After --history, the moment of an unfinished rewind is too old anyway. No tool reads a disk that has no locks. */
+static bool history_awaits_retry(const struct storage *s, struct moment now)
+{
+    struct record rec;
+    return s->disk->history_lock != NULL &&
+           cluster_records_find(s->replica->store, bytes_text(RESTORE_RECORD_NAME), &rec) &&
+           rec.value.size == RESTORE_RECORD_BYTES &&
+           history_stamp_ms(s, now) < stamp_wall_ms(rec.stamp) + s->config.history_ms;
+}
+
 void history_review(struct storage *s, struct moment now)
 {
     struct history_state *h = s->history.state;
+    h->awaits_retry = history_awaits_retry(s, now);
     history_correct_times(s, now);
     history_forget_old_flushes(s, now);
     history_pin(s);

@@ -104,5 +104,6 @@ def pytest_runtest_makereport(item, call):
 @pytest.fixture(autouse=True)
 def silent_waits(request, monkeypatch):
     """On a busy machine, any tool can wait for two seconds. Only the tests of that message get it on stderr."""
-    if request.path.stem not in ("test_cli_other_machines", "test_cli_released", "test_cli_rewind_trouble"):
+    if request.path.stem not in ("test_cli_other_machines", "test_cli_released", "test_cli_rewind_trouble",
+                                 "test_cli_rewind_room"):
         monkeypatch.setenv("SIMPLE_KV_WAITS_SILENTLY", "1")

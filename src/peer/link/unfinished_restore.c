@@ -3,10 +3,8 @@
 
 #include "kv/data/cluster_records.h"
 #include "kv/data/replica.h"
+#include "kv/data/restore_record.h"
 #include "kv/peer/mesh.h"
-
-#define RESTORE_RECORD_NAME  "restore"
-#define RESTORE_RECORD_BYTES 8u
 
 int unfinished_restore_note(struct replica *r, struct moment now, enum restore_progress progress,
                             uint64_t *written)

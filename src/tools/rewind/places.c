@@ -5,6 +5,7 @@
 #include "../shared/info_text.h"
 #include "../shared/observers.h"
 #include "kv/disk/segment.h"
+#include "scratch.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -197,7 +198,9 @@ static int survey_node(struct place *p, struct tool *t)
         p->majority_lost_data = tool_majority_lost_data(&r);
         snprintf(p->shard, sizeof p->shard, "%.*s", (int)shard.size,
                  shard.size > 0 ? (const char *)shard.data : "");
+        p->history_bytes = remote_number(&r, "history_bytes");
         find_running(p, &r);
+        p->free_bytes = scratch_room_in(p->directory).free_bytes;
     } else if (r.status == STATUS_CONNECT ||
                (remote_is_busy(&r) && t->named == NULL && t->node_count > 1)) {
         p->is_stopped = !r.io.is_connected || remote_is_busy(&r);

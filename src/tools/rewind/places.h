@@ -20,6 +20,7 @@ struct place {
     bool disk_fails;
     bool is_current; /* it has joined, and reaches a majority */
     bool majority_lost_data; /* see tool_majority_lost_data() */
+    uint64_t history_bytes, free_bytes; /* of its disk, before the rewind has made any file */
     char shard[SHARD_NAME_BYTES + 1]; /* "" = none, or unknown */
     char directory[PATH_MAX]; /* "" = none was found */
     char lack[PATH_MAX + 200]; /* why not */

@@ -38,6 +38,9 @@ struct rewinding {
     struct changes *comparison;
     char saved[PATH_MAX];
 
+    /* sources.c */
+    bool spends_history; /* the changes may need its room */
+
     /* users.c */
     struct returning_users users[SHARDS_MAX];
     size_t users_count;
@@ -82,6 +85,14 @@ void show_complete(struct rewinding *w);
 int saving_choose_name(struct rewinding *w);
 struct room saving_room(const struct rewinding *w);
 int saving_write(struct rewinding *w);
+
+/* --- sources.c: the running nodes whose history the rewind has read --------------------------- */
+
+/* Refuses, or warns, if the changes fit on such a node's disk only in place of its history. Call it when the temporary files exist. */
+int sources_require_room(struct rewinding *w);
+
+/* Call it before the first write. Only the histories of other nodes may then give way, unless `spends_history`. */
+void sources_keep_locked(const struct rewinding *w);
 
 /* --- users.c ---------------------------------------------------------------------------------- */
 

@@ -1,0 +1,8 @@
+/* The cluster record that has a value from the first key of a RESTORE to its last: see peer/unfinished_restore.h. */
+#ifndef KV_DATA_RESTORE_RECORD_H
+#define KV_DATA_RESTORE_RECORD_H
+
+#define RESTORE_RECORD_NAME  "restore"
+#define RESTORE_RECORD_BYTES 8u
+
+#endif
