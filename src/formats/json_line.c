@@ -81,29 +81,31 @@ static bool read_line_step(FILE *in, struct buffer *line, struct line_shape *s)
 }
 
 /* Returns NULL, or why it has given up before the end of the line. */
-static const char *read_whole_line(FILE *in, size_t value_bytes_max, struct buffer *line,
+static const char *read_whole_line(FILE *in, struct json_line_limits limits, struct buffer *line,
                                    struct line_shape *s)
 {
-    const size_t base64_bytes_max = (value_bytes_max + 2) / 3 * 4;
+    const size_t base64_bytes_max = (limits.value_bytes + 2) / 3 * 4;
     buffer_truncate(line, 0);
     while (read_line_step(in, line, s)) {
         if (s->fault != NULL)
             return s->fault;
         if (s->in_string && s->string_bytes > (int64_t)base64_bytes_max)
             return "a text has no end, or is longer than any value can be";
-        if (buffer_size(line) / LINE_PER_VALUE > value_bytes_max)
+        if (buffer_size(line) / LINE_PER_VALUE > limits.value_bytes)
             return "the line is too long; split a large collection into several lines";
+        if (buffer_size(line) > limits.memory_bytes)
+            return "the line has no end, or is too long for the memory limit of this program";
     }
     return NULL;
 }
 
-int json_line_read(FILE *in, size_t value_bytes_max, struct buffer *line, uint64_t *number,
+int json_line_read(FILE *in, struct json_line_limits limits, struct buffer *line, uint64_t *number,
                    const char **fault)
 {
     while (!feof(in)) {
         struct line_shape shape = {0};
         ++*number;
-        *fault = read_whole_line(in, value_bytes_max, line, &shape);
+        *fault = read_whole_line(in, limits, line, &shape);
         if (ferror(in) || buffer_failed(line))
             return ferror(in) ? -EIO : -ENOMEM;
         const char *other = *number == 1 ? name_other_format(buffer_bytes(line)) : NULL;

@@ -4,10 +4,10 @@
 #include "kv/base/check.h"
 #include "kv/options/running.h"
 #include "kv/server/converter.h"
+#include "kv/server/memory_limit.h"
 #include "net/conn.h"
 #include "net/listeners.h"
 #include "os/ignored.h"
-#include "os/memory_limit.h"
 #include "os/neighbour.h"
 #include "web/diagnosis.h"
 

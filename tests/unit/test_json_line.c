@@ -20,7 +20,8 @@ static const char *fault_of_line(const char *head, const char *unit, size_t coun
     while (count-- > 0)
         buffer_append_text(&text, unit);
     FILE *in = fmemopen(text.data, buffer_size(&text), "r");
-    int result = json_line_read(in, SHORT_VALUE_BYTES, &line, &number, &fault);
+    const struct json_line_limits limits = {SHORT_VALUE_BYTES, UINT64_MAX};
+    int result = json_line_read(in, limits, &line, &number, &fault);
     assert_int_equal(result, fault != NULL ? -EINVAL : 1);
     assert_true(ftell(in) <= read_max);
     assert_int_equal(fclose(in), 0);

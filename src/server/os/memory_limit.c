@@ -1,6 +1,6 @@
 /* Reads the limits of cgroups. libuv knows those of version 2 only from 1.45 on, and none of a parent. */
 #define _GNU_SOURCE /* MAP_ANONYMOUS */
-#include "memory_limit.h"
+#include "kv/server/memory_limit.h"
 
 #include <limits.h>
 #include <malloc.h>

@@ -6,6 +6,7 @@
 #include "kv/data/score.h"
 #include "kv/formats/json_line.h"
 #include "kv/options/escape.h"
+#include "kv/server/memory_limit.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -13,6 +14,9 @@
 #include <stdarg.h>
 #include <stdlib.h>
 #include <sys/random.h>
+
+/* A line may take this part of the memory limit: the conversion holds several copies of it. */
+#define LINE_MEMORY_PART 4u
 
 __attribute__((format(printf, 2, 3))) static int wrong(struct exchange *x, const char *format, ...)
 {
@@ -407,11 +411,14 @@ static int import_line(struct exchange *x, struct bytes line)
 static int import_lines(struct exchange *x)
 {
     struct buffer line;
+    const struct json_line_limits limits = {.value_bytes = RECORD_VALUE_BYTES_MAX,
+                                            .memory_bytes =
+                                                memory_limit_bytes() / LINE_MEMORY_PART};
     const char *fault = NULL;
     int more = 0, result = 0;
     buffer_init(&line, &x->allocator);
-    while (result == 0 && (more = json_line_read(x->in, RECORD_VALUE_BYTES_MAX, &line,
-                                                 &x->line_number, &fault)) > 0)
+    while (result == 0 &&
+           (more = json_line_read(x->in, limits, &line, &x->line_number, &fault)) > 0)
         result = import_line(x, buffer_bytes(&line));
     if (more == -EIO)
         fprintf(x->messages, "simple-kv: cannot read: %s\n", strerror(errno));

@@ -1,4 +1,4 @@
-#define _GNU_SOURCE /* fopencookie */
+#define _GNU_SOURCE /* fopencookie, memmem */
 #include "input.h"
 
 #include "kv/disk/segment.h"
@@ -27,10 +27,13 @@ static ssize_t write_spool(void *spool, const char *data, size_t size)
 /* The last line has the reason of a failure, or else a count. Those before it name what simple-kv lacks. */
 static int pass_on_messages(const struct tool *t, const char *name, struct bytes lines, int status)
 {
-    static const char SPEAKER[] = "simple-kv: ";
+    static const char SPEAKER[] = "simple-kv: ", UNREAD[] = ": cannot read: ";
     struct bytes line = bytes_take_until(&lines, '\n');
-    for (; lines.size > 0; line = bytes_take_until(&lines, '\n'))
-        fprintf(stderr, "%.*s\n", (int)line.size, line.data);
+    for (; lines.size > 0; line = bytes_take_until(&lines, '\n')) {
+        /* If a packed file is damaged, the reader of its format only knows that it cannot read. */
+        if (memmem(line.data, line.size, UNREAD, strlen(UNREAD)) == NULL)
+            fprintf(stderr, "%.*s\n", (int)line.size, line.data);
+    }
     if (status == 0)
         return 0;
     if (line.size >= strlen(SPEAKER) && memcmp(line.data, SPEAKER, strlen(SPEAKER)) == 0)

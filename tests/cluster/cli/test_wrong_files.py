@@ -25,7 +25,7 @@ def test_a_long_line_that_is_no_object_is_not_read_to_its_end(tmp_path, head, un
 
 def test_a_packed_file_that_ends_before_its_first_line_is_no_success(kv):
     done = Cli([kv.node()], script=BINARY)("import", stdin=gzip.compress(LINE)[:10])
-    assert b"Success" not in fails(done, 1, "ends too early", "nothing was written").stderr
+    assert b"cannot read" not in fails(done, 1, "ends too early", "nothing was written").stderr
 
 
 def test_a_long_window_of_zstd_is_no_damage(kv, tmp_path):
