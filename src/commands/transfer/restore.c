@@ -20,6 +20,10 @@
 /* A line between RESTORE and the backup, not an argument: older nodes refuse it, and do not run the backup as commands. */
 #define TRIAL_LINE "CHECK\n"
 
+/* These lines get a reply of their own. Spaces fill them to the size of a header, so older nodes refuse them at once. */
+#define READY_WORD "READY "
+#define BEGIN_WORD "BEGIN "
+
 /* While RESTORE keeps a backup in memory, it asks for room in steps of this size. */
 #define KEPT_STEP_BYTES (1u << 20)
 
@@ -39,7 +43,7 @@ static void restore_close_job(struct job *j, struct session *s)
     buffer_close(&b->key);
     barrier_close(&b->majority.barrier);
     trial_close(&b->trial);
-    s->clients->replica->eviction.watchers -= b->first_write != 0;
+    s->clients->replica->eviction.watchers -= b->is_under_way;
     allocator_free(s->clients->replica->allocator, b);
 }
 
@@ -152,6 +156,50 @@ static void await_majority(struct restore *b, struct moment now)
     b->state = RESTORE_AWAITING;
     if (majority_has_answered(b, now) && b->state != RESTORE_FAILED)
         b->state = RESTORE_READING;
+    if (b->state == RESTORE_READING && b->owes_ready) {
+        b->owes_ready = false;
+        b->is_ready = true;
+        job_answer(b->job.session, now);
+    }
+}
+
+/* Writes once per turn, because another restore may have finished meanwhile. */
+static int note_running(struct restore *b, struct moment now)
+{
+    struct replica *r = b->clients->replica;
+    int error =
+        b->is_noted ? 0 : unfinished_restore_note(r, now, RESTORE_IS_RUNNING, &b->job.written);
+    if (error != 0)
+        return error;
+    if (!b->is_under_way && r->eviction.watchers++ == 0)
+        r->eviction.newest_lost = 0;
+    b->is_noted = b->is_under_way = true;
+    return 0;
+}
+
+static bool is_before_first_write(const struct restore *b)
+{
+    return b->is_ready && b->first_write == 0;
+}
+
+/* Returns false unless `from` begins with READY or BEGIN, and this line is due. */
+static bool take_opening_line(struct restore *b, struct moment now, struct bytes from)
+{
+    const char *word = b->is_ready ? BEGIN_WORD : READY_WORD;
+    if (b->is_trial || b->is_under_way || from.size < SEGMENT_HEADER_BYTES ||
+        memcmp(from.data, word, strlen(word)) != 0)
+        return false;
+    if (!b->is_ready) {
+        b->owes_ready = true;
+        await_majority(b, now);
+        return true;
+    }
+    check_node(b);
+    if (b->state != RESTORE_FAILED && note_running(b, now) != 0)
+        fail(b, "out of memory, or the disk takes no writes");
+    if (b->state != RESTORE_FAILED)
+        job_answer(b->job.session, now);
+    return true;
 }
 
 static void check_right_to_delete(struct restore *b)
@@ -166,7 +214,10 @@ static void check_right_to_delete(struct restore *b)
 static size_t restore_read_header(struct restore *b, struct moment now, struct bytes from)
 {
     const struct bytes line = bytes_text(TRIAL_LINE);
-    if (!b->is_trial && from.size >= line.size && memcmp(from.data, line.data, line.size) == 0) {
+    if (take_opening_line(b, now, from))
+        return SEGMENT_HEADER_BYTES;
+    if (!b->is_trial && !b->is_ready && from.size >= line.size &&
+        memcmp(from.data, line.data, line.size) == 0) {
         b->is_trial = true;
         await_majority(b, now);
         return line.size;
@@ -181,7 +232,7 @@ static size_t restore_read_header(struct restore *b, struct moment now, struct b
     if (b->state == RESTORE_FAILED || size == 0)
         return 0;
     b->reader.offset = (uint64_t)size;
-    if (!b->is_trial)
+    if (!b->is_trial && !b->is_ready)
         await_majority(b, now);
     return (size_t)size;
 }
@@ -195,7 +246,8 @@ static int write_value(struct restore *b, struct replica *r, struct moment now, 
                                .expires_ms = b->shown.expires_ms,
                                .database = rec->database,
                                .tombstone = true};
-    int error = b->begun ? 0 : replica_write(r, now, &beginning);
+    bool has_key = b->begun && !b->trial.is_scratch_empty;
+    int error = has_key ? 0 : replica_write(r, now, &beginning);
     /* Otherwise the size of the key would depend on when its parts arrive, and no trial could know it. */
     r->clock.continues = true;
     error = error == 0 ? replica_write_copy(r, now, rec) : error;
@@ -223,27 +275,22 @@ static int write_for_good(struct restore *b, struct moment now, struct record *r
 {
     struct replica *r = b->clients->replica;
     uint64_t owed_bytes = r->eviction.owed_bytes;
-    /* Once per turn, because another restore may have finished meanwhile. */
-    int error =
-        b->is_noted ? 0 : unfinished_restore_note(r, now, RESTORE_IS_RUNNING, &b->job.written);
-    b->is_noted = true;
+    int error = note_running(b, now);
     error = error != 0 ? error : write_value(b, r, now, rec);
     r->eviction.owed_bytes = owed_bytes;
-    if (error == 0 && b->first_write == 0) {
+    if (error == 0 && b->first_write == 0)
         b->first_write = rec->stamp;
-        if (r->eviction.watchers++ == 0)
-            r->eviction.newest_lost = 0;
-    }
     b->has_written_to[rec->database] |= rec->kind != RECORD_CLUSTER;
     return error;
 }
 
-/* The pages of overwritten collections are freed in the background, and a restore can be faster than that. */
+/* The pages of overwritten collections are freed in the background, and a restore can be faster than that. So each
+ * record frees some, also below the limit. */
 static bool make_room_for(struct replica *r, const struct record *rec)
 {
     uint64_t limit = r->config.max_memory_bytes;
     uint64_t wanted = store_entry_bytes(rec->key.size, rec->value.size, rec->expires_ms != 0);
-    while (limit != 0 && eviction_counted_bytes(r) + wanted > limit && restore_free_some(r))
+    while (restore_free_some(r) && limit != 0 && eviction_counted_bytes(r) + wanted > limit)
         continue;
     return replica_fits_memory(r, rec);
 }
@@ -643,6 +690,9 @@ static void finish_trial(struct restore *b)
 static size_t restore_read(struct job *j, struct session *s, struct moment now, struct bytes from)
 {
     struct restore *b = restore_of_job(j);
+    /* If the input waited, it would hide that the client has given up, and be written after the pause. */
+    if (is_before_first_write(b) && b->clients->pause.is_on)
+        object(b, "writes were paused just before the first key; run the command again");
     size_t taken = read_entries(b, now, from);
     if (b->state == RESTORE_READING && has_turn_left(b) && s->input_ended)
         fail(b, "the backup is cut off after %" PRIu64 " bytes",
@@ -653,7 +703,7 @@ static size_t restore_read(struct job *j, struct session *s, struct moment now, 
         write_changed_record(b, now);
     if (b->state == RESTORE_COMPLETE)
         finish_writing(b, now);
-    if (b->state == RESTORE_FAILED && b->first_write != 0)
+    if (b->state == RESTORE_FAILED && b->is_under_way)
         (void)note_progress(b, now, RESTORE_HAS_FAILED); /* only the peers need this */
     if (b->state == RESTORE_CONFIRMING)
         confirm_keys(b, now);
@@ -685,7 +735,7 @@ static bool restore_writes(const struct job *j, struct bytes from)
 {
     const struct restore *b = restore_of_job(j);
     size_t size = from.size < strlen(TRIAL_LINE) ? from.size : strlen(TRIAL_LINE);
-    return !b->is_trial &&
+    return !b->is_trial && !is_before_first_write(b) &&
            (b->reader.offset > 0 || (size > 0 && memcmp(from.data, TRIAL_LINE, size) != 0));
 }
 
@@ -704,7 +754,7 @@ static void restore_answer(const struct job *j, struct reply *reply)
     snprintf(text, sizeof text, "OK %" PRIu64 " keys", b->written);
     if (b->is_trial)
         trial_answer(&b->trial, b->written, reply);
-    else if (b->state == RESTORE_DONE)
+    else if (b->state != RESTORE_FAILED)
         reply_status(reply, text);
     else
         reply_error(reply, "%s; %" PRIu64 " keys were written", b->reason, b->written);

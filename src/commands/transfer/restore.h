@@ -56,6 +56,9 @@ struct restore {
     struct majority majority;
     struct restore_trial trial;
     bool is_trial;
+    bool owes_ready; /* the reply to the line READY */
+    bool is_ready; /* that reply was given */
+    bool is_under_way; /* after the first write, or the line BEGIN */
     bool is_noted; /* as running, in this turn: unfinished_restore.h */
     bool is_too_large; /* a trial no longer keeps the entries, and only looks at their limits */
     unsigned databases; /* that the entries of the first pass use */

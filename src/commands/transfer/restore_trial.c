@@ -12,6 +12,9 @@
 /* The scratch replica begins anew with the first key after so many bytes. */
 #define SCRATCH_BYTES (1u << 20)
 
+/* A large key is measured in sections: of SCRATCH_BYTES, plus this part of the limit. */
+#define SECTION_PART 64u
+
 /* If the node makes or gets another stamp between two parts, their key needs a few bytes more. So the trial adds this part
  * of the memory of collections. */
 #define MARGIN_PART 128u
@@ -172,13 +175,9 @@ int trial_take(struct restore_trial *t, struct moment now, const struct record *
         return 0;
     }
     t->added_keys += is_first && !exists;
-    if (is_first && t->scratch_bytes > SCRATCH_BYTES)
+    if (t->scratch_bytes > SCRATCH_BYTES + (is_first ? 0 : t->limit_bytes / SECTION_PART))
         trial_drop_scratch(t);
-    if (t->scratch_bytes >
-        t->limit_bytes + SCRATCH_BYTES) { /* one key does not fit; a guess will do */
-        t->added_bytes += rec->part.size + rec->value.size;
-        return 0;
-    }
+    t->is_scratch_empty = t->scratch == NULL;
     if (t->scratch == NULL && trial_make_scratch(t, now) != 0)
         return -ENOMEM;
     /* On a busy node, the writes of clients come between the parts. */

@@ -25,6 +25,7 @@ struct restore_trial {
 
     /* Only with a limit. The size of a collection depends on its pages, so each key is built and measured. */
     struct replica *scratch; /* owned; NULL = none yet */
+    bool is_scratch_empty; /* also within a large key, which the caller must then begin again */
     uint64_t scratch_bytes; /* of its entries, after the last record */
     uint64_t added_bytes, freed_bytes, added_keys, deleted_keys;
     uint64_t parts_bytes; /* those of added_bytes that collections take */

@@ -29,6 +29,7 @@ struct delivery {
     struct payload *payload; /* owned; only with shards */
     FILE *file; /* without shards: the only input's, or that of `joined` */
     struct input joined;
+    struct recipient recipients[SHARDS_MAX];
 };
 
 static bool is_recipient(const struct delivery *d, uint32_t shard)
@@ -39,6 +40,7 @@ static bool is_recipient(const struct delivery *d, uint32_t shard)
 static struct remote *connect_recipient(struct delivery *d, uint32_t shard)
 {
     struct remote *r = &d->fanout->leaders[shard];
+    d->recipients[shard] = (struct recipient){.remote = r};
     if (d->facts.has_shards)
         return fanout_open_shard(d->fanout, shard);
     remote_close(r);
@@ -187,7 +189,8 @@ static void send_keys(struct delivery *d, bool is_trial)
     struct meter meter = {0};
     uint32_t count = d->fanout->map.shard_count;
     for (uint32_t i = 0; i < count; i++) {
-        recipients[i] = (struct recipient){.remote = &d->fanout->leaders[i], .meter = &meter};
+        recipients[i] = d->recipients[i];
+        recipients[i].meter = &meter;
         streams[i] = is_recipient(d, i) ? recipient_begin(&recipients[i], is_trial) : NULL;
     }
     int error = d->facts.has_shards  ? payload_copy(d->payload, streams, !is_trial)
@@ -330,6 +333,34 @@ int delivery_check(struct delivery *d, const struct input *inputs, size_t count,
 /* --- write ------------------------------------------------------------------------------------ */
 
 /* RUN ends any reshard, and a later one ends these connections. */
+static void connect_to_write(struct delivery *d, uint32_t shard)
+{
+    struct remote *r = connect_recipient(d, shard);
+    uint64_t undo_ms = steps_undo_ms(r);
+    d->facts.undo_ms = undo_ms < d->facts.undo_ms ? undo_ms : d->facts.undo_ms;
+    if (d->facts.has_shards) {
+        d->facts.is_local &= shard == d->fanout->map.own;
+        remote_query(r, "RESHARD");
+        remote_run(r, "RESHARD RUN %d", (int)getpid());
+    }
+}
+
+/* A node before 0.7.0 refuses the line and hangs up, but also only after a pause. */
+static void await_recipients(struct delivery *d)
+{
+    for (uint32_t i = 0; i < d->fanout->map.shard_count && d->tool->steps.status == 0; i++) {
+        struct remote *r = &d->fanout->leaders[i];
+        if (!d->recipients[i].is_open)
+            continue;
+        remote_read(r, '+');
+        if (remote_refused_with(r, "ERR " NO_BACKUP))
+            connect_to_write(d, i);
+        take_failure(d, r, "nothing was written");
+    }
+}
+
+/* READY: keys that wait in a socket would be written even after this program was killed.
+ * BEGIN: after an interruption, a shard must also warn if only other shards have got keys. */
 static void prepare_recipients(struct delivery *d)
 {
     d->facts.undo_ms = UINT64_MAX;
@@ -337,15 +368,17 @@ static void prepare_recipients(struct delivery *d)
     for (uint32_t i = 0; i < d->fanout->map.shard_count; i++) {
         if (!is_recipient(d, i))
             continue;
-        struct remote *r = connect_recipient(d, i);
-        uint64_t undo_ms = steps_undo_ms(r);
-        d->facts.undo_ms = undo_ms < d->facts.undo_ms ? undo_ms : d->facts.undo_ms;
-        if (d->facts.has_shards) {
-            d->facts.is_local &= i == d->fanout->map.own;
-            remote_query(r, "RESHARD");
-            remote_run(r, "RESHARD RUN %d", (int)getpid());
+        connect_to_write(d, i);
+        if (take_failure(d, &d->fanout->leaders[i], "nothing was written") == 0)
+            recipient_announce(&d->recipients[i], "READY");
+    }
+    await_recipients(d);
+    if (d->facts.has_shards && d->tool->steps.status == 0) {
+        for (uint32_t i = 0; i < d->fanout->map.shard_count; i++) {
+            if (d->recipients[i].is_open)
+                recipient_announce(&d->recipients[i], "BEGIN");
         }
-        take_failure(d, r, "nothing was written");
+        await_recipients(d);
     }
     d->facts.undo_ms = d->facts.undo_ms != UINT64_MAX ? d->facts.undo_ms : 0;
     uv_sleep(1); /* no key may get the millisecond of undo_ms */

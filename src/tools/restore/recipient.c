@@ -2,6 +2,7 @@
 #include "recipient.h"
 
 #include "kv/base/check.h"
+#include "kv/disk/segment.h"
 
 /* A node gets so many times KV_TIMEOUT for a PING, because a restore keeps it busy. */
 #define PING_PATIENCE 3
@@ -42,6 +43,21 @@ static ssize_t send_piece(void *recipient, const char *data, size_t size)
     return (ssize_t)size;
 }
 
+static void open_restore(struct recipient *r)
+{
+    r->remote->io.is_working = answers_ping;
+    if (!r->is_open)
+        remote_ask(r->remote, "RESTORE", 0, NULL);
+    r->is_open = true;
+}
+
+void recipient_announce(struct recipient *r, const char *word)
+{
+    open_restore(r);
+    buffer_printf(&r->remote->io.requests, "%-*s\n", (int)SEGMENT_HEADER_BYTES - 1, word);
+    (void)upstream_send(&r->remote->io); /* the read reports a failure */
+}
+
 FILE *recipient_begin(struct recipient *r, bool is_trial)
 {
     if (r->remote->status != 0)
@@ -51,8 +67,7 @@ FILE *recipient_begin(struct recipient *r, bool is_trial)
         remote_fail(r->remote, STATUS_FAILED, "this program is out of memory");
         return NULL;
     }
-    r->remote->io.is_working = answers_ping;
-    remote_ask(r->remote, "RESTORE", 0, NULL);
+    open_restore(r);
     buffer_append_text(&r->remote->io.requests, is_trial ? "CHECK\n" : "");
     return stream;
 }

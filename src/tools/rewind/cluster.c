@@ -1,7 +1,10 @@
 /* Rewinds a running cluster: looks, plans, asks, saves the present, and writes the changes. */
+#define _GNU_SOURCE /* memmem */
 #include "../backup/pull.h"
 #include "../shared/history_lock.h"
 #include "rewinding.h"
+
+#include "kv/client/problems.h"
 
 #include <inttypes.h>
 #include <unistd.h>
@@ -207,6 +210,21 @@ static int apply_changes(struct rewinding *w)
     return 0;
 }
 
+/* No key is missing, so empty changes end the warning about an interrupted restore. */
+static int end_warning(struct rewinding *w)
+{
+    const char *warning = PROBLEM_TABLE[PROBLEM_UNFINISHED].line;
+    struct remote *nodes[SHARDS_MAX];
+    for (size_t i = delivery_connect(w->delivery, nodes); i-- > 0;) {
+        struct bytes info = remote_try(nodes[i], "INFO").text;
+        if (info.size > 0 && memmem(info.data, info.size, warning, strlen(warning)) != NULL) {
+            int status = check_changes(w);
+            return status != 0 ? status : delivery_write(w->delivery);
+        }
+    }
+    return 0;
+}
+
 int cluster_rewind(struct rewinding *w)
 {
     const struct place *answering = places_first_answering(&w->nodes, NULL);
@@ -225,6 +243,8 @@ int cluster_rewind(struct rewinding *w)
         status = prepare_changes(w, NULL, &step);
     if (status == 0 && (step == REWIND_ASKS || step == REWIND_ASKS_TO_DELETE))
         status = ask_and_prepare_again(w, &step);
+    if (status == 0 && step == REWIND_HAS_NO_WORK && !w->request.only_tries)
+        status = end_warning(w);
     if (status == 0 && step == REWIND_HAS_NO_WORK) {
         tool_last_words(w->tool, "%s", "");
         puts("OK 0 keys");

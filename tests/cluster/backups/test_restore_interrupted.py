@@ -2,12 +2,14 @@
 
 import json
 import subprocess
+from contextlib import contextmanager
 
 import pytest
 
-from backuptest import restore
+from backuptest import backup_of, fill, restore
 from clitest import Cli
 from kvtest import BINARY, eventually
+from shardbackuptest import HALVES, OF_A, OF_B, Installation
 
 KEYS = 1000
 WARNING = "a restore, import or rewind was interrupted"
@@ -22,6 +24,15 @@ def backup():
 def warns(node):
     done = Cli([node])("status")
     return WARNING.encode() in done.stdout + done.stderr
+
+
+@contextmanager
+def killed_afterwards(node, *words):
+    with Cli([node], script=BINARY).start(*words) as process:
+        try:
+            yield process
+        finally:
+            process.kill()
 
 
 def send_half(conn, backup, nodes):
@@ -68,3 +79,54 @@ def test_an_empty_import_accepts_the_keys_as_they_are(kv, backup):
     node.wait_log(WARNING)
     assert Cli([node], KV_BINARY=BINARY).out("import", "/dev/null") == b"OK 0 keys\n"
     assert not warns(node)
+
+
+def test_a_rewind_that_finds_all_keys_equal_ends_the_warning(kv, tmp_path, backup):
+    node = kv.node()
+    restore(node, backup)
+    with node.connect() as conn:
+        conn.send(b"RESTORE\n" + backup[:len(backup) // 2])
+    node.wait_log(WARNING)
+    (tmp_path / "backup").write_bytes(backup)
+    for flag in "--try", "--yes":
+        assert warns(node)
+        assert Cli([node], script=BINARY)("rewind", tmp_path / "backup", flag).stdout.endswith(b"OK 0 keys\n")
+    assert not warns(node)
+
+
+def test_a_restore_that_is_killed_during_a_pause_writes_nothing_later(kv, tmp_path):
+    node = kv.node()
+    fill(node, 500, "v" * 4000)
+    (tmp_path / "backup").write_bytes(backup_of(node))
+    node.cmd("FLUSHALL")
+    node.cmd("CLIENT", "PAUSE", "600000", "WRITE")
+    with killed_afterwards(node, "restore", "--yes", tmp_path / "backup"):
+        eventually(lambda: node.number("blocked_clients") == 1, 30, "the restore waits")
+    eventually(lambda: node.number("blocked_clients") == 0, 10, "the node has dropped the restore")
+    node.cmd("CLIENT", "UNPAUSE")
+    assert node.cmd("COUNT") == "0" and not warns(node)
+
+
+def test_a_pause_just_before_the_first_key_ends_the_restore(kv, backup):
+    node = kv.node()
+    with node.connect() as conn:
+        conn.send(b"RESTORE\n" + b"READY".ljust(63) + b"\n")
+        assert conn.line() == b"OK 0 keys"
+        node.cmd("CLIENT", "PAUSE", "600000", "WRITE")
+        conn.send(backup[:1000])
+        assert conn.line().endswith(b"run the command again; 0 keys were written")
+
+
+def test_a_shard_that_has_got_no_key_yet_warns_too(kv, tmp_path):
+    shards = Installation(kv, HALVES)
+    a, b = shards["a"][0], shards["b"][0]
+    # Larger than the buffers of a socket, so the command cannot finish while the first shard is paused.
+    lines = (json.dumps({"key": key, "list": ["v" * 100] * 4000}) + "\n" for key in [*OF_A, OF_B[0]])
+    (tmp_path / "keys").write_text("".join(lines))
+    with killed_afterwards(a, "import", tmp_path / "keys") as process, a.connect() as conn:
+        while conn.cmd("COUNT") == "0":
+            assert process.poll() is None
+        conn.cmd("CLIENT", "PAUSE", "600000", "WRITE")
+        assert not warns(b), "the import still runs"
+    b.wait_log(WARNING)
+    assert warns(b) and b.cmd("COUNT") == "0"

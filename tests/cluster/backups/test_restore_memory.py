@@ -73,3 +73,20 @@ def test_a_node_that_must_keep_the_file_stays_within_its_limit(kv, name):
     refusal = restore(target, data)
     assert "larger than the free memory" in refusal and refusal.endswith("; 0 keys were written")
     assert target.rss_bytes(peak=True) < 110 * MIB
+
+
+def test_a_large_collection_needs_no_second_copy(kv, tmp_path):
+    node = kv.node(binary=PLAIN_BINARY, max_memory="50MiB", replication_backlog="4MiB")
+    with redis.Redis(node.host, node.port) as client:
+        for i in range(100):
+            client.hset("hash", mapping={f"{i}-{j}": VALUE for j in range(100)})
+    (tmp_path / "backup").write_bytes(backup_of(node))
+    before = node.rss_bytes(peak=True)
+    assert program([node])("restore", "--yes", tmp_path / "backup").stdout == b"OK 1 keys\n"
+    assert node.rss_bytes(peak=True) < 1.2 * before
+
+
+def test_an_import_gives_up_on_a_line_before_it_fills_the_container(kv):
+    program_name, *words = container(16)["prefix"]
+    done = Cli([kv.node()], script=program_name)(*words, PLAIN_BINARY, "import", stdin=b'{"list":[' + b'"item",' * MIB)
+    fails(done, MISSING, "too long for the memory limit", "nothing was written")
