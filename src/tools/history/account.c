@@ -86,8 +86,7 @@ void account_of_absence(const struct shard_search *shard)
     const char *other = c->all->place->elsewhere;
     char path[FILE_DISK_PATH_BYTES], text[WHEN_TEXT_BYTES];
     tool_say("warning    %s was down, full or cut off then, and may lack what other nodes wrote "
-             "after %s. "
-             "For these writes, run this on the machine of %s",
+             "after %s. For these writes, run this on the machine of %s",
              account_name(c, path), when_text(shard->best->point.written_ms, text),
              other != NULL ? other : "another node");
 }

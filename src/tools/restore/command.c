@@ -3,6 +3,7 @@
 #include "../move/move_sources.h"
 #include "../shared/history_lock.h"
 #include "../shared/info_text.h"
+#include "../shared/waiting.h"
 #include "delivery.h"
 
 #include <errno.h>
@@ -146,6 +147,8 @@ static int make_inputs(struct tool *t, struct order *o, struct delivery *d)
     int status = 0;
     if (o->shard_count > 0 && !f->has_shards)
         return tool_misused(t, "--shard: %s is no node of a shard", t->node->name);
+    if (strcmp(o->paths[0], "-") == 0)
+        input_await_stdin(&(struct waiting){0}); /* until then, no file needs the lock */
     history_lock_node(t);
     if (tool_is_address(o->paths[0]))
         return fetch_input(t, o, d, &how);

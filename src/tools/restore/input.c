@@ -1,10 +1,12 @@
 #define _GNU_SOURCE /* fopencookie, memmem */
 #include "input.h"
 
+#include "../shared/waiting.h"
 #include "kv/disk/segment.h"
 #include "kv/tools/unpack.h"
 
 #include <errno.h>
+#include <poll.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -98,11 +100,34 @@ int input_check_path(const char *path)
     return S_ISDIR(file.st_mode) ? EISDIR : 0;
 }
 
+void input_await_stdin(struct waiting *w)
+{
+    while (poll(&(struct pollfd){.fd = STDIN_FILENO, .events = POLLIN}, 1, WAITING_QUIET_MS) == 0)
+        waiting_tell(w, "stdin", "it is open, but sends no data");
+}
+
+static ssize_t read_awaited_stdin(void *waiting, char *data, size_t size)
+{
+    input_await_stdin(waiting);
+    return read(STDIN_FILENO, data, size);
+}
+
+static int convert_stdin(struct tool *t, const struct unpacking *how, struct input *p)
+{
+    struct waiting waiting = {0};
+    FILE *in = fopencookie(&waiting, "r", (cookie_io_functions_t){.read = read_awaited_stdin});
+    if (in == NULL)
+        return tool_fail(t, STATUS_FAILED, "out of memory");
+    int status = input_convert(t, in, how, p);
+    fclose(in);
+    return status;
+}
+
 int input_open(struct tool *t, const char *path, const struct unpacking *how, struct input *p)
 {
     *p = (struct input){.name = path};
     if (strcmp(path, "-") == 0)
-        return input_convert(t, stdin, how, p);
+        return convert_stdin(t, how, p);
     int error = input_check_path(path);
     FILE *in = error == 0 ? fopen(path, "rbe") : NULL;
     if (in == NULL)

@@ -18,6 +18,11 @@ struct unpacking {
     uint32_t databases; /* that the nodes have */
 };
 
+struct waiting;
+
+/* Blocks until stdin has data, or has ended. */
+void input_await_stdin(struct waiting *w);
+
 /* Returns 0, or the errno that says why input_open() cannot read this path. Prints nothing. */
 int input_check_path(const char *path);
 

@@ -1,7 +1,6 @@
 /* Rewinds a running cluster: looks, plans, asks, saves the present, and writes the changes. */
 #define _GNU_SOURCE /* memmem */
 #include "../backup/pull.h"
-#include "../shared/history_lock.h"
 #include "rewinding.h"
 
 #include "kv/client/problems.h"
@@ -136,6 +135,8 @@ static int check_changes(struct rewinding *w)
         status =
             scratch_end(&w->changes, w->tool,
                         changes_write(w->comparison, w->changes.writer) == 0 ? 0 : STATUS_FAILED);
+    if (status == 0)
+        status = sources_require_room(w);
     return status != 0
                ? status
                : delivery_check(w->delivery,
@@ -195,10 +196,12 @@ static int ask_and_prepare_again(struct rewinding *w, enum rewind_step *step)
 static int apply_changes(struct rewinding *w)
 {
     int status = saving_write(w);
+    if (status == 0)
+        status = sources_require_room(w); /* the saved file may have taken it */
     if (status != 0)
         return status;
     show_writing(w);
-    history_lock_weaken(w->tool);
+    sources_keep_locked(w);
     status = delivery_write(w->delivery);
     if (status == 0)
         status = users_bring_back(w);
@@ -243,7 +246,8 @@ int cluster_rewind(struct rewinding *w)
         status = prepare_changes(w, NULL, &step);
     if (status == 0 && (step == REWIND_ASKS || step == REWIND_ASKS_TO_DELETE))
         status = ask_and_prepare_again(w, &step);
-    if (status == 0 && step == REWIND_HAS_NO_WORK && !w->request.only_tries)
+    if (status == 0 && step == REWIND_HAS_NO_WORK && !w->request.only_tries &&
+        w->request.filter.pattern_count == 0)
         status = end_warning(w);
     if (status == 0 && step == REWIND_HAS_NO_WORK) {
         tool_last_words(w->tool, "%s", "");

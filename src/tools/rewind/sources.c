@@ -65,8 +65,8 @@ int sources_require_room(struct rewinding *w)
                              room.free_bytes >> 20);
         if (!w->spends_history)
             tool_say("warning    %s may have to delete its history to make room for the changes, "
-                     "so do not "
-                     "interrupt the writes. To be safe, first run this with --output FILE",
+                     "so do not interrupt the writes. To be safe, first run this with "
+                     "--output FILE",
                      p->node->name);
         w->spends_history = true;
     }
