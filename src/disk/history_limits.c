@@ -11,6 +11,7 @@
 #include "kv/data/cluster_records.h"
 #include "kv/data/replica.h"
 #include "kv/data/restore_record.h"
+#include "kv/disk/history_reserve.h"
 
 #include <errno.h>
 
@@ -24,10 +25,6 @@
  * left of the data. It takes two spans if they have come during a snapshot. */
 #define LIMIT_DISK_PART 10u
 #define LIMIT_SPANS     2u
-
-/* The node shortens the history to keep this part of the disk free. */
-#define RESERVE_DISK_PART 5u
-#define RESERVE_BYTES_MAX (UINT64_C(10) << 30)
 
 /* More segments than this make a snapshot due: the node looks at each of them every second. */
 #define LIVE_FILES_MAX 256u
@@ -130,8 +127,7 @@ static uint64_t history_reserve(const struct storage *s)
 {
     const struct dump_file *dump = &s->snapshot.dump;
     uint64_t live = store_live_bytes(s->replica->store);
-    uint64_t reserve = s->history.state->disk_bytes / RESERVE_DISK_PART;
-    reserve = reserve < RESERVE_BYTES_MAX ? reserve : RESERVE_BYTES_MAX;
+    uint64_t reserve = history_reserve_of_disk(s->history.state->disk_bytes);
     uint64_t written = dump->stage == DUMP_FILE_NONE ? 0 : dump->bytes;
     return live > written + reserve ? live - written : reserve;
 }

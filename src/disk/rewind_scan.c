@@ -6,7 +6,8 @@
 
 #include <errno.h>
 
-/* "before-flush" passes an earlier flush of a series if it has deleted so many times what was written since. */
+/* "before-flush" passes an earlier flush if it is so recent, and has deleted so many times what was written since. */
+#define SERIES_MS    60000u
 #define SERIES_TIMES 10u
 
 /* Older segments may lack the flag is_unsharded. */
@@ -354,7 +355,7 @@ const struct rewind_flush *rewind_meant_flush(const struct rewind *r)
             continue;
         last = last == NULL ? f : last;
         uint64_t since = last->records - f->records;
-        bool is_recent = stamp_wall_ms(f->stamp) + REWIND_SERIES_MS >= stamp_wall_ms(last->stamp);
+        bool is_recent = stamp_wall_ms(f->stamp) + SERIES_MS >= stamp_wall_ms(last->stamp);
         if (since == 0 || (is_recent && since * SERIES_TIMES <= f->ended))
             meant = f;
     }

@@ -1,4 +1,4 @@
-"""Only the clock knows the skew of the stamps. A file that converts stamps by itself is wrong after a clock was set back."""
+"""Only the clock knows the skew. A file that converts stamps by itself is wrong after a clock was set back."""
 
 import fnmatch
 import pathlib

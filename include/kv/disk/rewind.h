@@ -13,9 +13,6 @@
 #define REWIND_SHARD_BYTES  72u
 #define REWIND_DATABASES    256u
 
-/* Flushes that are further apart are not one series. */
-#define REWIND_SERIES_MS 60000u
-
 /* As a target: the end of the history. */
 #define REWIND_LATEST UINT64_MAX
 

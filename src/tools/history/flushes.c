@@ -73,20 +73,15 @@ static bool flush_is_in_journal(const struct shard_search *shard, unsigned datab
     return false;
 }
 
-uint64_t flushes_find_lost(const struct shard_search *shard, bool *is_series)
+uint64_t flushes_find_lost(const struct shard_search *shard)
 {
     uint64_t last_ms = 0;
-    *is_series = true;
-    for (unsigned i = 0; i < REWIND_DATABASES; i++) {
-        uint64_t ms = 0;
-        shard_for_each_chain (c, shard) {
+    shard_for_each_chain (c, shard) {
+        for (unsigned i = 0; i < REWIND_DATABASES; i++) {
             const struct rewind_base_flush *f = &c->rewind.base_flushes[i];
             if (f->stamp > shard->flush.stamp && !flush_is_in_journal(shard, i, f))
-                ms = stamp_greater(ms, f->ms);
+                last_ms = stamp_greater(last_ms, f->ms);
         }
-        *is_series &=
-            ms != 0 ? ms <= shard->flush.ms + REWIND_SERIES_MS : !flush_has(&shard->flush, i);
-        last_ms = stamp_greater(last_ms, ms);
     }
     return last_ms;
 }

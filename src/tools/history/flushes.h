@@ -16,9 +16,8 @@ const struct rewind_flush *flushes_find_at(const struct shard_search *shard, uin
 const struct rewind_flush *flushes_find_same(const struct chain *c,
                                              const struct rewind_flush *flush);
 
-/* Returns the Unix ms of the last flush after shard->flush that only a base shows; 0 = none.
- * is_series  out: it has only emptied the databases of shard->flush again, soon after */
-uint64_t flushes_find_lost(const struct shard_search *shard, bool *is_series);
+/* Returns the Unix ms of the last flush after shard->flush that only a base shows; 0 = none. */
+uint64_t flushes_find_lost(const struct shard_search *shard);
 
 static inline bool flush_has(const struct rewind_flush *f, unsigned database)
 {

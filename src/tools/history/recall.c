@@ -69,15 +69,15 @@ static int recall_check_lost_flushes(struct recall *r, const struct search *s, u
 {
     char lost[WHEN_TEXT_BYTES], kept[WHEN_TEXT_BYTES];
     recall_for_each (shard, result, r, s) {
-        bool is_series, is_spared = result->fate == RECALL_SPARED;
-        uint64_t ms = flushes_find_lost(shard, &is_series);
+        bool is_spared = result->fate == RECALL_SPARED;
+        uint64_t ms = flushes_find_lost(shard);
         if (ms == 0 || is_bystander(s, shard) ||
             (is_spared && ms <= last_ms + RECALL_ONE_ACCIDENT_MS))
             continue;
         tool_say("warning    the flush of %s is not in the history. This goes before the older "
                  "flush of %s, and loses the writes between them",
                  when_text(ms, lost), when_text(is_spared ? last_ms : shard->flush.ms, kept));
-        if (s->request->inexact || (is_series && !is_spared))
+        if (s->request->inexact)
             continue;
         r->needs_consent = true;
         if (!s->request->can_consent)

@@ -6,7 +6,7 @@
 
 /* The file system of a directory. */
 struct room {
-    uint64_t device, free_bytes;
+    uint64_t device, free_bytes, disk_bytes;
 };
 
 struct rewind_facts {

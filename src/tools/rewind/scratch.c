@@ -11,7 +11,8 @@ struct room scratch_room_in(const char *directory)
     struct statvfs disk;
     if (stat(directory, &own) != 0 || statvfs(directory, &disk) != 0 || disk.f_blocks == 0)
         return (struct room){.free_bytes = UINT64_MAX};
-    return (struct room){.device = own.st_dev,
+    return (struct room){.disk_bytes = (uint64_t)disk.f_blocks * disk.f_frsize,
+                         .device = own.st_dev,
                          .free_bytes = (uint64_t)disk.f_bavail * disk.f_frsize};
 }
 

@@ -4,6 +4,8 @@
 #include "../shared/history_lock.h"
 #include "rewinding.h"
 
+#include "kv/disk/history_reserve.h"
+
 #include <inttypes.h>
 #include <stdlib.h>
 
@@ -45,6 +47,16 @@ static bool may_spend_history(const struct rewinding *w, const struct place *p, 
            free_bytes + p->history_bytes >= w->changes.bytes / shards;
 }
 
+/* After the rewind, the node frees its reserve again. It must not drop the keys that --match has left out for that. The files
+ * before a flush stay anyway. */
+static uint64_t room_for_changes(const struct rewinding *w, const struct place *p, struct room now)
+{
+    uint64_t reserve = history_reserve_of_disk(now.disk_bytes);
+    if (w->request.filter.pattern_count == 0 || w->recall.undoes_flush || p->free_bytes < reserve)
+        return now.free_bytes;
+    return p->free_bytes - reserve < now.free_bytes ? p->free_bytes - reserve : now.free_bytes;
+}
+
 int sources_require_room(struct rewinding *w)
 {
     for (const struct place *p = w->nodes.all; p < w->nodes.all + w->nodes.count; p++) {
@@ -52,17 +64,18 @@ int sources_require_room(struct rewinding *w)
             continue;
         struct room room = scratch_room_in(p->directory);
         uint64_t needed = bytes_for_disk(w, p->shard, room.device);
+        room.free_bytes = room_for_changes(w, p, room);
         if (needed <= room.free_bytes)
             continue;
         if (!may_spend_history(w, p, room.free_bytes))
-            return tool_fail(w->tool, STATUS_FAILED,
-                             "no space left for %s: %s needs %" PRIu64
-                             " MiB to write the changes and keep its history, and %" PRIu64
-                             " MiB are free. Make room, or put TMPDIR and --save on another disk. "
-                             "Or write the earlier data to another disk with --output FILE, and "
-                             "then run rewind FILE",
-                             p->directory, p->node->name, (needed >> 20) + 1,
-                             room.free_bytes >> 20);
+            return tool_fail(
+                w->tool, STATUS_FAILED,
+                "no space left for %s: %s needs %" PRIu64
+                " MiB to write the changes and keep its history, and %" PRIu64
+                " MiB are left for that. Make room, or put TMPDIR and --save on another disk. "
+                "Or write the earlier data to another disk with --output FILE, and "
+                "then run rewind FILE",
+                p->directory, p->node->name, (needed >> 20) + 1, room.free_bytes >> 20);
         if (!w->spends_history)
             tool_say("warning    %s may have to delete its history to make room for the changes, "
                      "so do not interrupt the writes. To be safe, first run this with "

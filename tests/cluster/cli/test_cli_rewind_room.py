@@ -61,6 +61,9 @@ def test_the_history_stays_for_the_second_try(disk, kv, tmp_path):
     node.cmd("DEL", *KEYS)
     node.cmd("SNAPSHOT")
     eventually(lambda: node.number("history_bytes") > 2 * MIB, 30, "only the history has the keys")
+    leave_free(disk, 15)
+    assert "keep its history" in cli.rewind(then, "--yes", "--match=k*", status=1)
+    (disk / "other").unlink()
     with node.connect() as conn:
         conn.send(b"RESTORE\n" + backup[:MIB // 2])
         eventually(lambda: node.number("keys") > 0, 30, "some keys are written")
@@ -72,7 +75,7 @@ def test_the_history_stays_for_the_second_try(disk, kv, tmp_path):
 
 
 @pytest.mark.parametrize("second", ["FLUSHDB", "FLUSHALL"])
-def test_a_flush_that_has_left_the_history_needs_consent_unless_it_repeats_the_first(kv, tmp_path, second):
+def test_a_flush_that_has_left_the_history_needs_consent(kv, tmp_path, second):
     node = kv.node(data_dir=tmp_path / "data", history_size="1MiB")
     cli = Rewinder([node], tmp_path)
 
@@ -88,7 +91,7 @@ def test_a_flush_that_has_left_the_history_needs_consent_unless_it_repeats_the_f
     with Resp(node.host, node.port) as client:
         client.value(second)
     eventually(lambda: churn().count("\nflush ") == 1, 60, "the second flush is gone")
-    shown = cli.rewind("before-flush", "--yes", status=int(second == "FLUSHDB"))
+    shown = cli.rewind("before-flush", "--yes", status=1)
     assert "is not in the history. This goes before the older flush of" in shown
     cli.rewind("before-flush", "--yes", "--inexact")
     assert node.number("keys") == 2 * len(KEYS)
