@@ -23,7 +23,7 @@ bool shift_spares_log(const struct replica *r, struct moment now)
 }
 
 /* Returns the greatest stamp that was not made ahead of time. When a clock jumps ahead, so do its
- * stamps: from due.after to at least due.after + lead. Those between the two came from other nodes
+ * stamps: from due.after to at least due.after + skew. Those between the two came from other nodes
  * and are right, unless they are still in the future. So are those from before the start of a node
  * that started with a wrong clock: its due.after is old, or 0. */
 uint64_t shift_last_kept(const struct replica *r, struct moment now)
