@@ -307,7 +307,11 @@ void scripts_turn(struct clients *clients, struct moment now)
     struct scripts *s = clients->scripts;
     if (clients->script_session == NULL || s->run.abandoned || !may_continue(s, now))
         return;
-    /* The script's time stands still, but must fit the clock, which may have been set meanwhile. */
+    /* The script's time stands still, but must fit the clock, which may have been set meanwhile. After a step back, the old time
+     * and the new skew would put the stamps ahead twice. */
+    clock_stamp_ms(&clients->replica->clock, now);
+    if (now.wall_ms + CLOCK_STEP_MS < s->run.now.wall_ms)
+        s->run.now.wall_ms = now.wall_ms;
     s->run.now.mono_ms = s->run.now.wall_ms - (now.wall_ms - now.mono_ms);
     replica_resume(clients->replica);
     replica_begin(clients->replica);
