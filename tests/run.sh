@@ -349,17 +349,12 @@ run_unit_valgrind() {
 
 # The stories that once went wrong, each with the line that says what it caught.
 sim_regressions() {
-    local line output count=0
-    while IFS= read -r line; do
-        [ -n "$line" ] || continue
-        # shellcheck disable=SC2086 # the line is a list of options
-        output=$("$out/gcc/tests/sim/simple-kv-sim" $line 2>&1) || {
-            printf '%s\n' "simple-kv-sim $line" "$output"
-            return 1
-        }
-        count=$((count + 1))
-    done < <(sed 's/ *#.*//' tests/sim/regressions | sort -u) # several planted faults share a seed
-    echo "$count regressions passed"
+    local lines
+    lines=$(sed 's/ *#.*//; s/ *$//; /^$/d' tests/sim/regressions | sort -u) # several planted faults share a seed
+    # shellcheck disable=SC2016 # the inner shell expands these
+    xargs -L 1 -P "$CMAKE_BUILD_PARALLEL_LEVEL" \
+        sh -c 'output=$("$0" "$@" 2>&1) || { printf "%s\n" "simple-kv-sim $*" "$output"; exit 1; }' \
+        "$out/gcc/tests/sim/simple-kv-sim" <<<"$lines" && echo "$(wc -l <<<"$lines") regressions passed"
 }
 
 # A seed tells one story, whichever compiler built the simulator: a found one can be replayed by any.
