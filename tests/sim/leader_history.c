@@ -20,6 +20,7 @@
 
 #include "kv/base/check.h"
 #include "kv/client/blocking.h"
+#include "kv/data/deadlines.h"
 
 #include <stdlib.h>
 
@@ -219,8 +220,18 @@ uint32_t history_last(const struct sim_node *n)
     return (uint32_t)(tag - RUN_TAG_FIRST);
 }
 
+static bool is_freed(const struct sim_node *n, const struct model_cell *cell)
+{
+    char name = (char)('0' + cell->name.ms);
+    struct record rec = {
+        .key = bytes_text(model_keys[cell->key]), .part = bytes_of(&name, 1), .database = 1};
+    struct stored_field field;
+    store_find_field(n->node->replica.store, &rec, &field);
+    return field.deadline.stamp == 0;
+}
+
 /* A node with a clock that is ahead may have removed a key that lives by this node's clock. Only the store can say.
- * A hash with only due fields is not removed: they return if the clock goes back. */
+ * A hash with only due fields is not removed: they return if the clock goes back, unless a node has freed them. */
 uint32_t history_gone(struct sim *s, const struct sim_node *n, const struct model *m)
 {
     uint64_t now_ms = sim_now(s, n).wall_ms, latest_ms = time_faults_agreed_ms(s);
@@ -230,6 +241,11 @@ uint32_t history_gone(struct sim *s, const struct sim_node *n, const struct mode
         if (m->expires_ms[key] > now_ms && m->expires_ms[key] <= latest_ms &&
             !store_get_in(n->node->replica.store, 1, bytes_text(model_keys[key]), 0, &rec))
             gone |= 1u << key;
+    }
+    for (const struct model_cell *c = m->cells; c < m->cells + m->count; c++) {
+        if (plan_uses(&s->plan, FEATURE_TIME) && c->deadline_ms > now_ms &&
+            c->deadline_ms <= latest_ms && is_freed(n, c))
+            gone |= model_field_bit(c);
     }
     return gone;
 }

@@ -33,7 +33,8 @@ static bool has_expired(const struct model_call *c, uint32_t key)
 
 static bool is_due(const struct model_call *c, const struct model_cell *cell)
 {
-    return cell->deadline_ms != 0 && cell->deadline_ms <= c->now_ms;
+    return cell->deadline_ms != 0 &&
+           (cell->deadline_ms <= c->now_ms || (c->gone & model_field_bit(cell)) != 0);
 }
 
 /* Returns the key's cell after `cell`, or its first one after NULL. An expired key has none. It keeps them until it is
@@ -330,6 +331,7 @@ static void run_hsetex(struct model_call *c, char **w)
     struct model_cell *cell = change(c, w[1], w[6]);
     cell->value = number_of(w[7]);
     cell->deadline_ms = c->now_ms + (uint64_t)number_of(w[3]);
+    c->gone &= ~model_field_bit(cell);
     say(c, 1);
 }
 

@@ -20,6 +20,12 @@ struct model_cell {
     uint64_t deadline_ms; /* of a field; 0 = none */
 };
 
+/* For model_call.gone. Only one hash has deadlines. */
+static inline uint32_t model_field_bit(const struct model_cell *field)
+{
+    return 1u << (MODEL_KEYS + field->name.ms);
+}
+
 /* All zero = empty. */
 struct model {
     uint64_t expires_ms[MODEL_KEYS]; /* 0 = never */
@@ -35,7 +41,7 @@ struct model {
 struct model_call {
     struct model *model;
     uint64_t now_ms;
-    uint32_t gone; /* bits: keys that have expired, whatever now_ms says */
+    uint32_t gone; /* bits: keys, and then fields, that have expired whatever now_ms says */
     struct xid id; /* for XADD. It must be greater than the last one */
     struct buffer *reply; /* gets strings, numbers and "nil", each followed by a space */
 };

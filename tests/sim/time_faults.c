@@ -184,6 +184,8 @@ void time_faults_look(struct sim *s, const struct sim_node *n)
         first_ms = stamp_greater(first_ms, ms);
     }
     s->agreed_ms = stamp_greater(s->agreed_ms, leader_member_count(s) > 1 ? second_ms : first_ms);
+    if (n->node->mesh.election.decides_alone) /* the only voter */
+        s->agreed_ms = stamp_greater(s->agreed_ms, sim_now(s, n).wall_ms);
     check_sweep(s, n);
 }
 
