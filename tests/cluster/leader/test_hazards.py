@@ -8,7 +8,7 @@ import urllib.request
 import pytest
 
 from clitest import Cli
-from kvtest import REPOSITORY, eventually, free_ports
+from kvtest import BINARY, REPOSITORY, eventually, free_ports
 from leadertest import ask, connect, followers, prepare_nodes, wait_leader, wait_reason, wait_voters
 from resp import Resp
 
@@ -76,7 +76,7 @@ def test_our_tools_are_not_reported_as_clients_of_both_ports(kv, tmp_path):
     backup, lines = tmp_path / "all.backup", tmp_path / "all.jsonl"
     for words in ("backup", backup), ("export", lines), ("restore", "--yes", backup), ("import", lines), ("test",):
         ask(nodes[0], "INCR", "order")
-        assert Cli(nodes)(*words, deadline_s=120).returncode == 0, words
+        assert Cli(nodes)(*words, env={"KV_BINARY": BINARY}, deadline_s=120).returncode == 0, words
     assert [node.number("both_ports_writes") for node in nodes] == [0, 0, 0]
 
 
