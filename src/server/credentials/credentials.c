@@ -167,6 +167,8 @@ bool credentials_open(struct credentials *c, struct loop *l)
         log_write(&l->log, LOG_LEVEL_ERROR, "cannot start: no random numbers: %s", strerror(errno));
         return false;
     }
+    for (size_t i = 0; i < sizeof c->unknown_password; i++) /* 128 bits, as text */
+        c->unknown_password[i] = (uint8_t)('a' + c->unknown_password[i] % 16);
     if (!load(c) || credentials_have_lost_password(c) || !credentials_are_private(c))
         return false;
     l->tls.waits = l->bus_tls.waits = c->passwords.count > 0;
@@ -246,6 +248,7 @@ static void warn_of_changed_rights(const struct loop *l, const struct user_table
 
 void credentials_begin(struct credentials *c)
 {
+    credentials_write_contact(c);
     const char *acl_path = credentials_path(c->loop->options, CREDENTIALS_ACL);
     c->loop->node->clients.acl_file =
         (struct acl_file){.path = acl_path[0] == '\0' ? NULL : acl_path,

@@ -35,7 +35,8 @@ struct credentials {
     struct buffer texts[CREDENTIALS_ACCESS_FILES]; /* in use; `passwords` point into the first */
     struct passwords passwords;
     enum acl_protection protection; /* by the passwords and the rules together */
-    /* The password of peers if only clients have one. It is random, so no peer can join. */
+    /* The password of peers if only clients have one. It is random, so no peer can join. The tools beside
+     * the node log in with it: see kv/server/contact.h. */
     uint8_t unknown_password[USER_DIGEST_BYTES];
     /* What was read last, until it takes effect. */
     bool access_read; /* `passwords` and `users` are new */

@@ -43,6 +43,9 @@ void credentials_load_access(struct credentials *c, struct buffer texts[CREDENTI
  * Returns false after credentials_refuse(). */
 bool credentials_reread_acl(struct credentials *c, const char *path, struct buffer *text);
 
+/* See kv/server/contact.h. The node must exist. */
+void credentials_write_contact(const struct credentials *c);
+
 /* True if the password of peers is c->unknown_password. */
 bool credentials_have_unknown_password(const struct credentials *c);
 

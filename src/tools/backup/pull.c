@@ -62,7 +62,7 @@ static int pull_from_node(struct tool *t, struct pull *p, FILE *out)
 static int pull_from_shards(struct tool *t, struct pull *p, FILE *out)
 {
     struct fanout_backup b = {
-        .entrance = t->node->address, .out = out, .keys_before = p->keys_before};
+        .entrance = t->node->address, .tool = t, .out = out, .keys_before = p->keys_before};
     int status = fanout_join_backups(&b, &t->steps);
     p->strays = b.strays;
     p->shrunk_shards = b.shrunk_shards;

@@ -73,9 +73,13 @@ static int read_word(struct order *o, char ***at, const char **side)
         return taken > 0 ? 0 : tool_misused(o->tool, "%s", problem.reason);
     if (word[0] == '-')
         return tool_unknown_word(o->tool, word);
-    if (strstr(word, "://") == NULL && (o->node = tool_find_node(o->tool, word)) == NULL)
-        return refuse_side(o->tool, word);
-    *side = strstr(word, "://") != NULL ? word : o->node->address;
+    *side = word;
+    if (strstr(word, "://") != NULL)
+        return 0;
+    int status = tool_find_member(o->tool, word, &o->node);
+    if (status != 0 || o->node == NULL)
+        return status != 0 ? status : refuse_side(o->tool, word);
+    *side = o->node->address;
     return 0;
 }
 
@@ -102,6 +106,7 @@ static int read_order(struct order *o)
         return tool_misused(t, "move takes no --then with --cancel");
     if (move_request_set_sides(&o->request, sides[0], sides[1], &problem) != 0)
         return tool_misused(t, "%s", problem.reason);
+    tool_complete(t, o->node, &o->request.node);
     return 0;
 }
 

@@ -65,7 +65,7 @@ static int reshard_with_map(struct tool *t, struct reshard_request *request, con
 
 static int run_reshard(struct tool *t)
 {
-    struct reshard_request request = {.step = RESHARD_LIVE};
+    struct reshard_request request = {.tool = t, .step = RESHARD_LIVE};
     const char *path = NULL;
     for (char **at = t->words; *at != NULL; at++) {
         const char *pause = tool_option_value(&at, "--max-pause");

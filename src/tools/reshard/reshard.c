@@ -159,6 +159,7 @@ int reshard_carry_out(const struct reshard_request *request, FILE *out, FILE *me
         fputs("simple-kv: out of memory\n", messages);
         return STATUS_FAILED;
     }
+    r->tool = request->tool;
     r->step = request->step;
     r->out = out;
     r->messages = messages;

@@ -1,4 +1,5 @@
 /* Talks to the leaders of all shards: connects, reports their failures, and gives them the same map. */
+#include "../shared/tool.h"
 #include "reshard_state.h"
 
 #include "kv/base/check.h"
@@ -39,6 +40,8 @@ void reshard_open(struct reshard *r, struct remote *n, uint32_t shard)
     snprintf(url, sizeof url, "redis%s://%s", ca != NULL && ca[0] != '\0' ? "s" : "", address);
     if (upstream_parse_address(&n->io, url, &n->address) != 0)
         n->status = STATUS_USAGE;
+    else if (r->tool != NULL)
+        tool_complete_given(r->tool, &n->address);
     if (n->status == 0 && user != NULL && n->address.password[0] != '\0')
         snprintf(n->address.user, sizeof n->address.user, "%s", user);
     remote_connect(n);

@@ -20,12 +20,14 @@ enum reshard_step {
 };
 
 struct reshard_request {
+    struct tool *tool; /* borrowed; NULL for --reshard */
     enum reshard_step step;
     const char *max_pause; /* seconds, as the user has typed them; NULL = the default */
     FILE *map;
 };
 
 struct reshard {
+    struct tool *tool; /* see reshard_request */
     struct shard_map map; /* that the user wants */
     struct remote leaders[SHARDS_MAX];
     const struct shard_node *entrances[SHARDS_MAX]; /* in `map`: where `leaders` have connected */

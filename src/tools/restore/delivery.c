@@ -113,6 +113,7 @@ int delivery_open(struct tool *t, enum delivery_reach reach, struct delivery **o
     d->node = t->node;
     d->fanout->allocator = t->allocator;
     d->fanout->entrance = t->node->address;
+    d->fanout->tool = t;
     int status = reach == DELIVERY_TO_ALL ? current_require_shard(t, false, &shard) : 0;
     d->facts.has_shards = shard.count > 0;
     if (status == 0 && !d->facts.has_shards) {

@@ -109,7 +109,7 @@ static uint64_t ask_origin(struct remote *r)
     return strtoull(digits, NULL, 16);
 }
 
-static void find_running(struct place *p, struct remote *r)
+static void find_running(struct place *p, struct remote *r, const struct local_node *local)
 {
     const char *host = r->address.host;
     char told[PATH_MAX];
@@ -129,6 +129,7 @@ static void find_running(struct place *p, struct remote *r)
     if (origin == 0)
         return;
     try_directory(p, told, origin, true);
+    try_directory(p, local->data_dir, origin, false); /* CONFIG may be renamed */
     for (struct bytes offers = all_offers(); take_offer(&offers, &o);)
         try_directory(p, o.directory, origin, told[0] == '\0');
 }
@@ -199,7 +200,7 @@ static int survey_node(struct place *p, struct tool *t)
         snprintf(p->shard, sizeof p->shard, "%.*s", (int)shard.size,
                  shard.size > 0 ? (const char *)shard.data : "");
         p->history_bytes = remote_number(&r, "history_bytes");
-        find_running(p, &r);
+        find_running(p, &r, &t->local);
         p->free_bytes = scratch_room_in(p->directory).free_bytes;
     } else if (r.status == STATUS_CONNECT ||
                (remote_is_busy(&r) && t->named == NULL && t->node_count > 1)) {

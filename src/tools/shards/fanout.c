@@ -1,6 +1,8 @@
 /* Finds the shards, and connects to their leader ports. */
 #include "fanout.h"
 
+#include "../shared/tool.h"
+
 #include <errno.h>
 
 static void open_address(struct fanout *r, struct remote *n, const char *name, const char *address)
@@ -9,6 +11,8 @@ static void open_address(struct fanout *r, struct remote *n, const char *name, c
     remote_init(n, name, &r->allocator);
     if (upstream_parse_node_address(&n->io, address, &n->address, r->password) != 0)
         n->status = STATUS_USAGE;
+    else if (r->tool != NULL)
+        tool_complete(r->tool, r->tool->node, &n->address);
     remote_connect(n);
 }
 

@@ -10,6 +10,7 @@ struct fanout {
     struct steps steps;
     char password[UPSTREAM_PASSWORD_BYTES], labels[SHARDS_MAX][sizeof "shard " + SHARD_NAME_BYTES];
     const char *entrance; /* HOST:PORT of any node */
+    const struct tool *tool; /* borrowed; the entrance is its `node`. NULL = none */
     struct shard_map map, scratch; /* `map.own` is the shard of the entrance */
     struct remote entrance_node, leaders[SHARDS_MAX];
     /* Only for a backup: */

@@ -127,6 +127,7 @@ int fanout_join_backups(struct fanout_backup *b, struct steps *steps)
         j->r = r;
         r->allocator = allocator_of_c_library();
         r->entrance = b->entrance;
+        r->tool = b->tool;
         join_backups(j);
         *steps = r->steps;
         status = joining_goes_on(j) ? 0 : steps->status != 0 ? steps->status : STATUS_FAILED;

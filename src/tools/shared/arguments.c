@@ -37,12 +37,13 @@ bool tool_is_address(const char *word)
     return end != word && strncmp(end, "://", 3) == 0;
 }
 
-const char *tool_nodes_text(void)
+const char *tool_nodes_text(const struct tool *t)
 {
     const char *given = getenv("KV_NODES"), *of_script = getenv("SIMPLE_KV_NODES");
     return given != NULL && given[0] != '\0' ? given
+           : t->local.is_found               ? t->local.address
            : of_script != NULL               ? of_script
-                                             : "localhost:8080";
+                                             : LOCAL_NODE_USUAL;
 }
 
 static int add_node(struct tool *t, const char *entry, int size)
@@ -50,6 +51,7 @@ static int add_node(struct tool *t, const char *entry, int size)
     struct tool_node *node = &t->nodes[t->node_count];
     const char *equals = memchr(entry, '=', (size_t)size),
                *host = equals != NULL ? equals + 1 : entry;
+    node->is_unnamed = equals == NULL;
     if (equals != NULL)
         snprintf(node->name, sizeof node->name, "%.*s", (int)(equals - entry), entry);
     else
@@ -70,10 +72,19 @@ static int add_node(struct tool *t, const char *entry, int size)
     return 0;
 }
 
+/* The kv-cli.sh of a source tree has nodes of its own. */
+static void find_local_node(struct tool *t)
+{
+    const char *given = getenv("KV_NODES"), *of_script = getenv("SIMPLE_KV_NODES");
+    if ((given == NULL || given[0] == '\0') &&
+        (of_script == NULL || strchr(of_script, '=') == NULL))
+        local_node_find(&t->local);
+}
+
 static int read_nodes(struct tool *t)
 {
-    const char *text = tool_nodes_text();
-    size_t most = 1;
+    const char *text = tool_nodes_text(t);
+    size_t most = 1 + TOOL_LEARNED_MAX;
     int status = 0;
     for (const char *at = text; *at != '\0'; at++)
         most += strchr(NODE_SEPARATORS, *at) != NULL;
@@ -86,6 +97,8 @@ static int read_nodes(struct tool *t)
         status = add_node(t, text, (int)size);
         text += size;
     }
+    if (t->local.is_found)
+        memcpy(t->nodes[0].name, t->local.name, sizeof t->local.name);
     return status == 0 && t->node_count == 0 ? tool_misused(t, "KV_NODES names no node") : status;
 }
 
@@ -113,10 +126,10 @@ static int check_variables(const struct tool *t)
 static int choose_node(struct tool *t, const char *name)
 {
     char names[UPSTREAM_TEXT_BYTES] = "";
-    t->named = name != NULL ? tool_find_node(t, name) : NULL;
+    int status = name != NULL && name[0] != '\0' ? tool_find_member(t, name, &t->named) : 0;
     t->node = t->named != NULL ? t->named : &t->nodes[0];
-    if (name == NULL || t->named != NULL)
-        return 0;
+    if (status != 0 || name == NULL || t->named != NULL)
+        return status;
     if (name[0] == '\0')
         return tool_misused(t, "-n takes the name of a node");
     for (size_t i = 0; i < t->node_count; i++)
@@ -139,7 +152,8 @@ int tool_read_arguments(struct tool *t, char **arguments)
             *kept++ = *at;
     }
     *kept = NULL;
+    find_local_node(t);
     int status = read_nodes(t);
-    status = status != 0 ? status : choose_node(t, name);
-    return status != 0 ? status : check_variables(t);
+    status = status != 0 ? status : check_variables(t);
+    return status != 0 ? status : choose_node(t, name);
 }

@@ -171,8 +171,10 @@ const char *tool_command(const struct tool *t, const struct tool_node *node,
     put_quoted(text, script != NULL ? script : t->program);
     if (script == NULL)
         fprintf(text, " %s", *words++);
-    if (node != NULL)
-        fprintf(text, " -n %s", node->name);
+    if (node != NULL) {
+        fputs(" -n ", text);
+        put_quoted(text, node->name);
+    }
     for (; *words != NULL; words++) {
         fputc(' ', text);
         put_quoted(text, *words);

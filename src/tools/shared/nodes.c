@@ -1,25 +1,37 @@
 /* A subcommand's connections to the nodes of KV_NODES. */
 #include "tool.h"
 
+#include "kv/options/escape.h"
+
 #include <stdlib.h>
+#include <unistd.h>
 
 #define JOIN_WAIT_MS 30000u
 #define JOIN_POLL_MS 100u
 
 #define NO_NODE "what answers there is not simple-kv"
 
+void tool_complete(const struct tool *t, const struct tool_node *node, struct upstream_address *a)
+{
+    local_node_complete(&t->local, a);
+    if (node->source_host[0] != '\0')
+        a->other_host = node->source_host;
+}
+
 static void prepare_remote(struct tool *t, const struct tool_node *node, struct remote *r)
 {
     remote_init(r, node->name, &t->allocator);
     if (upstream_parse_node_address(&r->io, node->address, &r->address, t->password) != 0)
         r->status = STATUS_USAGE;
+    else
+        tool_complete(t, node, &r->address);
 }
 
 int tool_connect(struct tool *t, const struct tool_node *node, struct remote *r)
 {
     prepare_remote(t, node, r);
     /* With a name, a node without a password accepts any login. */
-    if (t->password[0] != '\0' && r->address.user[0] == '\0')
+    if (r->status == 0 && r->address.password[0] != '\0' && r->address.user[0] == '\0')
         strcpy(r->address.user, "default");
     remote_connect(r);
     return r->status;
@@ -39,6 +51,23 @@ bool tool_is_too_old(const struct remote *node)
            bytes_parse_u64(bytes_take_until(&version, '.'), &minor) && minor < 5;
 }
 
+/* A name in KV_NODES keeps its meaning. A node that had the name only by its number is called by its address instead. */
+static void take_real_name(struct tool *t, struct tool_node *node, struct bytes real)
+{
+    char name[TOOL_NAME_BYTES];
+    if (real.size == 0)
+        return;
+    escape_text(name, sizeof name, (const char *)real.data, real.size, ESCAPE_TEXT);
+    for (struct tool_node *other = t->nodes; other < t->nodes + t->node_count; other++) {
+        if (other == node || strcmp(other->name, name) != 0)
+            continue;
+        if (!other->is_unnamed)
+            return;
+        memcpy(other->name, other->address, sizeof other->name - 1);
+    }
+    memcpy(node->name, name, strlen(name) + 1);
+}
+
 int tool_look(struct tool *t, const struct tool_node *node, struct remote *r)
 {
     tool_connect(t, node, r);
@@ -46,6 +75,10 @@ int tool_look(struct tool *t, const struct tool_node *node, struct remote *r)
         remote_fail(r, STATUS_SERVER, NO_NODE);
     if (tool_is_too_old(r))
         remote_fail(r, STATUS_FAILED, REMOTE_TOO_OLD);
+    for (size_t i = 0; i < t->node_count && r->status == 0; i++) {
+        if (&t->nodes[i] == node && node->is_unnamed)
+            take_real_name(t, &t->nodes[i], remote_field(r, "name"));
+    }
     return r->status;
 }
 
@@ -85,7 +118,11 @@ static int tell_refusal(const struct tool *t, const struct tool_node *node, cons
 {
     const char *error = r->io.reason + strlen(REMOTE_REFUSAL), *file = getenv("KV_PASSWORD_FILE");
     char advice[2 * UPSTREAM_TEXT_BYTES] = "";
-    if (remote_refused_with(r, "NOAUTH"))
+    if (remote_refused_with(r, "NOAUTH") && geteuid() != 0 && !t->local.is_found &&
+        getenv("KV_NODES") == NULL && strcmp(node->address, LOCAL_NODE_USUAL) == 0)
+        strcpy(advice,
+               " (log in first: use sudo, or KV_PASSWORD_FILE names the file with the password)");
+    else if (remote_refused_with(r, "NOAUTH"))
         strcpy(advice, " (log in first: KV_PASSWORD_FILE names the file with the password)");
     else if (remote_refused_with(r, "WRONGPASS") && file != NULL)
         snprintf(advice, sizeof advice, " (user %s, password in %s)", r->address.user, file);
@@ -112,7 +149,9 @@ int tool_complain(const struct tool *t, const struct tool_node *node, const stru
         return tell_refusal(t, node, r);
     if (r->status != STATUS_CONNECT)
         return tool_fail(t, r->status, "%s (%s): %s", node->name, node->address, reason);
-    if (strstr(reason, "certificate") != NULL && r->address.ca != NULL)
+    if (r->io.is_distrusted && r->address.known_certificate != NULL)
+        strcpy(help, "KV_CA names the authority that has signed it");
+    else if (strstr(reason, "certificate") != NULL && r->address.ca != NULL)
         snprintf(help, sizeof help, "KV_CA is %s", r->address.ca);
     else if (strstr(reason, "handshake failure") != NULL)
         strcpy(help, "it has no certificate? Without KV_CA, nothing uses TLS");
@@ -121,7 +160,8 @@ int tool_complain(const struct tool *t, const struct tool_node *node, const stru
                  start,
                  t->named != NULL || t->node_count == 1 ? "" : "; -n NODE asks another node");
     else if (!r->io.is_connected)
-        snprintf(help, sizeof help, "KV_NODES says where the nodes are, now %s", tool_nodes_text());
+        snprintf(help, sizeof help, "KV_NODES says where the nodes are, now %s",
+                 tool_nodes_text(t));
     else
         snprintf(help, sizeof help, "%s status shows which nodes are up", t->cli);
     return tool_fail(t, r->status, "cannot reach %s at %s: %s (%s)", node->name, node->address,

@@ -5,24 +5,30 @@
 #ifndef KV_TOOLS_SHARED_TOOL_H
 #define KV_TOOLS_SHARED_TOOL_H
 
+#include "local_node.h"
 #include "steps.h"
 
 #include <limits.h>
 
 #define TOOL_LOCKS_MAX        192u
+#define TOOL_LEARNED_MAX      64u /* nodes that tool_find_member() adds */
 #define TOOL_NAME_BYTES       256u
 #define TOOL_COMMAND_BYTES    16384u
 #define TOOL_UNFINISHED_BYTES (PATH_MAX + 32) /* a path with a suffix */
 
 struct tool_node {
     char name[TOOL_NAME_BYTES], address[UPSTREAM_TEXT_BYTES]; /* HOST:PORT */
+    bool
+        is_unnamed; /* by KV_NODES. It is "node1", "node2"… until tool_look() has seen its real name */
+    char source_host[UPSTREAM_TEXT_BYTES]; /* of the node that has named it; "" = it is listed */
 };
 
 struct tool {
     const struct subcommand *command;
     char **words; /* the arguments, without -n NODE and the first "--"; ends with NULL */
     struct tool_node *nodes; /* of KV_NODES, in its order; at least one */
-    size_t node_count;
+    size_t node_count, learned_count; /* the last ones come from tool_find_member() */
+    struct local_node local; /* the first node, if it is found; never with KV_NODES */
     const struct tool_node *named; /* by -n; NULL = none */
     const struct tool_node
         *node; /* the one to ask: `named`, or the first. A tool may choose another */
@@ -107,7 +113,7 @@ int tool_read_arguments(struct tool *t, char **arguments);
 const char *tool_option_value(char ***at, const char *option);
 
 /* KV_NODES, or its default. */
-const char *tool_nodes_text(void);
+const char *tool_nodes_text(const struct tool *t);
 
 /* NULL if KV_NODES has no such name. */
 const struct tool_node *tool_find_node(const struct tool *t, const char *name);
@@ -115,7 +121,19 @@ const struct tool_node *tool_find_node(const struct tool *t, const char *name);
 /* True for "redis://…" and other words with a scheme. */
 bool tool_is_address(const char *word);
 
+/* --- members (members.c) ---------------------------------------------------------------------- */
+
+/* Finds a node by its name in KV_NODES, else by its real name, else by its number, as in "node1". Asks the listed nodes if
+ * it must, and adds a member that only they know to t->nodes. *found: NULL = no such node. Returns the exit status. */
+int tool_find_member(struct tool *t, const char *name, const struct tool_node **found);
+
+/* local_node_complete() for an address from the user. It gets the password only if the local node has it as a peer, or in its map. */
+void tool_complete_given(struct tool *t, struct upstream_address *a);
+
 /* --- nodes (nodes.c) -------------------------------------------------------------------------- */
+
+/* Adds what the tool has found out to the result of upstream_parse_node_address(). `a` borrows from `t` and `node`. */
+void tool_complete(const struct tool *t, const struct tool_node *node, struct upstream_address *a);
 
 /* Connects and logs in. The caller closes `r`, also after a failure. Says nothing, and returns r->status. Until a call
  * of remote_query() has succeeded, an answer may take KV_TIMEOUT. */

@@ -3,8 +3,10 @@
 
 #include <errno.h>
 #include <openssl/err.h>
+#include <openssl/x509v3.h>
 #include <poll.h>
 #include <stdarg.h>
+#include <sys/un.h>
 
 #define READ_BYTES     65536u
 #define LINE_BYTES_MAX 65536u
@@ -205,8 +207,33 @@ int upstream_read_more(struct upstream *c)
     return read_more(c);
 }
 
+static bool is_certificate_of_file(const X509 *certificate, const char *path)
+{
+    BIO *file = BIO_new_file(path, "r");
+    X509 *known = file != NULL ? PEM_read_bio_X509(file, NULL, NULL, NULL) : NULL;
+    const bool is_same = known != NULL && X509_cmp(known, certificate) == 0;
+    X509_free(known);
+    BIO_free(file);
+    return is_same;
+}
+
+/* Nodes know each other by addresses that their certificates need not name. */
+static int verify_server(X509_STORE_CTX *chain, void *address)
+{
+    const struct upstream_address *a = address;
+    X509 *shown = X509_STORE_CTX_get0_cert(chain);
+    if (a->known_certificate != NULL && is_certificate_of_file(shown, a->known_certificate))
+        return 1;
+    if (a->other_host != NULL && (X509_check_host(shown, a->other_host, 0, 0, NULL) == 1 ||
+                                  X509_check_ip_asc(shown, a->other_host, 0) == 1)) {
+        X509_VERIFY_PARAM_set1_host(X509_STORE_CTX_get0_param(chain), NULL, 0);
+        X509_VERIFY_PARAM_set1_ip(X509_STORE_CTX_get0_param(chain), NULL, 0);
+    }
+    return X509_verify_cert(chain) > 0;
+}
+
 /* Puts TLS before the socket. */
-static int add_tls(struct upstream *c, const struct upstream_address *a)
+static int add_tls(struct upstream *c, struct upstream_address *a)
 {
     const char *prefix = a->is_node ? "KV" : "REDIS";
     SSL *ssl = NULL;
@@ -215,6 +242,8 @@ static int add_tls(struct upstream *c, const struct upstream_address *a)
                      (a->certificate[0] == '\0' ||
                       (SSL_CTX_use_certificate_chain_file(context, a->certificate) == 1 &&
                        SSL_CTX_use_PrivateKey_file(context, a->key, SSL_FILETYPE_PEM) == 1));
+    if (is_loaded)
+        SSL_CTX_set_cert_verify_callback(context, verify_server, a);
     BIO *tls = is_loaded ? BIO_new_ssl(context, 1) : NULL;
     SSL_CTX_free(context);
     if (tls == NULL)
@@ -234,9 +263,25 @@ static int add_tls(struct upstream *c, const struct upstream_address *a)
                : fail_in_openssl(c);
 }
 
-int upstream_connect(struct upstream *c, const struct upstream_address *a)
+static int connect_to_socket(struct upstream *c, const char *path)
 {
-    c->in = c->out = BIO_new_connect(strstr(a->url, "://") + 3);
+    struct sockaddr_un address = {.sun_family = AF_UNIX};
+    snprintf(address.sun_path, sizeof address.sun_path, "%s", path);
+    int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    c->in = c->out = fd < 0 ? NULL : BIO_new_socket(fd, BIO_CLOSE);
+    c->is_connected =
+        c->in != NULL && connect(fd, (struct sockaddr *)&address, sizeof address) == 0;
+    return c->is_connected ? 0 : upstream_fail(c, "%s: %s", path, strerror(errno));
+}
+
+int upstream_connect(struct upstream *c, struct upstream_address *a)
+{
+    char exact[UPSTREAM_TEXT_BYTES];
+    if (a->socket != NULL)
+        return connect_to_socket(c, a->socket);
+    if (a->ip != NULL)
+        snprintf(exact, sizeof exact, "[%s]:%s", a->ip, a->port);
+    c->in = c->out = BIO_new_connect(a->ip != NULL ? exact : strstr(a->url, "://") + 3);
     if (c->in == NULL)
         return upstream_fail(c, "out of memory");
     BIO_set_conn_mode(c->in, BIO_SOCK_NONBLOCK | BIO_SOCK_NODELAY);

@@ -31,6 +31,10 @@ struct upstream_address {
     const char *ca; /* NULL = no TLS */
     const char *certificate; /* of the client; "" = none */
     const char *key; /* of the certificate; can be the same file */
+    /* These are borrowed, or NULL: */
+    const char *ip, *socket; /* connect there, without looking up `host` */
+    const char *other_host; /* the server's certificate may name this instead of `host` */
+    const char *known_certificate; /* a file; a server that has this very certificate is trusted */
 };
 
 /* See remote_init(). */
@@ -77,6 +81,9 @@ int upstream_parse_address(struct upstream *c, const char *text, struct upstream
 int upstream_parse_login_address(struct upstream *c, const char *text, struct upstream_address *a,
                                  char password[UPSTREAM_PASSWORD_BYTES]);
 
+/* Reads the first password of a file; "" if there is none. False, with errno, if the file cannot be opened. */
+bool upstream_read_password_file(const char *path, char password[UPSTREAM_PASSWORD_BYTES]);
+
 /* Reads the first password of KV_PASSWORD_FILE; "" if there is none. Sets only the `reason` of c. */
 int upstream_read_password(struct upstream *c, char password[UPSTREAM_PASSWORD_BYTES]);
 
@@ -89,8 +96,8 @@ int upstream_parse_node_address(struct upstream *c, const char *text, struct ups
 const char *upstream_advice(const char *reason);
 const char *upstream_node_advice(const char *reason);
 
-/* Connects, and verifies the server's certificate. Does not log in. */
-int upstream_connect(struct upstream *c, const struct upstream_address *a);
+/* Connects, and verifies the server's certificate. Does not log in. a: borrowed until upstream_close(). */
+int upstream_connect(struct upstream *c, struct upstream_address *a);
 
 /* From now on, a thread sends empty lines while the connection idles, so that no idle timeout of the server or of a proxy
  * closes it. They get no reply, and need no rights. c must keep its address until upstream_close(). */

@@ -48,7 +48,8 @@ int upstream_parse_login_address(struct upstream *c, const char *text, struct up
 {
     regex_t pattern;
     regmatch_t at[AT_COUNT];
-    *a = (struct upstream_address){.port = "6379", .password = variable("REDIS_PASSWORD", "")};
+    *a = (struct upstream_address){
+        .port = "6379", .password = variable("REDIS_PASSWORD", ""), .certificate = ""};
     if (regcomp(&pattern, ADDRESS_PATTERN, REG_EXTENDED) != 0)
         return upstream_fail(c, "out of memory");
     bool fits = strlen(text) < UPSTREAM_TEXT_BYTES && regexec(&pattern, text, AT_COUNT, at, 0) == 0;
@@ -102,22 +103,28 @@ int upstream_parse_address(struct upstream *c, const char *text, struct upstream
 
 _Static_assert(UPSTREAM_PASSWORD_BYTES >= ACCESS_PASSWORD_BYTES_MAX + sizeof "\r\n", "a line fits");
 
-int upstream_read_password(struct upstream *c, char password[UPSTREAM_PASSWORD_BYTES])
+bool upstream_read_password_file(const char *path, char password[UPSTREAM_PASSWORD_BYTES])
 {
-    const char *path = variable("KV_PASSWORD_FILE", "none");
-    password[0] = '\0';
-    if (strcmp(path, "none") == 0)
-        return 0;
     FILE *file = fopen(path, "re");
+    password[0] = '\0';
     if (file == NULL)
-        return upstream_fail(c, "KV_PASSWORD_FILE: cannot read %s: %s", path, strerror(errno));
+        return false;
     while (password[0] == '\0' && fgets(password, UPSTREAM_PASSWORD_BYTES, file) != NULL) {
         password[strcspn(password, "\r\n")] = '\0';
         if (password[strspn(password, " \t")] == '\0' || strcmp(password, "none") == 0)
             password[0] = '\0';
     }
     fclose(file);
-    return 0;
+    return true;
+}
+
+int upstream_read_password(struct upstream *c, char password[UPSTREAM_PASSWORD_BYTES])
+{
+    const char *path = variable("KV_PASSWORD_FILE", "none");
+    password[0] = '\0';
+    if (strcmp(path, "none") == 0 || upstream_read_password_file(path, password))
+        return 0;
+    return upstream_fail(c, "KV_PASSWORD_FILE: cannot read %s: %s", path, strerror(errno));
 }
 
 int upstream_parse_node_address(struct upstream *c, const char *text, struct upstream_address *a,

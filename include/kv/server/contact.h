@@ -1,0 +1,24 @@
+/* The contact file: how a node tells the tools beside it where it listens, and how they log in.
+ *
+ * The file has no path and lives in the node's memory. A tool opens it as /proc/PID/fd/N, which the kernel allows only to
+ * the node's own account and to root. It has lines "field:value"; a missing value is empty:
+ *
+ *     name                   of the node
+ *     bind, port             the local port, or the only one
+ *     leader_port            0 = none
+ *     plain_port             needs no TLS despite tls_cert; 0 = none
+ *     socket                 only if the node has no TCP port
+ *     data_dir               this and all other paths are absolute
+ *     password_file          with the cluster password
+ *     token                  logs in at a lone node without such a file. It is random, and valid for this run only
+ *     tls_cert, tls_key, tls_ca
+ *     needs_certificate      1 = even clients on the node's machine need TLS with a certificate
+ *
+ * It never has a password that a user has chosen. */
+#ifndef KV_SERVER_CONTACT_H
+#define KV_SERVER_CONTACT_H
+
+#define CONTACT_NAME "simple-kv-contact"
+#define CONTACT_LINK "/memfd:" CONTACT_NAME " (deleted)" /* the target of /proc/PID/fd/N */
+
+#endif

@@ -1,0 +1,54 @@
+/* Writes the contact file: see kv/server/contact.h. */
+#define _GNU_SOURCE /* memfd_create */
+#include "credentials_internal.h"
+
+#include "kv/server/contact.h"
+
+#include <errno.h>
+#include <limits.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+/* Links stay as they are: Kubernetes replaces a secret by changing one. */
+static void contact_put_path(int file, const char *field, const char *path)
+{
+    char here[PATH_MAX];
+    if (path[0] == '/')
+        dprintf(file, "%s:%s\n", field, path);
+    else if (path[0] != '\0' && getcwd(here, sizeof here) != NULL)
+        dprintf(file, "%s:%s/%s\n", field, here, path);
+}
+
+/* Returns the port on which clients are served by this node itself, or else its only one. */
+static uint16_t contact_port(const struct loop *l)
+{
+    const struct options *o = l->options;
+    return o->has_one_port && o->leader_port != 0 ? o->leader_port : o->port;
+}
+
+void credentials_write_contact(const struct credentials *c)
+{
+    const struct options *o = c->loop->options;
+    const struct node_config *config = &c->loop->node->replica.config;
+    const uint16_t port = contact_port(c->loop);
+    const int file = memfd_create(CONTACT_NAME, MFD_CLOEXEC); /* open until the process ends */
+    if (file < 0) {
+        log_write(&c->loop->log, LOG_LEVEL_INFO,
+                  "the tools need KV_NODES to find this node, because memfd_create failed: %s",
+                  strerror(errno));
+        return;
+    }
+    dprintf(file, "name:%s\nbind:%s\nport:%u\nleader_port:%u\nneeds_certificate:%d\n", config->name,
+            o->bind, (unsigned)port, (unsigned)config->leader_port,
+            o->refuses_peers && !o->tls.is_certificate_optional && port != o->plain_port);
+    dprintf(file, "plain_port:%u\n", (unsigned)o->plain_port);
+    contact_put_path(file, "socket", o->is_socket_only ? o->unix_socket : "");
+    contact_put_path(file, "data_dir", o->data_dir);
+    contact_put_path(file, "password_file", credentials_path(o, CREDENTIALS_PASSWORD));
+    contact_put_path(file, "tls_cert", credentials_path(o, CREDENTIALS_CERTIFICATE));
+    contact_put_path(file, "tls_key", credentials_path(o, CREDENTIALS_KEY));
+    contact_put_path(file, "tls_ca", credentials_path(o, CREDENTIALS_CA));
+    if (credentials_have_unknown_password(c))
+        dprintf(file, "token:%.*s\n", (int)sizeof c->unknown_password,
+                (const char *)c->unknown_password);
+}

@@ -1,0 +1,156 @@
+/* Finds the members of the cluster that KV_NODES does not list, or lists without their names. */
+#include "kv/peer/members.h"
+#include "info_text.h"
+#include "kv/options/options.h"
+#include "tool.h"
+
+#include <stdlib.h>
+
+/* A node that knows its peer by a loopback address shares a machine with it. */
+static void take_member_address(struct tool_node *member, struct bytes line,
+                                const struct remote *source)
+{
+    struct bytes told = info_text_word(line, "address");
+    const char *host = source->address.host;
+    snprintf(member->address, sizeof member->address, "%.*s", (int)told.size, told.data);
+    const char *port = strrchr(member->address, ':');
+    const bool is_loopback = options_is_loopback(member->address) ||
+                             strncmp(member->address, "localhost:", strlen("localhost:")) == 0 ||
+                             strncmp(member->address, "[::1]:", strlen("[::1]:")) == 0;
+    if (port != NULL && is_loopback && source->address.ip == NULL && !options_is_loopback(host) &&
+        strcmp(host, "localhost") != 0)
+        address_text(host, (uint16_t)strtoul(port + 1, NULL, 10), member->address);
+    memcpy(member->source_host, host, sizeof member->source_host);
+}
+
+/* Returns the line of PEERS in which the field has this value; empty if there is none. A name can have an earlier run. */
+static struct bytes find_peer_line(struct remote *r, const char *field, const char *value)
+{
+    struct upstream_reply peers = remote_try(r, "PEERS");
+    struct bytes found = {0};
+    while (peers.kind == '$' && peers.text.size > 0) {
+        struct bytes line = bytes_take_until(&peers.text, '\n'),
+                     state = info_text_word(line, "state");
+        if (bytes_equal(info_text_word(line, field), bytes_text(value)) &&
+            info_text_word(line, "run_id").size > 0 &&
+            !bytes_equal(state, bytes_text("forgotten")) &&
+            (found.size == 0 || bytes_equal(state, bytes_text("live"))))
+            found = line;
+    }
+    return found;
+}
+
+/* What the listed nodes know about a name. */
+struct member_search {
+    const char *name;
+    struct tool_node member; /* its address is "" until a node has named it */
+    bool is_live, has_answer;
+};
+
+/* Returns true if the node itself has the name. */
+static bool ask_for_member(struct tool *t, const struct tool_node *node, struct member_search *s)
+{
+    struct remote r;
+    const bool is_it = tool_look(t, node, &r) == 0 && remote_field_is(&r, "name", s->name);
+    s->has_answer |= r.status == 0;
+    struct bytes line =
+        is_it || s->is_live ? (struct bytes){0} : find_peer_line(&r, "name", s->name);
+    if (line.size > 0) {
+        take_member_address(&s->member, line, &r);
+        s->is_live = bytes_equal(info_text_word(line, "state"), bytes_text("live"));
+    }
+    remote_close(&r);
+    return is_it;
+}
+
+static const struct tool_node *find_by_number(const struct tool *t, const char *name)
+{
+    for (size_t i = 0; i < t->node_count; i++) {
+        char numbered[TOOL_NAME_BYTES];
+        snprintf(numbered, sizeof numbered, "node%zu", i + 1);
+        if (t->nodes[i].is_unnamed && strcmp(numbered, name) == 0)
+            return &t->nodes[i];
+    }
+    return NULL;
+}
+
+/* Seen from here, the address at which the peers know a member can be that of another node. */
+static int add_member(struct tool *t, const struct member_search *s, const struct tool_node **found)
+{
+    struct remote r;
+    if (t->learned_count == TOOL_LEARNED_MAX)
+        return tool_misused(t, "expected at most %u names of nodes", TOOL_LEARNED_MAX);
+    struct tool_node *node = &t->nodes[t->node_count++];
+    t->learned_count++;
+    *node = s->member;
+    snprintf(node->name, sizeof node->name, "%s", s->name);
+    const bool is_other = tool_look(t, node, &r) == 0 && !remote_field_is(&r, "name", s->name);
+    remote_close(&r);
+    if (is_other)
+        return tool_fail(
+            t, STATUS_CONNECT,
+            "cannot reach %s: another node answers at %s (KV_NODES says where the nodes are)",
+            node->name, node->address);
+    *found = node;
+    return 0;
+}
+
+static void complain_of_first(struct tool *t)
+{
+    struct remote r;
+    if (tool_look(t, t->nodes, &r) != 0)
+        tool_complain(t, t->nodes, &r);
+    remote_close(&r);
+}
+
+int tool_find_member(struct tool *t, const char *name, const struct tool_node **found)
+{
+    struct member_search s = {.name = name};
+    const struct tool_node *numbered = find_by_number(t, name);
+    *found = tool_find_node(t, name);
+    if (*found != NULL && !(*found)->is_unnamed)
+        return 0;
+    *found = numbered;
+    if (numbered != NULL &&
+        (ask_for_member(t, numbered, &s) || (s.has_answer && s.member.address[0] == '\0')))
+        return 0;
+    const bool numbered_is_silent = numbered != NULL && !s.has_answer;
+    for (size_t i = 0; i < t->node_count; i++) {
+        if (&t->nodes[i] != numbered && ask_for_member(t, &t->nodes[i], &s)) {
+            *found = &t->nodes[i];
+            return 0;
+        }
+    }
+    if (s.member.address[0] != '\0' && (s.is_live || !numbered_is_silent))
+        return add_member(t, &s, found);
+    if (numbered == NULL && !s.has_answer && t->nodes[0].is_unnamed)
+        complain_of_first(t); /* the name may be right */
+    return 0;
+}
+
+static bool map_has_address(struct remote *r, const struct upstream_address *a)
+{
+    struct shard_map *map = malloc(sizeof *map);
+    const bool is_read = map != NULL && remote_read_map(r, map);
+    bool has = false;
+    for (uint32_t i = 0; is_read && i < map->node_count; i++)
+        has |= strcmp(map->nodes[i].host, a->host) == 0 &&
+               map->nodes[i].port == strtol(a->port, NULL, 10);
+    free(map);
+    return has;
+}
+
+void tool_complete_given(struct tool *t, struct upstream_address *a)
+{
+    bool is_member = local_node_has(&t->local, a);
+    if (t->local.is_found && !is_member) {
+        struct remote r;
+        tool_connect(t, t->nodes, &r);
+        is_member = find_peer_line(&r, "address", strstr(a->url, "://") + strlen("://")).size > 0 ||
+                    map_has_address(&r, a);
+        remote_close(&r);
+    }
+    const char *given = a->password;
+    local_node_complete(&t->local, a);
+    a->password = is_member ? a->password : given;
+}
