@@ -7,13 +7,18 @@
 # Applications connect to simple-kv:6379, where the leader answers, or to simple-kv:8080, where any node that
 # is ready does. docs/guide/kubernetes.md explains the rest.
 #
-# After a change of the chart, replace all lines below with the output of `helm template simple-kv docker/chart --no-hooks`.
+# After a change of the chart, replace all lines below with the output of
+# `helm template simple-kv docker/chart --no-hooks | grep -v -e managed-by: -e helm.sh/chart:`.
 ---
 # Source: simple-kv/templates/nodes.yaml
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: simple-kv
+  labels:
+    app.kubernetes.io/instance: simple-kv
+    app.kubernetes.io/name: simple-kv
+    app.kubernetes.io/version: 0.7.0
 spec:
   maxUnavailable: 1   # 0 with two nodes, because a leader needs both
   selector:
@@ -26,6 +31,10 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   name: simple-kv-nodes
+  labels:
+    app.kubernetes.io/instance: simple-kv
+    app.kubernetes.io/name: simple-kv
+    app.kubernetes.io/version: 0.7.0
 data:
   count: "3"
 ---
@@ -34,6 +43,10 @@ apiVersion: v1
 kind: Service
 metadata:
   name: simple-kv
+  labels:
+    app.kubernetes.io/instance: simple-kv
+    app.kubernetes.io/name: simple-kv
+    app.kubernetes.io/version: 0.7.0
 spec:
   selector:
     app: simple-kv
@@ -49,6 +62,10 @@ apiVersion: v1
 kind: Service
 metadata:
   name: simple-kv-local
+  labels:
+    app.kubernetes.io/instance: simple-kv
+    app.kubernetes.io/name: simple-kv
+    app.kubernetes.io/version: 0.7.0
 spec:
   publishNotReadyAddresses: true
   selector:
@@ -64,6 +81,10 @@ apiVersion: v1
 kind: Service
 metadata:
   name: simple-kv-nodes
+  labels:
+    app.kubernetes.io/instance: simple-kv
+    app.kubernetes.io/name: simple-kv
+    app.kubernetes.io/version: 0.7.0
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -82,6 +103,9 @@ metadata:
   name: simple-kv
   labels:
     app: simple-kv
+    app.kubernetes.io/instance: simple-kv
+    app.kubernetes.io/name: simple-kv
+    app.kubernetes.io/version: 0.7.0
 spec:
   serviceName: simple-kv-nodes
   replicas: 3
@@ -93,6 +117,8 @@ spec:
     metadata:
       labels:
         app: simple-kv
+        app.kubernetes.io/instance: simple-kv
+        app.kubernetes.io/name: simple-kv
     spec:
       enableServiceLinks: false   # for a service called "kv", Kubernetes would set KV_PORT
       # preStop, --shutdown-timeout, and a reserve
@@ -173,6 +199,9 @@ spec:
           volumeMounts:
             - name: data
               mountPath: /data
+            - name: data   # for a restore. With an emptyDir, `kubectl drain` would refuse the pod
+              mountPath: /tmp
+              subPath: tmp
             - name: password
               mountPath: /run/secrets/simple-kv
             - name: nodes

@@ -4,6 +4,11 @@
 # release if it contains "simple-kv". With another name, the nodes get new, empty disks.
 fullnameOverride: ""
 
+# A chart that depends on this one shares these values with it. Other global values have no effect here.
+global:
+  imageRegistry: ""       # replaces the registry in image.repository and backup.image
+  imagePullSecrets: []    # in addition to image.pullSecrets
+
 image:
   repository: simple-kv   # the name of the image in your registry
   tag: ""                 # the version of the chart
@@ -17,8 +22,29 @@ nodes: 3
 # "": a release keeps what its pods have, which is local if 0.3.0 installed it. A new release gets leader.
 readiness: ""
 
+# Each probe also takes initialDelaySeconds, periodSeconds, timeoutSeconds, failureThreshold and successThreshold.
+startupProbe:
+  enabled: false          # a node passes the liveness probe while it reads its data
+livenessProbe:
+  enabled: true
+readinessProbe:
+  enabled: true
+  periodSeconds: 2
+
+# How long a new pod must be ready before an update replaces the next one.
+minReadySeconds: 0
+
+# Of each cluster or shard. By default, `kubectl drain` takes one pod at a time, and none of two.
+podDisruptionBudget:
+  enabled: true
+  maxUnavailable: null    # a number or a percentage
+  minAvailable: null      # instead of maxUnavailable
+  unhealthyPodEvictionPolicy: ""
+
 # As in the spec of a service. With IPv6 or two families, the nodes also listen on IPv6.
 service:
+  type: ""                # ClusterIP, NodePort or LoadBalancer. The services NAME-local and NAME-nodes stay internal
+  annotations: {}         # also only of the service for applications
   ipFamilies: []          # [IPv6] if your pods have only such addresses
   ipFamilyPolicy: ""
 
@@ -28,13 +54,18 @@ storage:
   size: 10Gi              # five times the data leaves room for the history
   className: ""           # the default class of the Kubernetes cluster
 
+# By default, all disks stay. "whenScaled: Delete" deletes those of removed nodes, and with "whenDeleted: Delete",
+# `helm uninstall` deletes all data.
+persistentVolumeClaimRetentionPolicy: {}
+
 # The requests and limits of each node. With limits.memory, the chart sets --max-memory to (limit - 25 MiB) / 1.25.
 resources: {}
 
-# The password of clients and nodes, with at least 16 characters. Or the name of your own secret with the key
-# "password". Without either, create a secret with the name of the service.
+# The password of clients and nodes, with at least 16 characters. Or the name of your own secret.
+# Without either, create a secret with the name of the service.
 password: null
 existingSecret: ""
+existingSecretPasswordKey: password
 
 # Further users, as lines of the users file: "NAME CLASS SHA-256 [PREFIX ...]".
 users: []
@@ -82,6 +113,11 @@ rewind:
 extraVolumes: []
 extraVolumeMounts: []
 
+# Further variables of each node, and containers of its pod, as in the spec of a pod.
+extraEnvVars: []
+extraContainers: []
+extraInitContainers: []
+
 # On OpenShift, set the three numbers to null.
 podSecurityContext:
   runAsNonRoot: true
@@ -111,6 +147,7 @@ spread:
 
 podAnnotations: {}
 podLabels: {}
+commonLabels: {}          # of all objects and pods, but not of the disks
 
 # Admits only the nodes, pods of the namespace with the label "NAME-OF-THE-SERVICE-client: true", and these lists.
 # Their items are those of "from" in a NetworkPolicy.
@@ -126,6 +163,12 @@ serviceMonitor:
   existingSecret: ""      # or a secret with the keys "username" and "password", of a user in users or acl
   labels: {}              # those by which your Prometheus selects ServiceMonitors
   interval: 15s
+
+# The alerts of docs/guide/monitoring.md, for this release. They need serviceMonitor.
+prometheusRule:
+  enabled: false
+  extraLabels: {}         # those by which your Prometheus selects rules. The default is serviceMonitor.labels
+  rules: []               # your own, in addition. Helm expands no templates in them
 
 # The shards and their slots, such as {a: 0-8191, b: 8192-16383}. Shard "a" has the nodes and the data of the release
 # without shards. Read docs/guide/kubernetes.md before you change the slots: Helm does not move keys.

@@ -3,6 +3,8 @@
 # For the same reason, the schema must not require a new value.
 readiness: ""
 service:
+  type: ""
+  annotations: {}
   ipFamilies: []
   ipFamilyPolicy: ""
 acl:
@@ -44,3 +46,29 @@ rewind:
   maxAge: ""
   claim: ""
   resources: {}
+global:
+  imageRegistry: ""
+  imagePullSecrets: []
+startupProbe:
+  enabled: false
+livenessProbe:
+  enabled: true
+readinessProbe:
+  enabled: true
+  periodSeconds: 2
+minReadySeconds: 0
+podDisruptionBudget:
+  enabled: true
+  maxUnavailable: null
+  minAvailable: null
+  unhealthyPodEvictionPolicy: ""
+persistentVolumeClaimRetentionPolicy: {}
+existingSecretPasswordKey: password
+extraEnvVars: []
+extraContainers: []
+extraInitContainers: []
+commonLabels: {}
+prometheusRule:
+  enabled: false
+  extraLabels: {}
+  rules: []

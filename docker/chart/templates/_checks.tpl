@@ -92,6 +92,18 @@ image.repository has a tag already; remove it there, or remove image.tag
 {{- end -}}
 {{- end -}}
 
+{{/* The services, probes and volumes rely on these variables. */}}
+{{- define "simple-kv.checkVariables" -}}
+{{- $taken := list "name" "peers" "password-file" "realm" "bootstrap-file" "cluster" "port" "leader-port" "http-port" "data-dir" -}}
+{{- $shard := empty .Values.shards | ternary "" "a" -}}
+{{- $taken = include "simple-kv.options" (dict "root" . "name" "" "shard" $shard) | fromJson | keys | concat $taken -}}
+{{- range .Values.extraEnvVars -}}
+{{- if and (hasPrefix "KV_" .name) (has (trimPrefix "KV_" .name | lower | replace "_" "-") $taken) }}
+extraEnvVars cannot set {{ .name }}, because the chart chooses it; use options or the other values of the chart
+{{- end -}}
+{{- end -}}
+{{- end -}}
+
 {{/* Takes a list: the root, and the feature that needs 0.5.0. A tag that is no version passes. */}}
 {{- define "simple-kv.checkImage" -}}
 {{- $image := include "simple-kv.image" (first .) -}}

@@ -37,15 +37,38 @@ without shards. */}}
 {{- toYaml $kept -}}
 {{- end -}}
 
+{{/* Takes a list: the root, and an image. global.imageRegistry replaces the image's registry. */}}
+{{- define "simple-kv.inRegistry" -}}
+{{- $registry := get ((first .).Values.global | default dict) "imageRegistry" | default "" | trimSuffix "/" -}}
+{{- if and $registry (not (hasPrefix (print $registry "/") (last .))) -}}
+{{- $registry }}/{{ regexReplaceAll "^([^/]*[.:][^/]*|localhost)/" (last .) "" -}}
+{{- else -}}
+{{- last . -}}
+{{- end -}}
+{{- end -}}
+
+{{/* The line imagePullSecrets of a pod, or nothing. Other charts take a global secret as NAME or as {name: NAME}. */}}
+{{- define "simple-kv.pullSecrets" -}}
+{{- $secrets := list -}}
+{{- range concat (.Values.image.pullSecrets | default list) (get (.Values.global | default dict) "imagePullSecrets" | default list) -}}
+{{- $secrets = kindIs "map" . | ternary . (dict "name" .) | append $secrets -}}
+{{- end -}}
+{{- with uniq $secrets }}imagePullSecrets: {{ toJson . }}{{ end -}}
+{{- end -}}
+
+{{- define "simple-kv.passwordKey" -}}
+{{- .Values.existingSecretPasswordKey | default "password" -}}
+{{- end -}}
+
 {{- define "simple-kv.image" -}}
 {{- $tag := .Values.image.tag | default .Chart.AppVersion -}}
-{{- .Values.image.repository -}}
+{{- include "simple-kv.inRegistry" (list . .Values.image.repository) -}}
 {{- if not (regexMatch "[:@][^/]*$" .Values.image.repository) }}{{ hasPrefix "@" $tag | ternary "" ":" }}{{ $tag }}{{ end -}}
 {{- end -}}
 
 {{/* The lines of a service's spec that choose between IPv4 and IPv6. */}}
 {{- define "simple-kv.families" -}}
-{{- range $key, $value := .Values.service }}{{ with $value }}{{ dict $key . | toYaml | nindent 2 }}{{ end }}{{ end -}}
+{{- range $key, $value := pick (.Values.service | default dict) "ipFamilies" "ipFamilyPolicy" }}{{ with $value }}{{ dict $key . | toYaml | nindent 2 }}{{ end }}{{ end -}}
 {{- end -}}
 
 {{/* The --max-memory for a container's limit. "Plan the memory" in docs/guide/deploy.md explains the numbers. */}}
@@ -78,26 +101,25 @@ without shards. */}}
 {{- with .Values.serviceAccount }}{{ .name | default (empty .annotations | ternary "" (include "simple-kv.name" $)) }}{{ end -}}
 {{- end -}}
 
-{{/* The labels of a job's pod. The network policy admits it, and no service selects it. */}}
-{{- define "simple-kv.jobLabels" -}}
-{{- merge (dict (print (include "simple-kv.name" .) "-client") "true") (.Values.podLabels | default dict) | toYaml -}}
+{{/* The labels of a pod. Takes a list: the root, and dicts of further labels, of which the last one wins. They name no
+version, so that a new chart alone restarts no pod. Selectors use only "app": Kubernetes refuses to change them. */}}
+{{- define "simple-kv.podLabels" -}}
+{{- $root := first . -}}
+{{- $labels := dict "app.kubernetes.io/name" $root.Chart.Name "app.kubernetes.io/instance" $root.Release.Name -}}
+{{- range prepend (rest .) $root.Values.commonLabels -}}
+{{- range $key, $value := . }}{{ $_ := set $labels $key $value }}{{ end -}}
+{{- end -}}
+{{- toYaml $labels -}}
 {{- end -}}
 
-{{/* The lines that the specs of all jobs' pods have. */}}
-{{- define "simple-kv.jobPod" -}}
-restartPolicy: Never
-securityContext: {{- include "simple-kv.withoutNulls" .Values.podSecurityContext | nindent 2 }}
-{{- range $key := list "nodeSelector" "tolerations" "priorityClassName" }}
-{{- with get $.Values $key }}
-{{ dict $key . | toYaml }}
-{{- end }}
-{{- end }}
-{{- with .Values.image.pullSecrets }}
-imagePullSecrets:
-  {{- range . }}
-  - name: {{ quote . }}
-  {{- end }}
-{{- end }}
+{{/* The labels of any other object. Takes the same list as simple-kv.podLabels. */}}
+{{- define "simple-kv.labels" -}}
+{{- $root := first . -}}
+{{- $labels := dict "app.kubernetes.io/managed-by" $root.Release.Service -}}
+{{- range $key, $text := dict "app.kubernetes.io/version" $root.Chart.AppVersion "helm.sh/chart" (print $root.Chart.Name "-" $root.Chart.Version) -}}
+{{- $_ := replace "+" "_" $text | trunc 63 | trimAll "-_." | set $labels $key -}}
+{{- end -}}
+{{- merge (include "simple-kv.podLabels" . | fromYaml) $labels | toYaml -}}
 {{- end -}}
 
 {{/* JSON: {option: value} for the nodes of one StatefulSet. Takes a dict with root, name and shard. */}}

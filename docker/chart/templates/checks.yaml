@@ -11,8 +11,19 @@
 {{- if and .tls.clientCertificates (not .tls.existingSecret) }}
 {{- fail "tls.clientCertificates needs tls.existingSecret" }}
 {{- end }}
-{{- if hasKey (.podLabels | default dict) "app" }}
-{{- fail "podLabels cannot change the label app, because the services select the nodes by it" }}
+{{- range $key := list "podLabels" "commonLabels" }}
+{{- if hasKey (get $.Values $key | default dict) "app" }}
+{{- fail (print $key " cannot change the label app, because the services select the nodes by it") }}
+{{- end }}
+{{- end }}
+{{- if and .password (ne (include "simple-kv.passwordKey" $) "password") }}
+{{- fail "existingSecretPasswordKey names a key of your own secret: set existingSecret instead of password" }}
+{{- end }}
+{{- if eq (pick (include "simple-kv.withoutNulls" .podDisruptionBudget | fromYaml) "minAvailable" "maxUnavailable" | len) 2 }}
+{{- fail "set either podDisruptionBudget.minAvailable or podDisruptionBudget.maxUnavailable, not both" }}
+{{- end }}
+{{- if and (get (.prometheusRule | default dict) "enabled") (not .serviceMonitor.enabled) }}
+{{- fail "prometheusRule needs serviceMonitor.enabled: true, because its alerts select the jobs of that monitor" }}
 {{- end }}
 {{- if ge (int (get (.options | default dict) "min-acks")) (int .nodes) }}
 {{- fail "options.min-acks counts the other nodes, so it must be less than nodes" }}
@@ -29,6 +40,6 @@
 {{- end }}
 {{- end }}
 {{- end }}
-{{- with print (include "simple-kv.checkNumbers" .) (include "simple-kv.checkLogins" .) (include "simple-kv.checkPaths" .Values) (include "simple-kv.checkContainer" .Values) (include "simple-kv.checkBackup" .) (include "simple-kv.checkRewind" .) }}
+{{- with print (include "simple-kv.checkNumbers" .) (include "simple-kv.checkLogins" .) (include "simple-kv.checkPaths" .Values) (include "simple-kv.checkContainer" .Values) (include "simple-kv.checkVariables" .) (include "simple-kv.checkBackup" .) (include "simple-kv.checkRewind" .) }}
 {{- fail . }}
 {{- end }}

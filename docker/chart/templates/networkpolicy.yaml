@@ -6,6 +6,7 @@ apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   name: {{ $name }}
+  labels: {{- include "simple-kv.labels" (list $) | nindent 4 }}
 spec:
   podSelector:
     matchExpressions:

@@ -5,49 +5,65 @@
 {{- $acl := include "simple-kv.aclSecret" . }}
 {{- $remote := include "simple-kv.remote" . }}
 {{- $annotations := $values.podAnnotations | default dict | deepCopy }}
-{{- if $remote }}{{ $_ := merge $annotations (dict "kubectl.kubernetes.io/default-container" "simple-kv") }}{{ end }}
+{{- if or $remote $values.extraContainers $values.extraInitContainers }}{{ $_ := merge $annotations (dict "kubectl.kubernetes.io/default-container" "simple-kv") }}{{ end }}
 {{- $shutdown := get ($values.options | default dict) "shutdown-timeout" | default "5s" | include "simple-kv.text" }}
+{{- $budget := $values.podDisruptionBudget | default dict | include "simple-kv.withoutNulls" | fromYaml }}
+{{- $probes := dict "startupProbe" "/livez" "livenessProbe" "/livez?forgotten=300" "readinessProbe" (eq $values.readiness "leader" | ternary "/readyz?leader" "/readyz") }}
+{{- $lacksTmp := get ($values.securityContext | default dict) "readOnlyRootFilesystem" }}
+{{- range $values.extraVolumeMounts }}{{ if eq (clean .mountPath) "/tmp" }}{{ $lacksTmp = false }}{{ end }}{{ end }}
 ---
 # The number of nodes; it must equal "replicas". It is in a file, so that a change restarts no pod.
 apiVersion: v1
 kind: ConfigMap
 metadata:
   name: {{ $release }}-nodes
+  labels: {{- include "simple-kv.labels" (list $) | nindent 4 }}
 data:
   count: {{ quote $values.nodes }}
 {{- range $name, $shard := include "simple-kv.clusters" . | fromJson }}
+{{- if dig "enabled" true $budget }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: {{ $name }}
+  labels: {{- include "simple-kv.labels" (list $) | nindent 4 }}
 spec:
+  {{- with pick $budget "minAvailable" "maxUnavailable" }}
+  {{- toYaml . | nindent 2 }}
+  {{- else }}
   maxUnavailable: {{ eq (int $values.nodes) 2 | ternary 0 1 }}   # 0 with two nodes, because a leader needs both
+  {{- end }}
+  {{- with $budget.unhealthyPodEvictionPolicy }}
+  unhealthyPodEvictionPolicy: {{ . }}
+  {{- end }}
   selector:
     matchLabels:
       app: {{ $name }}
+{{- end }}
 ---
 # A StatefulSet gives each node the same name and the same disk after every restart.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ $name }}
-  labels:
-    app: {{ $name }}
+  labels: {{- include "simple-kv.labels" (list $ (dict "app" $name)) | nindent 4 }}
 spec:
   serviceName: {{ $name }}-nodes
   replicas: {{ $values.nodes }}
   podManagementPolicy: Parallel
+  {{- with $values.minReadySeconds }}
+  minReadySeconds: {{ int . }}
+  {{- end }}
+  {{- with include "simple-kv.withoutNulls" $values.persistentVolumeClaimRetentionPolicy | fromYaml }}
+  persistentVolumeClaimRetentionPolicy: {{- toYaml . | nindent 4 }}
+  {{- end }}
   selector:
     matchLabels:
       app: {{ $name }}
   template:
     metadata:
-      labels:
-        app: {{ $name }}
-        {{- with $values.podLabels }}
-        {{- toYaml . | nindent 8 }}
-        {{- end }}
+      labels: {{- include "simple-kv.podLabels" (list $ $values.podLabels (dict "app" $name)) | nindent 8 }}
       {{- with $annotations }}
       annotations: {{- toYaml . | nindent 8 }}
       {{- end }}
@@ -75,11 +91,11 @@ spec:
               app: {{ $name }}
         {{- end }}
       {{- end }}
-      {{- with $values.image.pullSecrets }}
-      imagePullSecrets:
-        {{- range . }}
-        - name: {{ quote . }}
-        {{- end }}
+      {{- with include "simple-kv.pullSecrets" $ }}
+      {{ . }}
+      {{- end }}
+      {{- with $values.extraInitContainers }}
+      initContainers: {{- toYaml . | nindent 8 }}
       {{- end }}
       containers:
         - name: simple-kv
@@ -93,7 +109,7 @@ spec:
             - name: KV_PEERS
               value: {{ $name }}-nodes:8080
             - name: KV_PASSWORD_FILE
-              value: /run/secrets/simple-kv/password
+              value: /run/secrets/simple-kv/{{ include "simple-kv.passwordKey" $ }}
             - name: KV_REALM
               valueFrom:
                 fieldRef:
@@ -103,6 +119,9 @@ spec:
             {{- range $option, $value := include "simple-kv.options" (dict "root" $ "name" $name "shard" $shard) | fromJson }}
             - name: KV_{{ upper $option | replace "-" "_" }}
               value: {{ include "simple-kv.text" $value | quote }}
+            {{- end }}
+            {{- with $values.extraEnvVars }}
+            {{- toYaml . | nindent 12 }}
             {{- end }}
           {{- with $values.resources }}
           resources: {{- toYaml . | nindent 12 }}
@@ -118,19 +137,21 @@ spec:
             preStop:
               exec:
                 command: {{- list "sh" "-c" ($.Files.Get "files/before-stop.sh") | toYaml | nindent 18 }}
-          livenessProbe:
-            httpGet:
-              path: /livez?forgotten=300
-              port: http
-          readinessProbe:
-            httpGet:
-              path: /readyz{{ if eq $values.readiness "leader" }}?leader{{ end }}
-              port: http
-            periodSeconds: 2
+          {{- range $probe, $path := $probes }}
+          {{- $settings := get $values $probe | include "simple-kv.withoutNulls" | fromYaml }}
+          {{- if dig "enabled" (ne $probe "startupProbe") $settings }}
+          {{ $probe }}: {{- set (omit $settings "enabled") "httpGet" (dict "path" $path "port" "http") | toYaml | nindent 12 }}
+          {{- end }}
+          {{- end }}
           securityContext: {{- include "simple-kv.withoutNulls" $values.securityContext | nindent 12 }}
           volumeMounts:
             - name: data
               mountPath: /data
+            {{- if $lacksTmp }}
+            - name: data   # for a restore. With an emptyDir, `kubectl drain` would refuse the pod
+              mountPath: /tmp
+              subPath: tmp
+            {{- end }}
             - name: password
               mountPath: /run/secrets/simple-kv
             {{- if $users }}
@@ -161,6 +182,9 @@ spec:
             {{- end }}
         {{- if $remote }}
         {{- include "simple-kv.sidecar" (dict "root" $ "shard" $shard) | nindent 8 }}
+        {{- end }}
+        {{- with $values.extraContainers }}
+        {{- toYaml . | nindent 8 }}
         {{- end }}
       volumes:
         {{- if $remote }}

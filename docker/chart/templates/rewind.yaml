@@ -31,7 +31,7 @@
 {{- $undo = print "--set " $undo }}
 {{- with $rewind.match }}{{ $undo = printf "--set-literal 'rewind.match=%s' %s" (replace "'" "'\\''" .) $undo }}{{ end }}
 {{- $variables := dict "HOSTS" (join " " $hosts) "UNDO" $undo "MATCH" $rewind.match "CONFIRM" $rewind.confirm "TMPDIR" "/work" }}
-{{- $_ := merge $variables (dict "KV_PASSWORD_FILE" "/run/secrets/simple-kv/password" "WHEN" $to "FROM" "/data") }}
+{{- $_ := merge $variables (dict "KV_PASSWORD_FILE" (print "/run/secrets/simple-kv/" (include "simple-kv.passwordKey" $)) "WHEN" $to "FROM" "/data") }}
 {{- if $rewind.from }}
 {{- $_ := merge $variables (dict "DOWNLOAD" "/work/download" "ONLY_EMPTY" (not $rewind.overwrite)) }}
 {{- $_ := set $variables "FROM" "/work/download/files" }}
@@ -46,6 +46,7 @@ kind: Job
 metadata:
   generateName: {{ $name }}-rewind-   # each job keeps its log, and `kubectl apply` refuses it
   namespace: {{ quote $.Release.Namespace }}
+  labels: {{- include "simple-kv.labels" (list $) | nindent 4 }}
 spec:
   backoffLimit: 0   # a second try would read "10m" anew, and print another undo
   ttlSecondsAfterFinished: 604800

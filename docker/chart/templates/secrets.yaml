@@ -6,6 +6,7 @@ apiVersion: v1
 kind: Secret
 metadata:
   name: {{ $name }}
+  labels: {{- include "simple-kv.labels" (list $) | nindent 4 }}
 data:
   password: {{ b64enc . | quote }}
 {{- end }}
@@ -15,6 +16,7 @@ apiVersion: v1
 kind: Secret
 metadata:
   name: {{ $name }}-users
+  labels: {{- include "simple-kv.labels" (list $) | nindent 4 }}
 data:
   users: {{ b64enc . | quote }}
 {{- end }}
@@ -24,6 +26,7 @@ apiVersion: v1
 kind: Secret
 metadata:
   name: {{ $name }}-metrics
+  labels: {{- include "simple-kv.labels" (list $) | nindent 4 }}
 data:
   username: {{ b64enc "metrics" | quote }}
   password: {{ trim .Values.serviceMonitor.password | b64enc | quote }}

@@ -4,5 +4,6 @@ apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: {{ include "simple-kv.account" $ | quote }}
+  labels: {{- include "simple-kv.labels" (list $) | nindent 4 }}
   annotations: {{- toYaml . | nindent 4 }}
 {{- end }}

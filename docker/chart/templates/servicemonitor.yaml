@@ -7,9 +7,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
   name: {{ $name }}
-  {{- with $.Values.serviceMonitor.labels }}
-  labels: {{- toYaml . | nindent 4 }}
-  {{- end }}
+  labels: {{- include "simple-kv.labels" (list $ $.Values.serviceMonitor.labels) | nindent 4 }}
 spec:
   selector:
     matchLabels:

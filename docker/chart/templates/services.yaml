@@ -1,11 +1,19 @@
 {{- include "simple-kv.completeValues" . }}
+{{- $service := .Values.service | default dict }}
 {{- range $name, $_ := include "simple-kv.clusters" . | fromJson }}
 ---
 apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}
+  labels: {{- include "simple-kv.labels" (list $) | nindent 4 }}
+  {{- with $service.annotations }}
+  annotations: {{- toYaml . | nindent 4 }}
+  {{- end }}
 spec:
+  {{- with $service.type }}
+  type: {{ . }}
+  {{- end }}
   {{- include "simple-kv.families" $ }}
   selector:
     app: {{ $name }}
@@ -20,6 +28,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}-local
+  labels: {{- include "simple-kv.labels" (list $) | nindent 4 }}
 spec:
   {{- include "simple-kv.families" $ }}
   publishNotReadyAddresses: true
@@ -35,8 +44,8 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}-nodes
+  labels: {{- include "simple-kv.labels" (list $) | nindent 4 }}
   {{- if $.Values.serviceMonitor.enabled }}
-  labels:
     app: {{ $name }}
   {{- end }}
 spec:

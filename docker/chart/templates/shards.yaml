@@ -21,6 +21,7 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   name: {{ include "simple-kv.name" . }}-shards
+  labels: {{- include "simple-kv.labels" (list $) | nindent 4 }}
 data:
   shards: |
     {{- range $name, $shard := include "simple-kv.clusters" . | fromJson }}

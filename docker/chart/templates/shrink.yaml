@@ -13,6 +13,7 @@ apiVersion: batch/v1
 kind: Job
 metadata:
   name: {{ $name }}-shrink
+  labels: {{- include "simple-kv.labels" (list $) | nindent 4 }}
   annotations:
     helm.sh/hook: pre-rollback{{ if $mayShrink }},pre-upgrade{{ end }}
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
@@ -23,43 +24,4 @@ spec:
   template:
     metadata:
       labels: {{- include "simple-kv.jobLabels" . | nindent 8 }}
-    spec:
-      {{- include "simple-kv.jobPod" . | nindent 6 }}
-      {{- with get (.Values.affinity | default dict) "nodeAffinity" }}
-      affinity: {{- dict "nodeAffinity" . | toYaml | nindent 8 }}
-      {{- end }}
-      containers:
-        - name: shrink
-          image: {{ include "simple-kv.image" . }}
-          imagePullPolicy: {{ .Values.image.pullPolicy }}
-          command: {{- concat (list "sh" "-c" (.Files.Get "files/shrink.sh") "shrink") $clusters | toYaml | nindent 12 }}
-          env:
-            - name: NODES
-              value: {{ quote .Values.nodes }}
-            - name: REALM
-              valueFrom:
-                fieldRef:
-                  fieldPath: metadata.namespace
-            - name: PASSWORD_FILE
-              value: /run/secrets/simple-kv/password
-            {{- if .Values.tls.existingSecret }}
-            - name: TLS_DIR
-              value: /run/secrets/simple-kv-tls
-            {{- end }}
-          resources:
-            limits: {cpu: 100m, memory: 64Mi}
-          securityContext: {{- include "simple-kv.withoutNulls" .Values.securityContext | nindent 12 }}
-          volumeMounts:
-            - name: password
-              mountPath: /run/secrets/simple-kv
-            {{- if .Values.tls.existingSecret }}
-            - name: tls
-              mountPath: /run/secrets/simple-kv-tls
-            {{- end }}
-      volumes:   # optional, because Argo CD also runs the job before the installation
-        - name: password
-          secret: {secretName: {{ .Values.existingSecret | default $name | quote }}, defaultMode: 0440, optional: true}
-        {{- with .Values.tls.existingSecret }}
-        - name: tls
-          secret: {secretName: {{ quote . }}, defaultMode: 0440, optional: true}
-        {{- end }}
+    spec: {{- include "simple-kv.hookPod" (list . "shrink") | nindent 6 }}

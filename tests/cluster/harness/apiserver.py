@@ -15,7 +15,7 @@ KINDS = {
     "apps/v1": {"statefulsets": "StatefulSet"},
     "policy/v1": {"poddisruptionbudgets": "PodDisruptionBudget"},
     "networking.k8s.io/v1": {"networkpolicies": "NetworkPolicy"},
-    "monitoring.coreos.com/v1": {"servicemonitors": "ServiceMonitor"},
+    "monitoring.coreos.com/v1": {"servicemonitors": "ServiceMonitor", "prometheusrules": "PrometheusRule"},
 }
 KIND_OF = {plural: kind for kinds in KINDS.values() for plural, kind in kinds.items()}
 DISCOVERY = {

@@ -81,8 +81,9 @@ class Release(ApiServer):
         return self._run("upgrade", chart, *words, values=values)
 
 
-def pod_of(stateful_set):
-    return stateful_set["spec"]["template"]["spec"]
+def pod_of(item):
+    """The spec of a pod, or of the pods of a StatefulSet or job."""
+    return item["spec"].get("template", item)["spec"]
 
 
 def readiness_of(stateful_set):
@@ -113,7 +114,7 @@ class Pod(Node):
     def __init__(self, directory, name, stateful_set, namespace=NAMESPACE, **options):
         self.stateful_set, self.root = stateful_set, directory / name
         self.container = pod_of(stateful_set)["containers"][0]
-        assert "command" not in self.container or stateful_set["kind"] == "Job"
+        assert "command" not in self.container or stateful_set["kind"] != "StatefulSet"
         variables = {**IMAGE_VARIABLES, **variables_of(stateful_set, name, namespace)}
         # Every path leads into a directory that has only the volumes of this pod.
         variables = {key: f"{self.root}{value}" if value.startswith("/") else value for key, value in variables.items()}
@@ -191,11 +192,21 @@ class Pods:
     def run_hook(self, objects):
         job, = (item for item in objects.values() if item["kind"] == "Job")
         assert "pre-upgrade" in job["metadata"]["annotations"]["helm.sh/hook"]
-        pod = Pod(self.lab.directory, job["metadata"]["name"], job, net=self.client_host, prefix=self.prefix)
+        self._run_to_end(job, objects)
+
+    def run_test(self, objects, is_patient=True):
+        """As `helm test --logs`. is_patient: its pauses have their real length, which outlasts an election."""
+        test, = (item for item in objects.values() if item["kind"] == "Pod")
+        assert test["metadata"]["annotations"]["helm.sh/hook"] == "test"
+        return self._run_to_end(test, objects, ["env", f"PATH={os.environ['PATH']}"] if is_patient else [])
+
+    def _run_to_end(self, hook, objects, prefix=()):
+        pod = Pod(self.lab.directory, hook["metadata"]["name"], hook, net=self.client_host, prefix=self.prefix)
         pod.mount(objects)
-        done = pod.execute(pod.container["command"])
+        done = pod.execute([*prefix, *pod.container["command"]])
         if done.returncode != 0:
             raise Refused(done.stdout + done.stderr)
+        return done.stdout
 
     def start(self, objects, new, binary=None):
         """Starts pods, and updates the files of the others. new: {name: StatefulSet}."""
@@ -221,6 +232,13 @@ class Pods:
     def wait_ready(self, name):
         for probe in ("livenessProbe", "readinessProbe"):
             eventually(lambda: self.passes(name, probe), 60, f"the {probe} of {name} passes")
+
+    def wait_voters(self, **options):
+        def is_settled(name):
+            info = self.info(name, **options)
+            return (sorted(info["voters"].split(",")), info["voters_state"]) == (sorted(self.pods), "settled")
+
+        eventually(lambda: all(map(is_settled, self.pods)), 60, "all pods vote, and no others")
 
     def info(self, name, **options):
         text = self.ask(name, "INFO", "all", port="kv", **options).decode()

@@ -17,6 +17,7 @@ MANY_VALUES = {
     "storage": {"size": "2Gi", "className": "fast"},
     "resources": {"requests": {"cpu": 0.5}, "limits": {"memory": "1Gi"}},
     "existingSecret": "login",
+    "existingSecretPasswordKey": "redis-password",
     "users": [user_line("bob", "read").strip()],
     "tls": {"existingSecret": "certificate", "clientCertificates": True},
     "options": {"max-memory-policy": "allkeys-lru", "tracking-table-max-keys": 2000000, "backup-dir": "/backups/kv"},
@@ -30,4 +31,23 @@ MANY_VALUES = {
                       "monitoring": [PROMETHEUS]},
     "serviceMonitor": {"enabled": True, "password": password_of("metrics"), "labels": {"release": "prometheus"}},
     **SCHEDULING,
+}
+RESTRICTED = {"allowPrivilegeEscalation": False, "capabilities": {"drop": ["ALL"]}}
+# The values that have their names from the charts of Valkey and Bitnami.
+USUAL_VALUES = {
+    "global": {"imageRegistry": "mirror.example/hub", "imagePullSecrets": ["mirror", {"name": "hub"}], "other": 1},
+    "commonLabels": {"cost": "42", "team": "all"},
+    "service": {"type": "NodePort", "annotations": {"note": "{{ a }}: b"}},
+    "startupProbe": {"enabled": True, "failureThreshold": 60},
+    "livenessProbe": {"enabled": False},
+    "readinessProbe": {"timeoutSeconds": 3},
+    "minReadySeconds": 7,
+    "extraEnvVars": [{"name": "TZ", "value": "UTC"}],
+    "extraContainers": [{"name": "logs", "image": "logs", "securityContext": RESTRICTED}],
+    "extraInitContainers": [{"name": "first", "image": "first", "securityContext": RESTRICTED}],
+    "podDisruptionBudget": {"minAvailable": "60%", "unhealthyPodEvictionPolicy": "AlwaysAllow"},
+    "persistentVolumeClaimRetentionPolicy": {"whenScaled": "Delete"},
+    "serviceMonitor": MANY_VALUES["serviceMonitor"],
+    "prometheusRule": {"enabled": True, "rules": [
+        {"alert": "Own", "expr": "own > 1", "annotations": {"summary": "{{ $value }}"}}]},
 }

@@ -24,7 +24,9 @@ def many():
 
 def test_the_manifest_is_the_output_of_the_chart_with_default_values():
     objects = render()
-    del objects["Job/simple-kv-shrink"]
+    del objects["Job/simple-kv-shrink"], objects["Pod/simple-kv-test"]
+    for item in objects.values():
+        del item["metadata"]["labels"]["app.kubernetes.io/managed-by"], item["metadata"]["labels"]["helm.sh/chart"]
     assert objects_in(MANIFEST.read_text()) == objects, "the first lines of the manifest say how to update it"
 
 
@@ -58,8 +60,9 @@ def test_values_reach_the_pods(many):
     assert {key: pod[key] for key in SCHEDULING} == SCHEDULING
     assert [(rule["topologyKey"], rule["whenUnsatisfiable"]) for rule in pod["topologySpreadConstraints"]] == [
         ("kubernetes.io/hostname", "DoNotSchedule"), ("topology.kubernetes.io/zone", "DoNotSchedule")]
-    assert spec["template"]["metadata"] == {"labels": {"app": "cache-simple-kv", "team": "shop"},
-                                            "annotations": MANY_VALUES["podAnnotations"]}
+    labels = {"app": "cache-simple-kv", "team": "shop", "app.kubernetes.io/name": "simple-kv",
+              "app.kubernetes.io/instance": "cache"}
+    assert spec["template"]["metadata"] == {"labels": labels, "annotations": MANY_VALUES["podAnnotations"]}
     disk = spec["volumeClaimTemplates"][0]["spec"]
     assert (disk["storageClassName"], disk["resources"]["requests"]["storage"]) == ("fast", "2Gi")
 
@@ -77,7 +80,7 @@ def test_the_network_policy_admits_only_nodes_clients_and_prometheus(many):
 
 def test_the_service_monitor_finds_each_node_once_under_a_job_that_the_alerts_know(many):
     monitor = many["ServiceMonitor/cache-simple-kv"]
-    assert monitor["metadata"]["labels"] == {"release": "prometheus"}
+    assert monitor["metadata"]["labels"]["release"] == "prometheus"
     wanted = monitor["spec"]["selector"]["matchLabels"].items()
     service, = (item["spec"] for item in many.values()
                 if item["kind"] == "Service" and wanted <= item["metadata"].get("labels", {}).items())
@@ -118,6 +121,11 @@ def test_the_schema_names_every_wrong_value():
     ({"tls": {"clientCertificates": True}}, "needs tls.existingSecret"),
     ({"options": {"min-acks": 3}}, "must be less than nodes"),
     ({"podLabels": {"app": "web"}}, "cannot change the label app"),
+    ({"commonLabels": {"app": "web"}}, "commonLabels cannot change the label app"),
+    ({"password": PASSWORD, "existingSecretPasswordKey": "redis"}, "set existingSecret instead of password"),
+    ({"podDisruptionBudget": {"minAvailable": 2, "maxUnavailable": 0}}, "maxUnavailable, not both"),
+    ({"prometheusRule": {"enabled": True}}, "needs serviceMonitor.enabled"),
+    ({"extraEnvVars": [{"name": "KV_PEERS", "value": "other:8080"}]}, "cannot set KV_PEERS"),
     ({"fullnameOverride": "k" * 48}, "at most 47"),
     ({"shards": {"a": "0-99", "b": "101-16383"}}, "exactly one shard; look at slot 100$"),
     ({"shards": {"a": "0-8191,16000", "b": "8192-16383"}}, "exactly one shard; look at slot 16000$"),
@@ -170,7 +178,7 @@ def test_nodes_start_from_the_output_of_the_chart(network, kv, many):
     tls = authority.trust(authority.sign("client"))
     tls.check_hostname = False
     pods = Pods(kv, network)
-    secrets = {"Secret/login": secret({"password": PASSWORD}), "Secret/certificate": secret(
+    secrets = {"Secret/login": secret({"redis-password": PASSWORD}), "Secret/certificate": secret(
         {"tls.crt": certificate.read_text(), "tls.key": key.read_text(), "ca.crt": authority.certificate.read_text()})}
     pods.apply({**many, **secrets})
     first, second, third = (f"cache-simple-kv-{number}" for number in range(3))
@@ -186,6 +194,9 @@ def test_nodes_start_from_the_output_of_the_chart(network, kv, many):
     anonymous.check_hostname = False
     with pytest.raises(OSError):
         pods.ask(third, "GET", "fruit", port="kv", tls=anonymous)
+
+    pods.wait_voters(tls=tls)
+    assert "3 of 3 nodes are linked" in pods.run_test({**many, **secrets})
 
     endpoint, = many["ServiceMonitor/cache-simple-kv"]["spec"]["endpoints"]
     login = ":".join(files_of(many["Secret/" + source["name"]])[source["key"]]

@@ -23,11 +23,6 @@ def release(**values):
     return render({"password": PASSWORD, "options": {"backup-dir": "/data/backups"}, **values})
 
 
-def wait_voters(pods):
-    eventually(lambda: all((sorted(info["voters"].split(",")), info["voters_state"]) == (sorted(pods.pods), "settled")
-                           for info in map(pods.info, pods.pods)), 60, "all pods vote, and no others")
-
-
 @contextmanager
 def load(pods):
     """Draws numbers through all pods. If a write were lost, a number would come twice."""
@@ -62,7 +57,7 @@ def test_a_release_grows_and_shrinks_under_load_without_a_restart(network, kv):
     with load(pods):
         for objects in release(nodes=5), three:
             pods.apply(objects)
-            wait_voters(pods)
+            pods.wait_voters()
             pods[NAMES[0]].send_signal(signal.SIGHUP)  # otherwise a node takes up to 10 s to see the new file
             if objects is not three and pods.info(NAMES[4])["is_leader"] == "0":
                 assert pods.ask(NAMES[4], "FAILOVER", "TO", NAMES[4], 6379, port="kv") == b"OK"
@@ -79,7 +74,7 @@ def test_a_release_grows_and_shrinks_under_load_without_a_restart(network, kv):
 def test_the_pods_of_a_shrink_that_was_given_up_are_restarted_and_vote_again(network, kv):
     pods = Pods(kv, network)
     pods.apply(release())
-    wait_voters(pods)
+    pods.wait_voters()
     pods.run_hook(release(nodes=1))
     assert all(pods.passes(name, "livenessProbe") for name in NAMES[:3])
     for name in NAMES[:3]:
@@ -89,7 +84,7 @@ def test_the_pods_of_a_shrink_that_was_given_up_are_restarted_and_vote_again(net
         eventually(lambda name=name: not pods.passes(name, "livenessProbe"), 10, "the probe asks for a restart")
         assert "is forgotten" in str(pods.info(name))
         pods[name].stop().start()
-    wait_voters(pods)
+    pods.wait_voters()
     assert all(pods.passes(name, "livenessProbe") for name in NAMES[:3])
 
 
@@ -101,7 +96,7 @@ def test_the_chart_of_0_3_0_is_upgraded_pod_by_pod_and_keeps_its_local_port_with
         upgraded = cache.upgrade(values=values)
     with load(pods):
         pods.apply(upgraded, rolls=True)
-        wait_voters(pods)
+        pods.wait_voters()
     first, *others = (f"cache-{name}" for name in NAMES[:3])
     assert pods.ask(first, "SENTINEL", "GET-MASTER-ADDR-BY-NAME", "cache-simple-kv")[1] == b"6379"
 
@@ -115,7 +110,7 @@ def test_the_chart_of_0_3_0_is_upgraded_pod_by_pod_and_keeps_its_local_port_with
 def test_pods_protect_the_quorum_and_can_be_updated_without_it(network, kv):
     pods, objects = Pods(kv, network), release()
     pods.apply(objects)
-    wait_voters(pods)
+    pods.wait_voters()
     first, second, third = NAMES[:3]
     pods[second].stop()
     eventually(lambda: pods.info(third)["safe_to_stop"] == "0" and pods.passes(third, "readinessProbe"), 60,
@@ -134,6 +129,8 @@ def test_pods_protect_the_quorum_and_can_be_updated_without_it(network, kv):
     assert pods.ask(first, "SET", "local", 1, port="kv") == b"OK"
     with pytest.raises(Refused, match="no node answers that has a leader"):
         pods.run_hook(release(nodes=1))
+    with pytest.raises(Refused, match="they have no leader\nThe test has failed"):
+        pods.run_test(objects, is_patient=False)
 
     update = release(options={"fsync": "always"})
     pods.run_hook(update)
@@ -159,7 +156,7 @@ def test_a_release_with_ipv6_begins_once_it_has_as_many_nodes_as_fit(network, kv
     pods[NAMES[0]].mount(smaller)
     pods[NAMES[0]].send_signal(signal.SIGHUP)
     pods.apply(smaller)
-    wait_voters(pods)
+    pods.wait_voters()
 
 
 def test_a_pod_of_another_namespace_is_refused_at_the_address_of_a_member(network, kv):

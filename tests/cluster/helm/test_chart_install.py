@@ -10,7 +10,7 @@ from contextlib import ExitStack
 import pytest
 
 from chart import CHART, DOCUMENT, MANIFEST, Refused, files_of, helm, needs_helm, pod_of, readiness_of, variables_of
-from chartvalues import MANY_VALUES
+from chartvalues import MANY_VALUES, USUAL_VALUES
 from discoverytest import Service
 from kvtest import eventually, free_ports
 from released import unpack_release
@@ -110,8 +110,10 @@ def plane(tmp_path_factory):
     with ControlPlane(tmp_path_factory.mktemp("kubernetes")) as made:
         made.start()
         made.kubectl("apply", "--filename", "-", stdin=SERVICE_MONITORS)
+        rules = SERVICE_MONITORS.replace("servicemonitor", "prometheusrule").replace("ServiceMonitor", "PrometheusRule")
+        made.kubectl("apply", "--filename", "-", stdin=rules)
         made.kubectl("create", "priorityclass", MANY_VALUES["priorityClassName"], "--value=1000")
-        made.kubectl("wait", "--for=condition=Established", "crd/servicemonitors.monitoring.coreos.com")
+        made.kubectl("wait", "--for=condition=Established", "crd", "--all")
         yield made
 
 
@@ -153,6 +155,17 @@ def test_an_older_release_keeps_its_readiness_and_its_user(plane, tmp_path, vers
         space.helm("upgrade", "simple-kv", CHART, *words, values=given)
         after = space.get("statefulset/simple-kv")
         assert (readiness_of(after), pod_of(after)["securityContext"]) == (readiness, before)
+
+
+def test_a_release_of_0_6_0_takes_the_values_of_other_charts(plane, tmp_path):
+    unpack_release("0.6.0", tmp_path, "docker/chart")
+    space = Namespace(plane, "usual")
+    space.helm("install", "simple-kv", tmp_path / "docker/chart", values={"password": PASSWORD})
+    space.helm("upgrade", "simple-kv", CHART, "--reuse-values")
+    space.helm("upgrade", "simple-kv", CHART, "--reuse-values", values={**USUAL_VALUES, "nodes": 4})
+    space.wait_pods(simple_kv=4)
+    assert space.get("pod/simple-kv-3")["metadata"]["labels"]["cost"] == "42"
+    assert space.names("prometheusrules") == ["simple-kv"]
 
 
 def test_a_release_keeps_its_disks_when_it_gets_shards(plane):

@@ -10,6 +10,7 @@ import pytest
 import yaml
 
 from chart import CHART, Release, needs_helm, pod_of, readiness_of, render
+from chartvalues import USUAL_VALUES
 from released import COMMITS, LAST, unpack_release
 
 pytestmark = needs_helm
@@ -62,7 +63,8 @@ def kept_by(objects):
 
 
 def specs_of(objects):
-    return {name: item.get("spec", item.get("data")) for name, item in objects.items() if item["kind"] != "Job"}
+    return {name: item.get("spec", item.get("data")) for name, item in objects.items()
+            if item["kind"] not in ("Job", "Pod")}
 
 
 @pytest.mark.parametrize("first", ["--reuse-values", "the same file"])
@@ -86,6 +88,14 @@ def test_the_defaults_and_the_examples_of_the_last_release_are_accepted(trees, c
         before = release.upgrade("--reset-values", chart=charts[LAST], values=yaml.safe_load(text))
         after = release.upgrade(values=yaml.safe_load(text))
         assert kept_by(after) == kept_by(before)
+
+
+def test_a_release_of_0_6_0_takes_new_values_with_reuse_values_and_keeps_its_immutable_fields(charts, release):
+    before = release.install(charts["0.6.0"])[NODES]["spec"]
+    after = release.upgrade("--reuse-values", values=USUAL_VALUES)
+    assert specs_of(after) == specs_of(render(USUAL_VALUES))
+    assert {key for key, value in after[NODES]["spec"].items() if before.get(key) != value} == {
+        "template", "minReadySeconds", "persistentVolumeClaimRetentionPolicy"}
 
 
 def test_each_value_that_a_released_chart_lacks_has_its_default_in_added_yaml(charts):

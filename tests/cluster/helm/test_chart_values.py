@@ -1,0 +1,109 @@
+"""The values that users know from the charts of Valkey and Bitnami."""
+
+import re
+import subprocess
+
+import pytest
+import yaml
+
+from chart import CHART, needs_helm, pod_of, render, variables_of
+from chartjobs import render_jobs
+from chartvalues import MANY_VALUES, USUAL_VALUES
+from kvtest import REPOSITORY
+
+pytestmark = needs_helm
+
+MONITORING = REPOSITORY / "docker/monitoring"
+NODES = "StatefulSet/simple-kv"
+VALUES = {**MANY_VALUES, **USUAL_VALUES, "image": {**MANY_VALUES["image"], "tag": "9"},
+          "shards": {"a": "0-16383", "b": "-"}, "backup": {"remote": "s3:bucket", "image": "rclone/rclone:1"},
+          "serviceAccount": {"annotations": {"role": "backup"}}}
+
+
+@pytest.fixture(scope="module")
+def objects():
+    return {**render(VALUES), "Job/rewind": render_jobs(VALUES, "--set rewind.from=bucket")[0]}
+
+
+@pytest.fixture(scope="module")
+def pods(objects):
+    return [item["spec"].get("template", item) for item in objects.values()
+            if item["kind"] in ("StatefulSet", "Job", "Pod")]
+
+
+def test_all_pods_use_the_global_registry_and_the_key_of_the_secret(pods):
+    images = set()
+    for pod in pods:
+        spec = pod["spec"]
+        images |= {container["image"] for container in spec["containers"] + spec.get("initContainers", [])}
+        assert spec["imagePullSecrets"] == [{"name": name} for name in ("registry", "mirror", "hub")]
+        assert [path for name, path in variables_of(pod).items() if name.endswith("PASSWORD_FILE")] == [
+            "/run/secrets/simple-kv/redis-password"]
+    assert images == {"mirror.example/hub/simple-kv:9", "mirror.example/hub/rclone/rclone:1", "logs", "first"}
+
+
+def test_an_image_that_is_in_the_global_registry_keeps_its_name():
+    image = "mirror.example/hub/shop/simple-kv:1"
+    nodes = render({"global": USUAL_VALUES["global"], "image": {"repository": image}})[NODES]
+    assert pod_of(nodes)["containers"][0]["image"] == image
+
+
+def test_all_objects_and_pods_have_the_standard_and_the_common_labels(objects, pods):
+    labels = {"app.kubernetes.io/name": "simple-kv", "app.kubernetes.io/instance": "simple-kv", "cost": "42"}
+    for name, item in objects.items():
+        assert {**labels, "app.kubernetes.io/managed-by": "Helm"}.items() <= item["metadata"]["labels"].items(), name
+    for pod in pods:
+        assert {**labels, **MANY_VALUES["podLabels"]}.items() <= pod["metadata"]["labels"].items()
+
+
+def test_only_the_services_for_applications_get_the_type_and_the_annotations(objects):
+    for name, item in objects.items():
+        if item["kind"] == "Service":
+            has = {"type": item["spec"].get("type"), "annotations": item["metadata"].get("annotations")}
+            assert has == (dict.fromkeys(has) if name.endswith(("-local", "-nodes")) else USUAL_VALUES["service"])
+
+
+def test_values_reach_the_stateful_set_and_the_budget(objects):
+    for key in "minReadySeconds", "persistentVolumeClaimRetentionPolicy":
+        assert objects[NODES]["spec"][key] == USUAL_VALUES[key]
+    node = pod_of(objects[NODES])["containers"][0]
+    assert {key: value for key, value in node.items() if key.endswith("Probe")} == {
+        "startupProbe": {"httpGet": {"path": "/livez", "port": "http"}, "failureThreshold": 60},
+        "readinessProbe": {"httpGet": {"path": "/readyz?leader", "port": "http"}, "periodSeconds": 2,
+                           "timeoutSeconds": 3}}
+    assert variables_of(objects[NODES])["TZ"] == "UTC"
+    assert objects["PodDisruptionBudget/simple-kv"]["spec"] == {
+        **USUAL_VALUES["podDisruptionBudget"], "selector": {"matchLabels": {"app": "simple-kv"}}}
+    assert "PodDisruptionBudget/simple-kv" not in render({"podDisruptionBudget": {"enabled": False}})
+
+
+def test_tmp_is_on_the_disk_unless_the_user_mounts_another_volume(objects):
+    own = render({"extraVolumes": [{"name": "own", "emptyDir": {}}],
+                  "extraVolumeMounts": [{"name": "own", "mountPath": "/tmp"}]})
+    for release, volume in (objects, "data"), (own, "own"):
+        mounts = pod_of(release[NODES])["containers"][0]["volumeMounts"]
+        assert [mount["name"] for mount in mounts if mount["mountPath"] == "/tmp"] == [volume]
+
+
+def test_the_chart_has_a_copy_of_the_alerts():
+    assert (CHART / "files/alerts.yml").read_text() == (MONITORING / "alerts.yml").read_text(), "copy the file again"
+
+
+def test_the_alerts_select_only_the_nodes_of_their_release(objects, tmp_path):
+    rule = objects["PrometheusRule/simple-kv"]
+    (tmp_path / "alerts.yml").write_text(yaml.dump(rule["spec"]))
+    subprocess.run(["promtool", "check", "rules", tmp_path / "alerts.yml"], check=True)
+    assert rule["metadata"]["labels"]["release"] == "prometheus"
+    ours, extra = (group["rules"] for group in rule["spec"]["groups"])
+    assert extra == USUAL_VALUES["prometheusRule"]["rules"]
+
+    selector = r'\{job=~"(.*?)"\}'
+    jobs, = set(re.findall(selector, str(ours)))
+    for name in "simple-kv", "simple-kv-b":
+        job = objects[f"ServiceMonitor/{name}"]["spec"]["endpoints"][0]["relabelings"][0]["replacement"]
+        assert re.fullmatch(jobs, job) and not re.fullmatch(jobs, job + "-cache")
+    group, = yaml.safe_load((MONITORING / "alerts.yml").read_text())["groups"]
+    for alert, original in zip(ours, group["rules"], strict=True):
+        assert not re.search(r"\b(up|\w+_\w+)\b(?![{(])", alert["expr"]), "a metric has no selector"
+        assert re.sub(selector, "", alert.pop("expr")) == re.sub(selector, "", original.pop("expr"))
+        assert alert == original
