@@ -19,6 +19,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <fnmatch.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -247,6 +248,25 @@ static bool is_outdated(const struct finding *f, const char *name)
            holds(f->disk, ".", storage_is_data_name);
 }
 
+/* In a container, `rewind` saves the present data in the data directory, because that is its working directory. */
+static bool is_saved_by_rewind(const char *name)
+{
+    return fnmatch("before-rewind-[0-9]*.backup", name, 0) == 0;
+}
+
+/* Beside keys, such a file needs no warning at each start. Without keys, it is a backup like any other. */
+static void look_at_saved(struct finding *f, DIR *directory)
+{
+    rewinddir(directory);
+    for (const struct dirent *entry; (entry = readdir(directory)) != NULL;) {
+        if (!is_saved_by_rewind(entry->d_name))
+            continue;
+        if (!data_is_blank(f))
+            return;
+        initial_backup_look_at(f, entry->d_name);
+    }
+}
+
 static int look_through(struct finding *f)
 {
     DIR *directory = open_listing(f->disk, ".");
@@ -258,7 +278,7 @@ static int look_through(struct finding *f)
         snprintf(name, sizeof name, "%s", entry->d_name);
         if (storage_is_data_name(name))
             buffer_append(&f->data, bytes_of(name, sizeof name));
-        else if (strcmp(name, f->aof.name) == 0 || is_outdated(f, name))
+        else if (strcmp(name, f->aof.name) == 0 || is_outdated(f, name) || is_saved_by_rewind(name))
             continue;
         else if (!storage_is_own_name(name) && is_of_aof(f, name))
             snprintf(f->other_aof, sizeof f->other_aof, "%s", name);
@@ -268,7 +288,9 @@ static int look_through(struct finding *f)
                  strcmp(name, OWN_DUMP_UNFINISHED) != 0)
             note_if_backup(f, name);
     }
-    int error = buffer_failed(&f->data) || buffer_failed(&f->others) ? -ENOMEM : -errno;
+    int error = -errno;
+    look_at_saved(f, directory);
+    error = buffer_failed(&f->data) || buffer_failed(&f->others) ? -ENOMEM : error;
     closedir(directory);
     if (f->has_named_dump && f->backups == f->dumps) { /* Redis ignores the others, too */
         f->backups = f->dumps = 1;
