@@ -9,10 +9,13 @@ out=$2
 root=$(dirname "$0")/../..
 version=$("$program" --version)
 
+# env.sh changes NODES_DEFAULT and TALK.
 installed() { # FILE of the source tree: as it works without the tree
     sed -E "
         /^Local nodes/,/^$/d
-        s|^(readonly NODES_DEFAULT)=.*|\1=localhost:8080|
+        /^readonly TALK$/d
+        /command -v openssl/,/KV_CA needs the program openssl/d
+        s|^readonly (NODES_DEFAULT)=.*|\1=localhost:8080|
         s|^(readonly START)=.*|\1='systemctl start simple-kv or simple-kv --data-dir DIRECTORY'|
         s|^(readonly PARTS)=.*|\1=../share/simple-kv|
         s|^(readonly VERSION)=.*|\1=${version#simple-kv }|
@@ -30,6 +33,7 @@ installed kv-cli.sh >"$out/kv-cli"
 for part in backup collections move program reshard restore rewind safety test transfer verify; do
     installed "src/cli/$part.sh" >"$out/$part.sh"
 done
+cp "$root/src/package/env.sh" "$out"
 chmod +x "$out/kv-cli"
 manual "$program" 'replicated in-memory key-value store'
 manual "$out/kv-cli" 'use and check a simple-kv cluster'

@@ -26,7 +26,8 @@ static const char HEALTHCHECK_USAGE[] =
     "Usage: simple-kv healthcheck [OPTION]…\n"
     "\n"
     "Asks the node or gateway on this machine whether it is ready. It needs no password.\n"
-    "It reads the same variables and --config as the node, so in a container it needs no option.\n"
+    "In a container or with sudo, it needs no option. It also reads a node's variables and "
+    "--config.\n"
     "\n"
     "  --port N        the node's local port [8080]\n"
     "  --bind ADDRESS  the node's address [127.0.0.1]\n"
@@ -92,14 +93,32 @@ static int run_gateway(struct tool *t)
     return o.healthcheck ? healthcheck_run(&o) : gateway_run(&o);
 }
 
+/* The node's command line or file can have moved its port. */
+static void aim_at_local_node(struct tool *t, struct options *o)
+{
+    if (t->words[0] != NULL || getenv("KV_PORT") != NULL || o->config_path[0] != '\0' ||
+        options_are_for_gateway(o))
+        return;
+    local_node_find(&t->local);
+    if (!t->local.is_found)
+        return;
+    o->port = t->local.port;
+    if (getenv("KV_BIND") == NULL || strcmp(o->bind, "0.0.0.0") == 0)
+        memcpy(o->bind, t->local.ip, sizeof t->local.ip);
+}
+
 static int run_healthcheck(struct tool *t)
 {
     struct options o = {0};
     int status = read_service_options(t, (char[]){"--healthcheck"}, 0, &o);
-    if (status != 0 || !o.show_help)
-        return status != 0 ? status : healthcheck_run(&o);
-    fputs(HEALTHCHECK_USAGE, stdout);
-    return 0;
+    if (status != 0)
+        return status;
+    if (o.show_help) {
+        fputs(HEALTHCHECK_USAGE, stdout);
+        return 0;
+    }
+    aim_at_local_node(t, &o);
+    return healthcheck_run(&o);
 }
 
 const struct subcommand gateway_subcommand = {

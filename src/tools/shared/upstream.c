@@ -105,6 +105,17 @@ bool upstream_receive(struct upstream *c)
     return is_open;
 }
 
+int upstream_read_some(struct upstream *c, void *out, int out_bytes)
+{
+    ERR_clear_error();
+    int size = BIO_read(c->in, out, out_bytes);
+    if (size > 0)
+        return size;
+    if (BIO_should_retry(c->in))
+        return -EAGAIN;
+    return ERR_peek_error() == 0 ? 0 : fail_in_openssl(c);
+}
+
 static void tell_silence(struct upstream *c)
 {
     char why[UPSTREAM_TEXT_BYTES];

@@ -119,6 +119,10 @@ int upstream_read_more(struct upstream *c);
 /* Adds the bytes that have arrived to `replies`, without waiting. False if the connection has ended; a read will say why. */
 bool upstream_receive(struct upstream *c);
 
+/* Reads past `replies`, without waiting. Returns the size; 0 at the end, -EAGAIN if nothing has arrived, -1 after a failure.
+ * Not with upstream_keep_alive(). */
+int upstream_read_some(struct upstream *c, void *out, int out_bytes);
+
 /* Returns the time of a clock that never jumps. */
 uint64_t upstream_clock_ms(void);
 
