@@ -146,6 +146,20 @@ static bool node_call_on_resolved(struct connector *c, bool is_known)
     return true;
 }
 
+/* A certificate often lacks the address that the nodes report, such as a pod's IP address. So a learned address may also
+ * prove a name of --gateway. The carrier's is_given does not tell: a given address can have a second carrier. */
+static void node_call_expect_names(const struct node_call *call, struct tls *tls)
+{
+    const struct options_gateway *given = &call->shell->loop.options->gateway;
+    tls->name = call->host;
+    for (size_t i = 0; i < given->node_count; i++) {
+        if (given->nodes[i].port == call->carrier->port &&
+            strcmp(given->nodes[i].host, call->host) == 0)
+            return;
+    }
+    tls->other_names = given;
+}
+
 static void node_call_on_connected(struct connector *c, struct socket *s)
 {
     struct node_call *call = node_call_of_connector(c);
@@ -165,7 +179,7 @@ static void node_call_on_connected(struct connector *c, struct socket *s)
         return;
     }
     if (s->tls != NULL)
-        s->tls->name = call->host;
+        node_call_expect_names(call, s->tls);
     call->carrier->bypasses_tls = s->tls == NULL && socket_is_local(s) &&
                                   !options_bind_only_loopback(call->shell->loop.options);
     /* The socket holds the login back until it has verified the node. */

@@ -6,6 +6,7 @@
 
 #include <openssl/err.h>
 #include <openssl/evp.h>
+#include <openssl/x509v3.h>
 #include <stdio.h>
 #include <string.h>
 #include <uv.h>
@@ -376,6 +377,33 @@ static bool expect_name(SSL *ssl, const char *name)
            SSL_set_tlsext_host_name(ssl, (char *)(uintptr_t)name) == 1;
 }
 
+static bool certificate_names(X509 *certificate, const char *host)
+{
+    int found = X509_check_ip_asc(certificate, host, 0);
+    if (found == -2) /* the host is no IP address */
+        found = X509_check_host(certificate, host, 0, 0, NULL);
+    return found == 1;
+}
+
+/* OpenSSL cannot expect "this IP address or one of these names". It calls this function for each fault of a chain, so
+ * all other faults still end the handshake. */
+static int accept_other_name(int is_valid, X509_STORE_CTX *chain)
+{
+    int error = X509_STORE_CTX_get_error(chain);
+    if (is_valid ||
+        (error != X509_V_ERR_HOSTNAME_MISMATCH && error != X509_V_ERR_IP_ADDRESS_MISMATCH))
+        return is_valid;
+    const SSL *ssl = X509_STORE_CTX_get_ex_data(chain, SSL_get_ex_data_X509_STORE_CTX_idx());
+    const struct tls *t = SSL_get_app_data(ssl);
+    for (size_t i = 0; i < t->other_names->node_count; i++) {
+        if (certificate_names(X509_STORE_CTX_get0_cert(chain), t->other_names->nodes[i].host)) {
+            X509_STORE_CTX_set_error(chain, X509_V_OK);
+            return 1;
+        }
+    }
+    return 0;
+}
+
 /* The SSL object is large, so it is created only when the handshake has its turn. */
 static bool tls_begin(struct tls *t)
 {
@@ -394,7 +422,7 @@ static bool tls_begin(struct tls *t)
     SSL_set_app_data(ssl, t);
     if (t->side == TLS_DIALLED_PEER || t->side == TLS_DIALLED_NODE) {
         SSL_set_connect_state(ssl);
-        SSL_set_verify(ssl, SSL_VERIFY_PEER, NULL);
+        SSL_set_verify(ssl, SSL_VERIFY_PEER, t->other_names != NULL ? accept_other_name : NULL);
     } else {
         SSL_set_accept_state(ssl);
     }

@@ -98,6 +98,24 @@ def test_a_failed_handshake_is_explained(kv, authority, fault, text):
     assert gateway.status("/readyz") == 503
 
 
+@pytest.mark.parametrize("fault, text", [(None, "the leader is at 127.0.0.3"), ("name", "IP address mismatch"),
+                                         ("authority", "unable to get local issuer"), ("date", "has expired"),
+                                         ("given", "IP address mismatch")])
+def test_a_learned_address_may_prove_a_given_name(kv, login, authority, fault, text):
+    """No certificate names the leader's address, as with a pod."""
+    signer = Authority(kv.directory, "other") if fault == "authority" else authority
+    pair = signer.sign("leader", host="other" if fault == "name" else "localhost", days=-1 if fault == "date" else 30)
+    [port] = free_ports(1)
+    leader = lone(kv, name="leader", host="127.0.0.3", port=port, advertise=f"127.0.0.3:{port}",
+                  leader_priority=1, **login[0], **files("tls", pair))
+    known = lone(kv, name="known", peers=leader.address, **login[0], **files("tls", authority.sign("known")))
+    eventually(lambda: known.info()["leader"] == "leader", 30, "the preferred node leads")
+    given = f"localhost:{leader_port(known)}" + (f",127.0.0.3:{leader_port(leader)}" if fault == "given" else "")
+    gateway = prepare_gateway(kv, [], gateway=given, gateway_ca=authority.certificate, **login[1]).start()
+    gateway.wait_log(text)
+    assert ("the leader is at 127.0.0.3" in gateway.log()) == (fault is None)
+
+
 def test_clients_on_other_machines_need_tls_and_a_certificate(kv, login, authority):
     gateway = start_gateway(kv, [lone(kv, **login[0])], **login[1], **files("tls", authority.sign("gateway")),
                             tls_ca=authority.certificate)
