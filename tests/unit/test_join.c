@@ -512,6 +512,46 @@ JOIN_TEST(a_new_node_waits_for_the_peer_that_ended_while_it_sent_its_data)
     assert_true(ready_after_ms(p, 1) <= SOON_MS);
 }
 
+/* Three voters have no keys, and c is down. a restarts, and hears of c from b. b restarts before a has caught up. */
+static void restart_two_empty_voters(struct pair *p, bool b_keeps_id)
+{
+    for (uint32_t i = 0; i < 3; i++) {
+        p->nodes[i].config.leader_port = 6379;
+        p->nodes[i].config.leader_timeout_ms = 2000;
+    }
+    pair_start_all(p);
+    pair_run(p, 3000);
+    struct identity b = p->nodes[1].node->replica.log.identity;
+    pair_stop(p, 2);
+    pair_stop(p, 0);
+    p->unreachable[1][0] = true; /* so that it sends nothing */
+    pair_start(p, 0);
+    pair_run(p, 500);
+    assert_false(is_ready(p, 0));
+    pair_stop(p, 1);
+    p->unreachable[1][0] = false;
+    pair_start(p, 1);
+    if (b_keeps_id) /* as its disk remembers */
+        p->nodes[1].node->replica.log.identity = b;
+    pair_run(p, TIMEOUT_MS);
+}
+
+JOIN_TEST(empty_voters_that_restart_in_turn_do_not_wait_for_an_absent_one)
+{
+    struct pair *p = *state;
+    restart_two_empty_voters(p, true);
+    assert_true(is_ready(p, 0) && is_ready(p, 1));
+}
+
+JOIN_TEST(empty_voters_wait_for_an_absent_one_if_a_disk_was_lost)
+{
+    struct pair *p = *state;
+    restart_two_empty_voters(p, false);
+    assert_waits_for(p, 0,
+                     "looking for 10.0.0.3:8080 (connection refused); to start without it, send "
+                     "FORGET c to this node");
+}
+
 /* The machine of a boots, and its node starts a little later. */
 JOIN_TEST(a_new_node_waits_for_a_machine_that_boots)
 {

@@ -414,6 +414,29 @@ static void note_data(struct mesh *mesh)
     }
 }
 
+/* A voter keeps its id only while it has lost nothing. So if it is new, it had no data before its start either. */
+static bool is_empty_voter(const struct mesh *mesh, const struct member *m)
+{
+    return counts(m->sender) && !m->had_data && !m->sent_data &&
+           m->sender->profile.identity.name_count != 0 &&
+           roster_has_voter(&mesh->replica->log.committed.roster, &m->sender->profile.identity);
+}
+
+/* A peer that answers clients counts as one with data, and so do the members that it names. In a cluster without keys,
+ * that peer returns as a new node. The two must not wait for an absent member because of data that never existed. */
+static void revise_hearsay(struct mesh *mesh)
+{
+    const struct members *members = &mesh->members;
+    if (!mesh->is_new || mesh->has_part)
+        return;
+    for (uint32_t i = 0; i < members->count; i++) {
+        if (members->list[i]->origin != 0 && !is_empty_voter(mesh, members->list[i]))
+            return;
+    }
+    for (uint32_t i = 0; i < members->count; i++)
+        members->list[i]->had_data = false;
+}
+
 static void join_begin(struct mesh *mesh, struct moment now)
 {
     const struct store *store = mesh->replica->store;
@@ -431,6 +454,7 @@ static void go_on_joining(struct mesh *mesh, struct moment now)
     if (mesh->join_log_mono_ms == 0)
         join_begin(mesh, now);
     note_data(mesh);
+    revise_hearsay(mesh);
     bool awaits = mesh->replica->config.join_timeout_ms != 0 &&
                   (awaits_somebody(mesh, now) || awaits_leader(mesh, now));
     if (mesh->replica->refilling || awaits)
