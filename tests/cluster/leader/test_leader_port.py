@@ -162,7 +162,9 @@ def test_increments_of_a_score_give_the_sums_of_redis(kv, score, increments):
         for increment in increments:
             score += increment
             assert float(conn.value("ZINCRBY", "z", repr(increment), "m")) == score
-    eventually(lambda: all(float(node.cmd("ZSCORE z m")) == score for node in cluster), 15, "all nodes have the sum")
+        text = conn.value("ZSCORE", "z", "m").decode()
+    assert float(text) == score
+    eventually(lambda: all(node.cmd("ZSCORE z m") == text for node in cluster), 15, "all nodes have the sum")
 
 
 def test_the_leader_keeps_the_increments_of_a_member_that_local_ports_increment(kv):
