@@ -67,6 +67,9 @@ ENV KV_LEADER_PORT=auto
 # Data stays in the volume. For a node in memory only: -e KV_DATA_DIR=
 ENV KV_DATA_DIR=/data
 
+# The subcommands then take the container's only node for their own, whatever its port and process id.
+ENV SIMPLE_KV_IMAGE=yes
+
 # The server is process 1 and needs no init: it reaps its processes, and on SIGTERM it sends what it
 # owes and exits with 0.
 STOPSIGNAL SIGTERM
