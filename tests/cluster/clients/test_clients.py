@@ -269,7 +269,7 @@ await reconnected;
 def test_the_examples_of_the_document(kv, node_packages, tmp_path):
     """Those of docs/guide/clients.md run as they stand, in their order, but with other ports."""
     text = (REPOSITORY / "docs/guide/clients.md").read_text()
-    trio = start_cluster(kv, leader_timeout="20s")
+    trio = start_cluster(kv, leader_timeout="20s", cluster="simple-kv-local")  # the name of `kv-cli.sh up`
     ports = {"8081": trio[0].port, "8082": trio[1].port,
              **{f"807{i}": leader_port(node) for i, node in enumerate(trio, 1)}}
     text = re.sub("|".join(ports), lambda found: str(ports[found[0]]), text)
