@@ -27,6 +27,9 @@ RUN cmake -S . -B /build -G Ninja -DCMAKE_BUILD_TYPE=Release -DCMAKE_C_FLAGS=-g 
 # Both cpack and cmake run the program, to make its manual.
 COPY LICENSE kv-cli.sh ./
 COPY docker/chart/files/offsite.sh docker/chart/files/
+COPY docker/monitoring/alerts.yml docker/monitoring/
+COPY README.md ./
+COPY docs docs
 RUN cpack --config /build/CPackConfig.cmake -B /build \
     && cmake --install /build --prefix /installed --strip \
     && xargs -a src/package/compiled-in.txt dpkg-query --status >/installed/compiled-in \

@@ -8,7 +8,7 @@ install(PROGRAMS ${generated}/kv-cli DESTINATION bin)
 install(FILES ${generated}/backup.sh ${generated}/collections.sh ${generated}/test.sh
               ${generated}/move.sh ${generated}/reshard.sh ${generated}/safety.sh ${generated}/verify.sh
               ${generated}/program.sh ${generated}/rewind.sh
-              ${generated}/restore.sh ${generated}/transfer.sh ../cli/verify.pl local.sh DESTINATION share/simple-kv)
+              ${generated}/restore.sh ${generated}/transfer.sh ../cli/verify.pl local.sh env.sh DESTINATION share/simple-kv)
 install(FILES ${generated}/simple-kv.1.gz ${generated}/kv-cli.1.gz DESTINATION share/man/man1 OPTIONAL)
 install(FILES completion.sh DESTINATION share/bash-completion/completions RENAME simple-kv)
 install(FILES completion.sh DESTINATION share/bash-completion/completions RENAME kv-cli)
@@ -36,6 +36,11 @@ install(CODE "if(NOT CMAKE_INSTALL_PREFIX STREQUAL \"/usr\" OR \"\$ENV{DESTDIR}\
 install(FILES simple-kv.service simple-kv-offsite.service simple-kv-offsite.timer DESTINATION lib/systemd/system)
 install(PROGRAMS ${PROJECT_SOURCE_DIR}/docker/chart/files/offsite.sh DESTINATION share/simple-kv)
 install(FILES simple-kv.sysusers DESTINATION lib/sysusers.d RENAME simple-kv.conf)
+# The documents keep their paths, which their links and the alerts name. The rules are not below share/doc, which minimal
+# systems leave out. The images install neither, so a changed document builds no image again.
+install(FILES ${PROJECT_SOURCE_DIR}/docker/monitoring/alerts.yml DESTINATION share/simple-kv)
+install(FILES ${PROJECT_SOURCE_DIR}/README.md DESTINATION share/doc/simple-kv)
+install(DIRECTORY ${PROJECT_SOURCE_DIR}/docs DESTINATION share/doc/simple-kv)
 # The scripts of the package do this by themselves.
 install(CODE "if(\"\$ENV{DESTDIR}\" STREQUAL \"\")
                   message(\"To run simple-kv as a service, type as root:\\n\"

@@ -59,6 +59,14 @@ def test_kv_cli_needs_no_source_tree():
     assert "kv-cli.sh" not in help_text and "docker" not in help_text
 
 
+def test_the_package_has_the_alert_rules_and_the_guide_that_they_name(packages):
+    rules = on_machine("cat /usr/share/simple-kv/alerts.yml")
+    pages = {"README.md", "docs/reference/options.md", *re.findall(r"runbook: ([^#\s]+)", rules)}
+    assert "docs/guide/runbook.md" in pages
+    listed = kv.run("dpkg-deb", "--contents", packages[0]).split()  # a slim Debian does not unpack documents
+    assert {f"./usr/share/doc/simple-kv/{page}" for page in pages} <= set(listed)
+
+
 def test_kv_cli_undoes_a_flush_as_root():
     on_machine("kv-cli call FLUSHALL")
     assert "use sudo" in on_machine("runuser -u nobody kv-cli rewind 2>&1", 1)
@@ -90,7 +98,7 @@ def test_a_reload_reads_the_password_again():
     on_machine(f"kv-cli secret {SECRET} && chgrp simple-kv {SECRET} && "
                f"echo password-file = {SECRET} >>{CONFIGURATION} && "
                "systemctl restart simple-kv")
-    on_machine("kv-cli get fruit", 4)
+    on_machine("runuser -u nobody kv-cli get fruit", 4)
     assert on_machine(f"KV_PASSWORD_FILE={SECRET} kv-cli get fruit") == "a ripe apple\n"
     on_machine(f"echo another-long-password >{SECRET} && systemctl reload simple-kv")
     kv.until("the new password to work", lambda: on_machine(
@@ -121,7 +129,7 @@ def test_an_upgrade_keeps_the_data_and_the_configuration():
     before = property_of("MainPID")
     install(VERSIONS[1])
     assert property_of("MainPID") != before
-    on_machine("kv-cli get fruit", 4)  # the password is still needed
+    on_machine("runuser -u nobody kv-cli get fruit", 4)  # the password is still needed
     assert on_machine(f"KV_PASSWORD_FILE={SECRET} kv-cli get fruit") == "a ripe apple\n"
 
 
