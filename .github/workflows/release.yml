@@ -122,7 +122,7 @@ jobs:
           version=${GITHUB_REF_NAME#v}
           gh release create "$GITHUB_REF_NAME" simple-kv* SHA256SUMS --verify-tag --title "simple-kv $version" \
             --notes-file - <<TEXT
-          \`docker load --input simple-kv_${version}_amd64.images.tar.gz\` installs both images; on a Mac, take the file for arm64.
+          \`docker load --input simple-kv_${version}_amd64.images.tar.gz\` installs the images simple-kv and simple-kv:redis; on a Mac, take the file for arm64.
           ${IMAGE:+Or pull $IMAGE:$version or $IMAGE:$version-redis.}
 
           To check that this repository has built a file:

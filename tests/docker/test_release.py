@@ -18,6 +18,9 @@ TAG = f"v{VERSION}"
 IMAGE_REPOSITORY = "registry.invalid/someone/simple-kv"
 PATH = os.pathsep.join(filter(None, [os.environ.get("KV_TEST_PROGRAMS"), os.environ["PATH"]]))
 COMPILED_IN = {"liblua5.1-0-dev", "lua-cjson-dev", "lua-bitop-dev", "uthash-dev", "libxxhash-dev"}
+ARCHITECTURES = (os.environ.get("ARCHITECTURE") or "amd64 arm64").split()  # .ci/release reads the variable, too
+USUAL_NAMES = {"simple-kv:latest": 0, f"simple-kv:{VERSION}": 0, f"{IMAGE_REPOSITORY}:{VERSION}": 0,
+               "simple-kv:redis": 1, f"simple-kv:{VERSION}-redis": 1}  # with their index in `images`
 SLOW_S = 900  # for one step in qemu
 
 pytestmark = [
@@ -43,8 +46,14 @@ def release(checkout, *arguments, **variables):
                           text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False)
 
 
+def ids_of(names):
+    return {name: kv.docker("images", "-q", name).strip() for name in names}
+
+
 @pytest.fixture(scope="module")
 def bases():
+    if "arm64" not in ARCHITECTURES:
+        return {"amd64": os.environ["BASE_IMAGE"], "arm64": ""}
     engine = pathlib.Path(__file__).with_name("engine.sh")
     exports = kv.run("env", "KV_TEST_ARCH=arm64", engine, "start", timeout_s=2 * SLOW_S)
     return {"amd64": os.environ["BASE_IMAGE"], "arm64": re.search(r"^export BASE_IMAGE=(.*)$", exports, re.M)[1]}
@@ -54,14 +63,16 @@ def bases():
 def files(bases, tmp_path_factory):
     """The directory of a release. Its checkout is gone."""
     checkout, downloads = make_checkout(tmp_path_factory.mktemp("checkout")), tmp_path_factory.mktemp("downloads")
+    before = ids_of(USUAL_NAMES)
     done = release(checkout, TAG, BASE_IMAGE_ARM64=bases["arm64"], IMAGE_REPOSITORY=IMAGE_REPOSITORY)
     assert done.returncode == 0, done.stdout[-5000:]
+    assert ids_of(USUAL_NAMES) == before
     (checkout / "build-release").replace(downloads)
     shutil.rmtree(checkout)
     return downloads
 
 
-@pytest.fixture(scope="module", params=["amd64", "arm64"])
+@pytest.fixture(scope="module", params=ARCHITECTURES)
 def arch(request):
     return request.param
 
@@ -75,8 +86,11 @@ def images(files, arch):
     """The default image and the one for services of Redis, loaded from their file."""
     names = f"simple-kv:{VERSION}-{arch}", f"simple-kv:{VERSION}-redis-{arch}"
     kv.docker("rmi", "--no-prune", *names)
+    before = ids_of(USUAL_NAMES)
     kv.docker("load", "-i", file_of(files, arch, "images.tar.gz"), timeout_s=SLOW_S)
     yield names
+    for name, image in before.items():
+        kv.docker(*(("tag", image) if image else ("rmi",)), name)
     kv.docker("rmi", "--no-prune", *names)
 
 
@@ -107,8 +121,18 @@ def test_a_wrong_checkout_is_refused(tmp_path, change, tag, reason):
     assert not (tmp_path / "build-release").exists()
 
 
+def test_an_unknown_processor_is_refused():
+    done = release(kv.REPOSITORY, ARCHITECTURE="x86")
+    assert done.returncode == 1 and "expected amd64 or arm64" in done.stdout
+
+
+def test_the_images_load_under_the_names_of_compose_the_chart_and_the_readme(images):
+    loaded = ids_of(images)
+    assert ids_of(USUAL_NAMES) == {name: loaded[images[target]] for name, target in USUAL_NAMES.items()}
+
+
 def test_each_file_has_its_checksum(files):
-    expected = {f"simple-kv-{VERSION}.tgz", *(file_of(files, arch, ending).name for arch in ("amd64", "arm64")
+    expected = {f"simple-kv-{VERSION}.tgz", *(file_of(files, arch, ending).name for arch in ARCHITECTURES
                                               for ending in ("deb", "debug", "images.tar.gz", "spdx.json"))}
     assert {path.name for path in files.iterdir()} == {*expected, "SHA256SUMS"}
     assert set((files / "SHA256SUMS").read_text().splitlines()) == {
