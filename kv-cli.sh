@@ -1009,35 +1009,43 @@ has_leader() { # NODE [NAME of a leader that does not count]
     node_info "$1" && [[ ${INFO[leader]:--} != - && ${INFO[leader]} != "${2-}" ]]
 }
 
-find_led_node() { # sets NODE to the first one of SELECTED that has a leader, or ends the script
+find_node() { # TEST…: sets NODE to the first one of SELECTED that passes TEST NODE; ends the script if none answers
     local answered=''
     for NODE in "${SELECTED[@]}"; do
-        ! has_leader "$NODE" || return 0
+        ! "$@" "$NODE" || return 0
         [[ -z ${INFO[name]-} ]] || answered=$NODE
     done
-    [[ -z $answered ]] || die 1 "$answered has no leader (./kv-cli.sh status shows why)"
+    [[ -z $answered ]] || { NODE=$answered && return 1; }
     [[ $REASON != ERROR* ]] || die "$EXIT_SERVER" "$NODE (${ADDR[$NODE]}) answered: $REASON"
     complain "$NODE" "$EXIT_CONNECT"
 }
 
+knows_member() { node_info "$2" && ask_members "$2" && [[ " ${INFO[name]}$MEMBERS" == *" $1 "* ]]; } # NAME NODE
+
+# The name of a member wins over one of KV_NODES, which this script may have made up.
+find_member() { # WORD: sets MEMBER to the real name, and NODE to the one to ask, whose answers are in INFO and MEMBERS
+    MEMBER=$1 SELECTED=("$1")
+    [[ -n ${ADDR[$1]-} ]] || SELECTED=("${NAMES[@]}")
+    find_node knows_member "$1" || { require_node "$1" && MEMBER=${INFO[entrance]:-${INFO[name]}}; }
+}
+
 cmd_failover() {
-    local node target=${1-$NODE} line=FAILOVER
-    (($# < 2)) || misused "failover takes the node that is to lead, or no argument"
-    select_nodes "$@"
-    find_led_node
-    node=$NODE
-    [[ -n ${INFO[voters]-} ]] || die 1 "$node runs simple-kv ${INFO[version]}; failover needs 0.4.0 on all nodes"
+    local target=${1-$NODE} line=FAILOVER port
+    [[ $# -lt 2 && -n ${1-none} ]] || misused "failover takes the node that is to lead, or no argument"
+    if [[ -n $target ]]; then find_member "$target"; else select_nodes && find_node has_leader; fi
+    [[ ${INFO[leader]:--} != - ]] || die 1 "$NODE has no leader (./kv-cli.sh status shows why)"
     if [[ -n $target ]]; then
-        [[ ${INFO[name]} == "$node" || -z ${ADDR[${INFO[name]}]-} ]] ||
-            misused "${INFO[name]} answers at ${ADDR[$node]}; KV_NODES must have the local port of $node"
-        [[ ${INFO[leader_port]} != 0 ]] || die 1 "$node cannot lead, because it has no --leader-port"
-        [[ ${INFO[is_leader]} != 1 ]] || { echo "${INFO[name]} leads already"; return; }
-        line+=" TO $(wire_word "${INFO[name]}") ${INFO[leader_port]}"
+        [[ ${INFO[leader]} != "$MEMBER" ]] || { echo "$MEMBER leads already"; return; }
+        port=${MEMBERS#*" $MEMBER "} port=${port%% *}
+        [[ ${INFO[name]} != "$MEMBER" ]] || port=${INFO[leader_port]}
+        [[ $port != 0 ]] || die 1 "$target cannot lead, because it has no --leader-port"
+        line+=" TO $(wire_word "$MEMBER") ${port##*:}"
     fi
-    order "$node" "$line" || complain "$node" $?
+    order "$NODE" "$line" || complain "$NODE" $?
     # A leader port replies before the lead moves.
-    eventually "$JOIN_WAIT_S" has_leader "$node" "${INFO[leader]}" ||
+    eventually "$JOIN_WAIT_S" has_leader "$NODE" "${INFO[leader]}" ||
         die 1 "no other node leads after $JOIN_WAIT_S s (./kv-cli.sh status shows the leader)"
+    [[ -z $target || ${INFO[leader]} == "$MEMBER" ]] || die 1 "${INFO[leader]} leads instead of $MEMBER"
     echo "${INFO[leader]} leads"
 }
 

@@ -45,20 +45,6 @@ static void open_closed_streams(void)
     }
 }
 
-static void print_help(void)
-{
-    puts("Usage: simple-kv [OPTION]…\n"
-         "  or:  simple-kv SUBCOMMAND [ARGUMENT]…\n"
-         "\n"
-         "A replicated in-memory key-value store: every node accepts reads and writes.\n"
-         "Without a subcommand, simple-kv runs a node.\n"
-         "\n"
-         "Subcommands, each with its own --help:");
-    subcommands_print(stdout);
-    putchar('\n');
-    options_print_help(stdout);
-}
-
 static int run(int argc, char **argv)
 {
     if ((argc == 2 || argc == 3) && strcmp(argv[0], CONVERTER_PROGRAM_NAME) == 0) {
@@ -82,7 +68,7 @@ static int run(int argc, char **argv)
         return 2;
     }
     if (options.show_help) {
-        print_help();
+        subcommands_print_help();
         return 0;
     }
     if (options.show_version) {

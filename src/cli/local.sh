@@ -446,12 +446,10 @@ up() {
     start_selected
 }
 
-report_absence() { # NODE, which does not run
-    if find_listener "$1"; then
-        say "$1 is not running; $LISTENER"
-    else
-        say "$1 is not running"
-    fi
+report_absence() { # NODE, which does not run: false if another simple-kv, such as a container, has its port
+    find_listener "$1" || { say "$1 is not running"; return 0; }
+    say "$1 is not running; $LISTENER"
+    [[ -z $IS_KV ]]
 }
 
 stop_selected() {
@@ -465,17 +463,18 @@ stop_selected() {
 }
 
 down() {
-    local node
+    local node status
     parse_place down "$@"
     [[ -z $DOCKER || -z $VOLUMES || ${#CHOSEN[@]} == 0 ]] ||
         misused "down --docker --volumes removes all data: it takes no node"
-    stop_selected || return
-    [[ -n $VOLUMES && -z $DOCKER ]] || return 0
-    for node in "${SELECTED[@]}"; do remove_data "$node"; done
+    stop_selected
+    status=$?
+    [[ -z $VOLUMES || -n $DOCKER ]] || for node in "${SELECTED[@]}"; do remove_data "$node"; done
+    return "$status"
 }
 
-stop_nodes() { # NODE…
-    local node
+stop_nodes() { # NODE…: false if a simple-kv that this script did not start keeps running in the place of one
+    local node status=0
     local -a asked=()
     for node in "$@"; do
         if running "$node"; then
@@ -483,10 +482,11 @@ stop_nodes() { # NODE…
                 die 1 "may not stop $node (process $PID) of user $(stat -c %U "/proc/$PID")"
             asked+=("$node")
         else
-            report_absence "$node"
+            report_absence "$node" || status=1
         fi
     done
     for node in "${asked[@]}"; do await_end "$node"; done
+    return "$status"
 }
 
 remove_data() { # NODE, which does not run

@@ -1,11 +1,12 @@
 # shellcheck shell=bash
-# `kv-cli.sh safe-to-stop`, and the wait of `restart`: whether the cluster can spare a node.
+# `kv-cli.sh safe-to-stop`, and the wait of `restart`: whether the cluster can spare a node. The nodes decide
+# that, and include/kv/leader/health.h lists their verdicts.
 #
 # Sourced by kv-cli.sh, whose nodes and line protocol it uses.
 # shellcheck disable=SC2153,SC2154
 
 readonly SPARE_SECONDS=30
-readonly FEW_VOTERS='the cluster has fewer than three voters' NO_OTHER_PORT='no other node has a leader port'
+MEMBER='' IS_PEER='' # the real name of the node in question, if known; set if another node is asked about it
 
 # A restart may bring the first password or certificate, which the running nodes do not take yet.
 as_it_runs() { # COMMAND NODE: asks the node; for a restart, also without them
@@ -23,92 +24,83 @@ is_down() { # NODE, which has not answered for REASON
     if [[ -n $RESTARTS && -z $DOCKER ]]; then ! running "$1"; else [[ $REASON == *'Connection refused'* ]]; fi
 }
 
-is_observer() { # NODE NAME SHARD: NODE, whose fields are in INFO, is in the cluster of NAME. SHARD may be empty
-    [[ -z $3 || ${INFO[shard]:-$3} == "$3" ]] || return
-    [[ ,${INFO[voters]-}, == *",$2,"* ]] || { as_it_runs ask_members "$1" && [[ $MEMBERS == *" $2 "* ]]; }
+# Nodes before 0.7.0 give no verdict, and an upgrade must restart them.
+judge_as_older() { # NODE NAME: as read_verdict
+    local linked=${INFO[peers_linked]} voters=${INFO[voters_count]:-0} spare=${INFO[voters_may_fail]:-0} leader=${INFO[leader]:--}
+    if [[ ${INFO[name]} != "$2" ]]; then
+        as_it_runs ask "$1" PEERS && [[ " ${ANSWER[*]}" =~ \ name="$2"\ [^\ ]+\ state=([a-z]+) && ${INFO[state]} != joining ]] || return
+        [[ $leader == - || $spare == 0 || $leader:${INFO[leader_port]} == "$2:0" ]] || SAFETY=yes
+        [[ ${INFO[is_leader]-}:${INFO[voters_state]-} != 1:settled || ${BASH_REMATCH[1]} =~ live|delta|hold ]] || SAFETY=yes
+    elif [[ ${INFO[safe_to_stop]-} == 1 || (${INFO[state]} == joining && ($leader == - || $linked -gt $((voters / 2)))) ]]; then
+        SAFETY=yes
+    elif [[ $leader == "$2" ]] && ((voters > 2 && spare == (voters - 1) / 2 && linked == INFO[peers_expected])); then
+        SAFETY=only_leader_port
+    elif [[ $leader:$linked == -:0 ]]; then
+        SAFETY=cut_off
+    fi
+    [[ ${INFO[voters_state]:-${INFO[leader_nodes_needed]:-none}} != none ]] || SAFETY=yes # no leader port to keep
+    [[ $SAFETY == yes || ${INFO[voters_state]-} == changing ]] || ((voters > 2 || linked > 1)) || SAFETY=few_voters
 }
 
-# The others may count the node as healthy or not, and that can change at any moment. So "no more may fail" decides
-# nothing: then the voters that follow another leader must be a majority by themselves.
-ask_others() { # NODE, which cannot judge this itself: sets SAFETY, and NEED if that is never
-    local node name=${KNOWN_NAME:-$1} voters=0 needed=0 spare='' unled='' few='' ports=0
-    local -A seen=() followers=()
+read_verdict() { # NODE, whose fields are in INFO; NAME of a member: sets SAFETY to the node's verdict on the member
+    SAFETY=later
+    if [[ -z ${INFO[may_stop]-} ]]; then
+        judge_as_older "$@"
+    elif [[ ${INFO[name]} == "$2" ]]; then
+        SAFETY=${INFO[may_stop]}
+    elif [[ " ${INFO[peers_may_stop]} " =~ \ ([a-z_]+):"$2 " ]]; then
+        SAFETY=${BASH_REMATCH[1]}
+    fi
+}
+
+ask_others() { # NODE, which cannot judge this itself: sets SAFETY
+    local node name=${KNOWN_NAME:-$1}
     SAFETY=later
     for node in "${NAMES[@]}"; do
         if [[ $node == "$1" ]] || ! as_it_runs node_info "$node"; then continue; fi
-        [[ ${INFO[name]-} != "$name" || -n ${KNOWN_SHARD-} ]] || return # two shards have this name
-        is_observer "$node" "$name" "${KNOWN_SHARD-}" || continue
-        if [[ ${INFO[voters_state]-} == none || -z ${INFO[voters]-}${INFO[leader_nodes_needed]-} ]]; then
-            unled=yes # no leader port to keep, unless another node knows of one
-            continue
-        fi
-        voters=${INFO[voters_count]:-$((INFO[peers_expected] + 1))} needed=$((voters / 2 + 1))
-        [[ ${INFO[voters_state]-} != changing ]] || continue
-        ((voters > 2 || INFO[peers_linked] > 1)) || few=yes
-        [[ ${INFO[leader]} == - || ${INFO[voters_may_fail]:-0} == 0 ]] || spare=yes
-        [[ ${INFO[is_voter]:-1} == 1 && ${INFO[state]} == up ]] || continue
-        seen[${INFO[name]}]=1 ports=$((ports + INFO[leader_port]))
-        [[ ${INFO[leader]} == - || ${INFO[leader]} == "$name" || ${INFO[leader_port_ready]-} == 0 ]] ||
-            followers[${INFO[name]}]=1
+        [[ -z $KNOWN_SHARD || ${INFO[shard]:-$KNOWN_SHARD} == "$KNOWN_SHARD" ]] || continue
+        [[ ${INFO[name]-} != "$name" ]] || { SAFETY=later && return; } # two shards have this name
+        [[ $SAFETY != later ]] || read_verdict "$node" "$name"
     done
-    if [[ -n $spare || (-n $unled && $voters == 0) ]] || ((needed > 0 && ${#followers[@]} >= needed)); then
-        SAFETY=yes
-    elif [[ -n $few ]]; then
-        SAFETY=never NEED=$FEW_VOTERS
-    elif ((voters > 0 && ${#seen[@]} == voters - 1 && ports == 0)); then
-        SAFETY=never NEED=$NO_OTHER_PORT
-    fi
 }
 
 # Sets SAFETY to yes, to later, or to never if the cluster is built so that it always needs the node. Sets NEED to why not.
-judge_safety() { # NODE
-    local voters linked
+is_judged() { # NODE: false for later
     SAFETY=yes NEED='the other nodes cannot keep a leader without it'
-    if ! as_it_runs node_info "$1"; then
-        ! is_down "$1" || return 0
-        NEED="it does not tell its state ($REASON), and the other nodes do not confirm that they can do without it"
-        ask_others "$1"
-        return
+    if as_it_runs node_info "$1"; then
+        KNOWN_NAME=${MEMBER:-${INFO[name]}} KNOWN_SHARD=${INFO[shard]-}
+        read_verdict "$1" "$KNOWN_NAME"
+    elif [[ -n $IS_PEER ]] || ! is_down "$1"; then
+        SAFETY=cut_off NEED="it does not tell its state ($REASON), and the other nodes do not confirm that they can do without it"
     fi
-    KNOWN_NAME=${INFO[name]-} KNOWN_SHARD=${INFO[shard]-}
-    linked=${INFO[peers_linked]} voters=${INFO[voters_count]-}
-    if [[ ${INFO[safe_to_stop]-} == 1 || ${INFO[voters_state]-} == none ]]; then
-        return
-    elif [[ ${INFO[state]} == joining ]]; then # a restart may be the cure, but the leader may already need its vote
-        [[ ${INFO[leader]:--} != - ]] && ((linked <= ${voters:-0} / 2)) || return
-    elif [[ -z $voters ]]; then # the cluster has no leader port, or the node runs 0.3.0
-        [[ -n ${INFO[leader_nodes_needed]-} ]] || return
-        [[ ${INFO[leader]} == - ]] || ((linked < INFO[leader_nodes_needed])) || return
-        voters=$((INFO[peers_expected] + 1))
-    fi
-    SAFETY=later
-    if ((voters < 3 && linked < 2)) && [[ ${INFO[voters_state]-} != changing ]]; then
-        SAFETY=never NEED=$FEW_VOTERS
-    elif [[ ${INFO[is_leader]} == 1 ]] && ((voters > 2 && ${INFO[voters_may_fail]:-0} == (voters - 1) / 2 &&
-        linked == INFO[peers_expected])); then # all voters are healthy
-        SAFETY=never NEED=$NO_OTHER_PORT
-    elif [[ ${INFO[leader]} == - && $linked == 0 ]]; then # only this node may be cut off
-        ask_others "$1"
-    fi
+    [[ $SAFETY != cut_off ]] || ask_others "$1"
+    case $SAFETY in
+        yes) ;;
+        few_voters) SAFETY=never NEED='the cluster has fewer than three voters' ;;
+        only_leader_port) SAFETY=never NEED='no other node has a leader port' ;;
+        *) return 1 ;;
+    esac
 }
-
-is_judged() { judge_safety "$1"; [[ $SAFETY != later ]]; } # NODE
 
 await_safety() { # NODE [RESTARTS]: false unless it is safe to stop within SPARE_SECONDS; sets SAFETY and NEED
     local RESTARTS=${2-} # not empty if this script is about to restart it
-    local KNOWN_NAME='' KNOWN_SHARD='' # from its last answer
+    local KNOWN_NAME=$MEMBER KNOWN_SHARD='' # from its last answer
     if ! is_judged "$1"; then
-        step "Waiting until the other nodes can keep a leader without $1"
+        step "Waiting until the other nodes can keep a leader without ${MEMBER:-$1}"
         eventually "$SPARE_SECONDS" is_judged "$1"
     fi
     [[ $SAFETY == yes ]]
 }
 
 safe_to_stop() {
-    select_nodes "$@"
-    ((${#SELECTED[@]} == 1)) || misused "safe-to-stop takes one node"
-    NODE=${SELECTED[0]}
-    request INFO # a wrong address or password must not look like a node that is down
-    await_safety "$NODE" || die 1 "$NODE is not safe to stop: $NEED (./kv-cli.sh status shows the voters)"
-    echo "$NODE is safe to stop"
+    local word=${1-$NODE}
+    [[ $# -lt 2 && (-n $word || $#:${#NAMES[@]} == 0:1) ]] || misused "safe-to-stop takes one node"
+    find_member "${word:-${NAMES[0]}}" # a wrong address or password must not look like a node that is down
+    if [[ -z $word ]]; then # the node at the only address, even if another member is called node1
+        word=${INFO[entrance]:-${INFO[name]}}
+        [[ $word == "$MEMBER" ]] && word=$NODE || MEMBER=$word
+    fi
+    [[ $MEMBER == "${INFO[entrance]:-${INFO[name]}}" ]] || IS_PEER=yes
+    await_safety "$NODE" || die 1 "$word is not safe to stop: $NEED (./kv-cli.sh status shows the voters)"
+    echo "$word is safe to stop"
 }

@@ -127,6 +127,64 @@ struct health health_of(const struct mesh *mesh, struct moment now)
     return h;
 }
 
+/* The cluster without one node, as this node sees it. */
+struct remainder {
+    uint32_t healthy_voters;
+    uint32_t best_reach; /* the healthy voters that a healthy candidate is sure to reach */
+    bool has_leader_port;
+};
+
+static struct remainder remainder_without(const struct mesh *mesh, const struct member *gone,
+                                          struct moment now)
+{
+    const struct election *e = &mesh->election;
+    uint32_t own = is_healthy_voter(mesh, &e->self, now), lost = health_is_voter(mesh, gone);
+    struct remainder r = {0};
+    for (uint32_t i = 0; i <= mesh->members.count; i++) {
+        const struct member *m = i == 0 ? &e->self : mesh->members.list[i - 1];
+        if (m == gone)
+            continue;
+        r.healthy_voters += is_healthy_voter(mesh, m, now);
+        r.has_leader_port |= m->leader_port != 0 && (i == 0 || member_counts(m));
+        if (m->leader_port == 0 || !is_healthy(e, m, now))
+            continue;
+        if (i == 0) {
+            r.best_reach = UINT32_MAX; /* all that this node counts */
+        } else if (election_hears(m->receiver, now)) {
+            uint32_t named = m->receiver->candidacy.request.healthy_voters;
+            if (named != HEALTHY_VOTERS_UNKNOWN && named + own > (uint64_t)r.best_reach + lost)
+                r.best_reach = named + own - lost;
+        }
+    }
+    r.best_reach = r.best_reach < r.healthy_voters ? r.best_reach : r.healthy_voters;
+    return r;
+}
+
+const char *health_may_stop(const struct mesh *mesh, const struct health *h, const struct member *m,
+                            struct moment now)
+{
+    const struct election *e = &mesh->election;
+    bool is_own = m == &e->self, joins = mesh->replica->joining;
+    uint32_t linked = mesh_linked_count(mesh);
+    if (joins && !is_own)
+        return "later";
+    if (!mesh_has_leader_ports(mesh) || e->quorum.rules == QUORUM_FOUNDING)
+        return "yes";
+    /* A restart may be the cure for a node that joins, but the leader may already need its vote. */
+    if (joins && (e->leader == NULL || linked > h->voters / 2))
+        return "yes";
+    if (strcmp(h->state, "changing") != 0) {
+        struct remainder r = remainder_without(mesh, m, now);
+        if (is_own ? h->is_safe_to_stop : e->leader != NULL && r.best_reach > h->voters / 2)
+            return "yes";
+        if (h->voters < 3 && linked < 2)
+            return "few_voters";
+        if (h->voters > 2 && !r.has_leader_port && r.healthy_voters + 1 >= h->voters)
+            return "only_leader_port";
+    }
+    return is_own && e->leader == NULL && linked == 0 ? "cut_off" : "later";
+}
+
 void health_print_voters(const struct mesh *mesh, struct buffer *out)
 {
     const struct quorum_config *c = &mesh->election.quorum;

@@ -9,12 +9,17 @@ _simple_kv() {
     # shellcheck disable=SC2034 # _init_completion -s sets split
     local cur prev words cword split value commands
     _init_completion -s || return
-    commands=$("$1" --help | sed -n '/^Subcommands/,/^$/ s/^  \([a-z]*\) .*/\1/p')
-    if ((cword == 1)) && [[ $cur != -* ]]; then
+    commands=$("$1" --help | sed -n '/^Subcommands/,/^$/ s/^  \([-a-z]*\) .*/\1/p')
+    if [[ $cur != -* && ($cword == 1 || $cword:$prev == 2:help) ]]; then
         _simple_kv_offer "$commands"
         return
     elif [[ $'\n'$commands$'\n' == *$'\n'${words[1]}$'\n'* ]]; then
-        if [[ $cur == -* ]]; then _simple_kv_offer "$("$1" "${words[1]}" --help | grep -oP -- '--[a-z][-a-z]*')"; else _filedir; fi
+        case ${words[1]}:$cur in
+            *:-*) _simple_kv_offer "$("$1" "${words[1]}" --help | grep -oP -- '--[a-z][-a-z]*')" ;;
+            failover:* | forget:* | safe-to-stop:*) [[ ${KV_NODES-} != *=* ]] || _simple_kv_offer "$(_kv_cli_nodes)" ;;
+            status:* | help:*) ;;
+            *) _filedir ;;
+        esac
         return
     fi
     value=$("$1" --help | awk -v option="$prev" '$1 == option { print $2 }')

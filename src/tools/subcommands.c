@@ -1,23 +1,44 @@
 #include "kv/tools/subcommands.h"
 
+#include "kv/options/options.h"
 #include "kv/server/crash.h"
 #include "shared/tool.h"
 
 extern const struct subcommand backup_subcommand, restore_subcommand, export_subcommand,
     import_subcommand, rewind_subcommand, move_subcommand, reshard_subcommand, check_subcommand,
-    gateway_subcommand, healthcheck_subcommand;
+    gateway_subcommand, healthcheck_subcommand, failover_subcommand, forget_subcommand,
+    safe_to_stop_subcommand;
 
-static const struct subcommand *const SUBCOMMANDS[] = {&backup_subcommand,
-                                                       &restore_subcommand,
-                                                       &export_subcommand,
-                                                       &import_subcommand,
-                                                       &rewind_subcommand,
-                                                       &move_subcommand,
-                                                       &reshard_subcommand,
-                                                       &check_subcommand,
-                                                       &gateway_subcommand,
-                                                       &healthcheck_subcommand,
-                                                       NULL};
+static int run_help(struct tool *t)
+{
+    const char *name = t->words[0];
+    if (name == NULL) {
+        subcommands_print_help();
+        return 0;
+    }
+    if (strcmp(name, "--help") == 0 || strcmp(name, "-h") == 0) {
+        puts(
+            "Usage: simple-kv help [SUBCOMMAND]\n"
+            "\n"
+            "Explains a subcommand. Without one, lists all subcommands and the options of a node.");
+        return 0;
+    }
+    const struct subcommand *command = subcommands_find(name);
+    if (command == NULL || t->words[1] != NULL)
+        return tool_fail(t, STATUS_USAGE,
+                         "help takes one of the subcommands that `simple-kv help` lists");
+    return tool_run(command, t->program, (char *[]){(char[]){"--help"}, NULL});
+}
+
+static const struct subcommand help_subcommand = {
+    .name = "help", .summary = "explain a subcommand", .run = run_help};
+
+static const struct subcommand *const SUBCOMMANDS[] = {
+    &failover_subcommand,    &forget_subcommand,  &safe_to_stop_subcommand,
+    &backup_subcommand,      &restore_subcommand, &export_subcommand,
+    &import_subcommand,      &rewind_subcommand,  &move_subcommand,
+    &reshard_subcommand,     &check_subcommand,   &gateway_subcommand,
+    &healthcheck_subcommand, &help_subcommand,    NULL};
 
 const struct subcommand *subcommands_find(const char *name)
 {
@@ -27,10 +48,19 @@ const struct subcommand *subcommands_find(const char *name)
     return *at;
 }
 
-void subcommands_print(FILE *out)
+void subcommands_print_help(void)
 {
+    puts("Usage: simple-kv [OPTION]…\n"
+         "  or:  simple-kv SUBCOMMAND [ARGUMENT]…\n"
+         "\n"
+         "A replicated in-memory key-value store: every node accepts reads and writes.\n"
+         "Without a subcommand, simple-kv runs a node.\n"
+         "\n"
+         "Subcommands, each with its own --help:");
     for (const struct subcommand *const *at = SUBCOMMANDS; *at != NULL; at++)
-        fprintf(out, "  %-12s %s\n", (*at)->name, (*at)->summary);
+        printf("  %-12s  %s\n", (*at)->name, (*at)->summary);
+    putchar('\n');
+    options_print_help(stdout);
 }
 
 int subcommands_run(const struct subcommand *command, const char *program, char **arguments)

@@ -15,6 +15,18 @@ struct health {
 
 struct health health_of(const struct mesh *mesh, struct moment now);
 
+/* Returns whether the cluster can spare a node, as one of these words, which tools read in INFO:
+ *
+ *     yes                the other nodes keep a leader, or there is none to keep
+ *     later              not now
+ *     cut_off            only about this node: it reaches no peer, so the tool must ask the others
+ *     few_voters         never, because fewer than three nodes vote
+ *     only_leader_port   never, because no other node can lead
+ *
+ * h: of health_of(). m: a member, or election.self. */
+const char *health_may_stop(const struct mesh *mesh, const struct health *h, const struct member *m,
+                            struct moment now);
+
 /* True if the node votes, and is not only the replacement for a voter. m: a member, or election.self. */
 bool health_is_voter(const struct mesh *mesh, const struct member *m);
 

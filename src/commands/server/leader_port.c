@@ -3,6 +3,8 @@
 
 #include "facts.h"
 #include "kv/client/clients.h"
+#include "kv/client/command.h"
+#include "kv/client/entrance_name.h"
 #include "kv/data/replica.h"
 #include "kv/leader/hazards.h"
 #include "kv/leader/health.h"
@@ -67,6 +69,20 @@ static void tell_voters(const struct facts *f)
                 "1 if this node votes");
     fact_number(f, "safe_to_stop", h.is_safe_to_stop, "safe_to_stop",
                 "1 if the other nodes keep a leader when this node stops");
+}
+
+static void tell_which_may_stop(const struct facts *f)
+{
+    const struct mesh *mesh = f->clients->mesh;
+    struct health h = health_of(mesh, f->now);
+    fact_text(f, "may_stop", "%s", health_may_stop(mesh, &h, &mesh->election.self, f->now));
+    buffer_append_text(f->out, "peers_may_stop:");
+    for (uint32_t i = 0; i < mesh->members.count; i++) {
+        const struct member *m = mesh->members.list[i];
+        buffer_printf(f->out, "%s%s:%s", i > 0 ? " " : "", health_may_stop(mesh, &h, m, f->now),
+                      m->name);
+    }
+    buffer_append_text(f->out, mesh->members.count > 0 ? "\n" : "-\n");
 }
 
 static void tell_hazards(const struct facts *f)
@@ -136,5 +152,9 @@ void leader_port_tell(const struct facts *f)
     if (mesh_has_leader_ports(f->clients->mesh)) {
         tell_voters(f);
         tell_hazards(f);
+    }
+    if (f->call != NULL) {
+        fact_text(f, "entrance", "%s", entrance_name_of(f->call->session));
+        tell_which_may_stop(f);
     }
 }

@@ -15,6 +15,7 @@ from clitest import CLI, MISSING, USAGE, Cli, answering, fails, nodes_list, port
 from disktest import fill
 from kvtest import BINARY, REPOSITORY, SLOWNESS, Conn, eventually, free_ports
 from leadertest import followers, start_cluster, wait_leader, wait_voters
+from released import LAST, released_program
 from shardtest import Shards
 
 NOBODY = 65534
@@ -76,7 +77,7 @@ def tree(kv, tmp_path):
     tree = Tree(tmp_path)
     yield tree
     down = tree("down")
-    assert (down.returncode, tree.pids()) == (0, {}), down
+    assert (down.returncode, tree.pids()) == (b"for containers" in down.stderr, {}), down
     for log in (tree.root / ".run").glob("*.log"):
         assert "Sanitizer" not in log.read_text("utf-8", "replace")
 
@@ -175,7 +176,14 @@ def test_a_restart_leaves_a_needed_node_running(tree):
     assert tree("restart", "node3").returncode == 0  # which is down
 
 
-def test_a_node_that_does_not_answer_restarts_only_if_the_others_can_do_without_it(tree):
+@pytest.fixture(params=["this", LAST])
+def either_version(request, tree):
+    """Released nodes give no verdict, so the script judges them."""
+    if request.param != "this":
+        tree.env["KV_BINARY"] = str(released_program(request.param))
+
+
+def test_a_node_that_does_not_answer_restarts_only_if_the_others_can_do_without_it(tree, either_version):
     tree("secret", tree.root / "right")
     tree("secret", tree.root / "wrong")
     tree.env["KV_PASSWORD_FILE"] = str(tree.root / "right")
@@ -209,7 +217,7 @@ def test_a_node_that_was_cut_off_a_moment_ago_may_be_needed(kv, tree):
     leader = wait_leader(cluster)
     lost.kill()
     eventually(lambda: leader.number("voters_may_fail") == 0, 30, "the leader misses a voter")
-    stale = {**back.info(), "leader": "-", "peers_linked": 0, "safe_to_stop": 0}
+    stale = {**back.info(), "leader": "-", "peers_linked": 0, "safe_to_stop": 0, "may_stop": "cut_off"}
     safety = tree.root / "src/cli/safety.sh"
     safety.write_text(re.sub("SPARE_SECONDS=.*", "SPARE_SECONDS=0", safety.read_text(), count=1))
     with answering("".join(f"{name}:{value}\n" for name, value in stale.items()).encode() + b"+OK\n") as nodes:
@@ -217,7 +225,7 @@ def test_a_node_that_was_cut_off_a_moment_ago_may_be_needed(kv, tree):
         fails(tree("safe-to-stop", "back", env=env), 1, "cannot keep a leader without it")
 
 
-def test_a_restart_gives_a_single_node_its_first_password(tree):
+def test_a_restart_gives_a_single_node_its_first_password(tree, either_version):
     tree.env["KV_NODES"] = f"node1=localhost:{tree.ports[0]}"
     tree("secret", tree.root / "kv.secret")
     up(tree)
@@ -258,7 +266,7 @@ def test_several_nodes_restart_one_at_a_time(tree):
         ("Stopped", "node1"), ("Starting", "node1"), ("Waiting for the nodes", ""), ("Stopped", "node2"), ("Starting", "node2")]
 
 
-def test_a_restart_does_not_wait_if_the_cluster_always_needs_the_node(tree):
+def test_a_restart_does_not_wait_if_the_cluster_always_needs_the_node(tree, either_version):
     up(tree, "node1")
     assert tree.out("set", "served", "at once") == b"OK\n"
     up(tree, "node2", "node3", env={"KV_LEADER_PORT": "0"})
@@ -483,8 +491,8 @@ def test_a_node_starts_while_another_program_uses_the_port_of_a_peer(tree):
 
 def test_down_says_what_runs_instead(kv, tree):
     kv.node(port=tree.ports[0])
-    done = tree("down")
-    assert done.returncode == 0
+    assert tree("down", "node2").returncode == 0
+    done = fails(tree("down"), 1)
     first, second, _ = done.stderr.decode().splitlines()
     assert first.startswith("node1 is not running; a simple-kv that this script did not start uses port")
     assert first.endswith("; for containers, use ./kv-cli.sh down --docker")

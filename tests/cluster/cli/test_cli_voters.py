@@ -4,7 +4,7 @@ import re
 
 from clitest import CONNECT, USAGE, Cli, fails, reasons, rows
 from kvtest import eventually
-from leadertest import followers, leader_port, start_cluster, wait_leader, wait_voters
+from leadertest import followers, start_cluster, wait_leader, wait_voters
 from shardtest import Shards
 
 
@@ -15,8 +15,6 @@ def shows_voters(cli, text):
 def test_failover_moves_the_lead(kv):
     cluster = start_cluster(kv)
     cli, chosen = Cli(cluster), followers(cluster)[-1]
-    leader_ports = Cli(",".join(f"{node.host}:{leader_port(node)}" for node in cluster))
-    fails(leader_ports("failover", chosen.name), USAGE, "must have the local port")
     assert cli.out("failover", chosen.name).decode() == f"{chosen.name} leads\n"
     assert wait_leader(cluster) is chosen
     assert cli.out("failover", chosen.name).decode() == f"{chosen.name} leads already\n"

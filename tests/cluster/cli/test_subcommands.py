@@ -14,8 +14,8 @@ from leadertest import leader_port, wait_leader
 
 
 def subcommands(kv):
-    names = re.findall(r"^  ([a-z]+)  ", kv.run("--help").stdout, re.M)
-    assert {"backup", "export", "check", "gateway", "healthcheck"} <= set(names)
+    names = re.findall(r"^  ([a-z][-a-z]+)  ", kv.run("--help").stdout, re.M)
+    assert {"backup", "export", "check", "gateway", "healthcheck", "safe-to-stop", "help"} <= set(names)
     return names
 
 
@@ -27,6 +27,9 @@ def test_the_help_lists_subcommands_first_and_no_task_flags(kv):
     for name in subcommands(kv):
         done = kv.run(name, "--help")
         assert done.returncode == 0 and done.stdout.startswith(f"Usage: simple-kv {name} "), done
+        assert kv.run("help", name).stdout == done.stdout
+    assert kv.run("help").stdout == text
+    assert kv.run("help", "bakup").returncode == kv.run("help", "backup", "check").returncode == 2
 
 
 def test_the_entry_point_of_the_images_passes_each_subcommand_on(kv, tmp_path):

@@ -1,0 +1,12 @@
+#include "kv/client/entrance_name.h"
+
+#include "kv/peer/link.h"
+#include "kv/peer/tunnel.h"
+#include "route_internal.h"
+
+const char *entrance_name_of(const struct session *s)
+{
+    const struct route *r = s->route;
+    const struct link *l = r != NULL && r->tunnel != NULL ? tunnel_link(r->tunnel) : NULL;
+    return l != NULL && l->member != NULL ? l->member->name : s->clients->replica->config.name;
+}

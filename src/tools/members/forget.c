@@ -1,0 +1,138 @@
+/* `forget`. The nodes decide whether a member may go, and tell each other. This file chooses which nodes get FORGET. */
+#include "failover.h"
+
+/* A node that is cut off must get no FORGET while others have a leader: it would stop waiting for that voter. */
+static struct node_view *find_led_recipient(const struct survey *s, const char *name)
+{
+    struct node_view *found = NULL;
+    for (struct node_view *v = s->views; v != s->end; v++) {
+        if (v->counts && v->leader[0] != '\0' && node_view_has_member(v, name) &&
+            (found == NULL || strcmp(found->name, name) == 0))
+            found = v;
+    }
+    return found;
+}
+
+static bool send_forget(struct node_view *v, const char *name)
+{
+    remote_ask(&v->remote, "FORGET", 1, (struct bytes[]){bytes_text(name)});
+    remote_read(&v->remote, '+');
+    return v->remote.status == 0;
+}
+
+static bool peer_has_state(struct bytes line, const char *state)
+{
+    return bytes_equal(info_text_word(line, "state"), bytes_text(state));
+}
+
+static int forget_through_leader(struct survey *s, struct node_view *v, const char *name)
+{
+    bool runs =
+        survey_view_of(s, name) != NULL || peer_has_state(node_view_peer(v, "name", name), "live");
+    /* On a leader port, the leader cannot forget itself. If no other node can lead, FORGET gives the better reason. */
+    if (strcmp(v->name, name) == 0 && strcmp(v->leader, name) == 0 &&
+        remote_try(&v->remote, "FAILOVER").kind == '+' && failover_await(s->tool, v) != 0)
+        return STATUS_FAILED;
+    if (!send_forget(v, name))
+        return node_view_complain(s->tool, v);
+    printf("the cluster has forgotten %s\n", name);
+    if (runs)
+        tool_say("%s no longer votes, but still runs; you can stop it now", name);
+    return 0;
+}
+
+static bool is_to_be_forgotten(const struct tool *t, const char *name)
+{
+    char *const *word = t->words;
+    while (*word != NULL && strcmp(*word, name) != 0)
+        word++;
+    return *word != NULL;
+}
+
+/* Linked nodes learn of a member's removal, but not of an address's. */
+static void name_untold_members(const struct survey *s, const struct node_view *v, const char *word)
+{
+    char name[TOOL_NAME_BYTES];
+    for (struct bytes rest = buffer_bytes(&v->peers); rest.size > 0;) {
+        struct bytes line = bytes_take_until(&rest, '\n'), text = info_text_word(line, "name");
+        snprintf(name, sizeof name, "%.*s", (int)text.size, (const char *)text.data);
+        if (!node_view_has_member(v, name) || peer_has_state(line, "forgotten") ||
+            survey_view_of(s, name) != NULL || is_to_be_forgotten(s->tool, name))
+            continue;
+        if (!peer_has_state(line, "live"))
+            tool_say("cannot reach %s; if it returns, run this command there. If it is gone for "
+                     "good, forget it, too",
+                     name);
+        else if (!node_view_has_member(v, word))
+            tool_say("%s may still know %s; run this command there, too", name, word);
+    }
+}
+
+/* A new node may never have known the name. That is an error only if no node knows it. */
+static int forget_on_each_node(struct survey *s, const char *word)
+{
+    const struct node_view *told = NULL, *unaware = NULL, *own = survey_view_of(s, word);
+    int status = 0;
+    if (own != NULL)
+        return tool_fail(s->tool, STATUS_FAILED,
+                         "%s still runs at %s; stop it first, and then ask another node", word,
+                         own->node->address);
+    for (struct node_view *v = s->views; v != s->end; v++) {
+        if (v != survey_view_of(s, v->name))
+            continue;
+        if (send_forget(v, word)) {
+            printf("%s has forgotten %s\n", v->name, word);
+            told = v;
+        } else if (remote_refused_with(&v->remote, "ERR no member")) {
+            unaware = v;
+        } else {
+            status = node_view_complain(s->tool, v);
+        }
+    }
+    if (told != NULL)
+        name_untold_members(s, told, word);
+    else if (status == 0 && unaware != NULL)
+        status = node_view_complain(s->tool, unaware);
+    return status;
+}
+
+/* The names of KV_NODES do not count: a repeated `forget node1` must not remove the default node. */
+static int forget_word(struct tool *t, const char *word)
+{
+    struct survey s;
+    int status = survey_take(&s, t);
+    status = status != 0 ? status : survey_choose_shard(&s, word);
+    if (status == 0) {
+        struct node_view *led = find_led_recipient(&s, word);
+        status = led != NULL ? forget_through_leader(&s, led, word) : forget_on_each_node(&s, word);
+    }
+    survey_close(&s);
+    return status;
+}
+
+static int run_forget(struct tool *t)
+{
+    if (t->words[0] == NULL)
+        return tool_misused(t, "forget takes the names of nodes, and tells all others");
+    int status = survey_check_words(t, SIZE_MAX, "the names of nodes");
+    if (status != 0)
+        return status;
+    for (char **word = t->words; *word != NULL; word++) {
+        int result = forget_word(t, *word);
+        status = result != 0 ? result : status;
+    }
+    return status;
+}
+
+const struct subcommand forget_subcommand = {
+    .name = "forget",
+    .summary = "remove nodes from the cluster",
+    .usage = "Usage: simple-kv forget NAME…\n"
+             "\n"
+             "Removes the members with these names. If there is a leader, they may still run.\n"
+             "Without a leader, forget only nodes that will stay off: they could elect a second\n"
+             "leader, and the writes that only they have are lost.\n"
+             "\n"
+             "NAME can also be a HOST:PORT that is no longer in use. Only the nodes that this\n"
+             "command asks forget an address.\n",
+    .run = run_forget};

@@ -1,0 +1,215 @@
+#include "survey.h"
+
+#include <stdlib.h>
+
+/* --- one address ------------------------------------------------------------------------------ */
+
+static void copy_member_name(const struct remote *r, const char *field, char name[TOOL_NAME_BYTES])
+{
+    struct bytes text = remote_field(r, field);
+    name[0] = '\0';
+    if (r->status == 0 && text.size > 0 && !remote_field_is(r, field, "-"))
+        snprintf(name, TOOL_NAME_BYTES, "%.*s", (int)text.size, (const char *)text.data);
+}
+
+bool node_view_renew(struct tool *t, struct node_view *v)
+{
+    remote_close(&v->remote);
+    tool_look(t, v->node, &v->remote);
+    struct upstream_reply peers = remote_try(&v->remote, "PEERS");
+    buffer_truncate(&v->peers, 0);
+    if (peers.kind == '$')
+        buffer_append(&v->peers, peers.text);
+    if (buffer_failed(&v->peers))
+        remote_fail(&v->remote, STATUS_FAILED, "this program is out of memory");
+    copy_member_name(&v->remote, "name", v->name);
+    copy_member_name(&v->remote, "leader", v->leader);
+    return v->remote.status == 0;
+}
+
+struct bytes node_view_peer(const struct node_view *v, const char *field, const char *value)
+{
+    for (struct bytes rest = buffer_bytes(&v->peers); rest.size > 0;) {
+        struct bytes line = bytes_take_until(&rest, '\n');
+        if (bytes_equal(info_text_word(line, field), bytes_text(value)))
+            return line;
+    }
+    return bytes_text("");
+}
+
+bool node_view_has_member(const struct node_view *v, const char *name)
+{
+    for (struct bytes voters = remote_field(&v->remote, "voters"); voters.size > 0;) {
+        if (bytes_equal(voters, bytes_text(name)) ||
+            bytes_equal(bytes_take_until(&voters, ','), bytes_text(name)))
+            return true;
+    }
+    return strcmp(v->name, name) == 0 ||
+           info_text_word(node_view_peer(v, "name", name), "run_id").size > 0;
+}
+
+int node_view_complain(const struct tool *t, const struct node_view *v)
+{
+    int status = tool_complain(t, v->node, &v->remote);
+    if (remote_refused_with(&v->remote, "LOADING no leader"))
+        tool_say("Without a leader, only the local port (--port) answers: name it in KV_NODES.");
+    return status;
+}
+
+/* --- all addresses ---------------------------------------------------------------------------- */
+
+int survey_check_words(const struct tool *t, size_t most, const char *takes)
+{
+    if (t->named != NULL)
+        return tool_misused(t, "%s has no -n; it takes %s", t->command->name, takes);
+    for (size_t i = 0; t->words[i] != NULL; i++) {
+        if (t->words[i][0] == '-' || tool_is_address(t->words[i]))
+            return tool_unknown_word(t, t->words[i]);
+        if (i == most || t->words[i][0] == '\0')
+            return tool_misused(t, "%s takes %s", t->command->name, takes);
+    }
+    return 0;
+}
+
+int survey_take(struct survey *s, struct tool *t)
+{
+    bool has_answer = false;
+    *s = (struct survey){.tool = t};
+    s->end = s->views = calloc(t->node_count, sizeof *s->views);
+    if (s->views == NULL)
+        return tool_fail(t, STATUS_FAILED, "out of memory");
+    for (size_t i = 0; i < t->node_count; i++) {
+        struct node_view *v = s->end++;
+        v->node = &t->nodes[i];
+        buffer_init(&v->peers, &t->allocator);
+        v->counts = node_view_renew(t, v);
+        has_answer |= v->counts;
+        /* A node that refuses this user runs, and must not look like one that is gone. */
+        if (remote_refused_with(&v->remote, "") && !remote_refused_with(&v->remote, "LOADING"))
+            return node_view_complain(t, v);
+    }
+    return has_answer ? 0 : node_view_complain(t, s->views);
+}
+
+void survey_close(struct survey *s)
+{
+    for (struct node_view *v = s->views; v != s->end; v++) {
+        remote_close(&v->remote);
+        buffer_close(&v->peers);
+    }
+    free(s->views);
+}
+
+struct node_view *survey_view_of(const struct survey *s, const char *name)
+{
+    for (struct node_view *v = s->views; v != s->end; v++) {
+        if (v->counts && strcmp(v->name, name) == 0)
+            return v;
+    }
+    return NULL;
+}
+
+struct node_view *survey_led_view(const struct survey *s)
+{
+    for (struct node_view *v = s->views; v != s->end; v++) {
+        if (v->counts && v->leader[0] != '\0')
+            return v;
+    }
+    return NULL;
+}
+
+/* --- shards ----------------------------------------------------------------------------------- */
+
+/* The cluster of a node without --shard may be about to become a shard. */
+static bool may_share_shard(const struct node_view *a, const struct node_view *b)
+{
+    struct bytes one = remote_field(&a->remote, "shard"), other = remote_field(&b->remote, "shard");
+    return one.size == 0 || other.size == 0 || bytes_equal(one, other);
+}
+
+static void keep_shard_of(struct survey *s, const struct node_view *owner)
+{
+    for (struct node_view *v = s->views; v != s->end; v++)
+        v->counts = v->counts && may_share_shard(v, owner);
+}
+
+int survey_choose_shard(struct survey *s, const char *word)
+{
+    const struct node_view *owner = NULL;
+    for (const struct node_view *v = s->views; v != s->end; v++) {
+        if (!v->counts || remote_field(&v->remote, "shard").size == 0 ||
+            (!node_view_has_member(v, word) && node_view_peer(v, "address", word).size == 0))
+            continue;
+        if (owner != NULL && !may_share_shard(v, owner))
+            return tool_fail(s->tool, STATUS_FAILED,
+                             "the shards at %s and %s both know %s; name the nodes of only one in "
+                             "KV_NODES",
+                             owner->node->address, v->node->address, word);
+        owner = v;
+    }
+    if (owner != NULL)
+        keep_shard_of(s, owner);
+    return 0;
+}
+
+/* --- names ------------------------------------------------------------------------------------ */
+
+/* Takes the member that has the view's address. Before 0.7.0, a leader does not tell whose port has passed a client on. */
+static int take_entrance(struct survey *s, const struct node_view *v)
+{
+    const struct remote *r = &v->remote;
+    if (r->status != 0)
+        return node_view_complain(s->tool, v);
+    bool tells = remote_field(r, "entrance").size > 0;
+    if (!tells && remote_field_is(r, "is_leader", "1") && remote_number(r, "peers_linked") > 0 &&
+        !remote_field_is(r, "tcp_port", r->address.port))
+        return tool_misused(s->tool, "%s may be the leader port of any member; name the member",
+                            v->node->address);
+    copy_member_name(r, tells ? "entrance" : "name", s->member);
+    return 0;
+}
+
+static int refuse_member_name(const struct survey *s, const char *word)
+{
+    char names[UPSTREAM_TEXT_BYTES];
+    const struct node_view *v = s->views;
+    while (!v->counts)
+        v++;
+    snprintf(names, sizeof names, "%s", v->name);
+    for (struct bytes rest = buffer_bytes(&v->peers); rest.size > 0;) {
+        struct bytes line = bytes_take_until(&rest, '\n'), name = info_text_word(line, "name");
+        if (info_text_word(line, "run_id").size > 0)
+            snprintf(names + strlen(names), sizeof names - strlen(names), " %.*s", (int)name.size,
+                     (const char *)name.data);
+    }
+    return tool_misused(s->tool, "no node \"%s\"; the nodes are %s", word, names);
+}
+
+/* An address without a name goes by its number, as in "node1". */
+static const struct node_view *find_listed_view(const struct survey *s, const char *word)
+{
+    for (const struct node_view *v = s->views; v != s->end; v++) {
+        char numbered[TOOL_NAME_BYTES];
+        snprintf(numbered, sizeof numbered, "node%td", v - s->views + 1);
+        if (strcmp(v->node->is_unnamed ? numbered : v->node->name, word) == 0)
+            return v;
+    }
+    return NULL;
+}
+
+int survey_find_member(struct survey *s, const char *word)
+{
+    const struct node_view *at = word != NULL ? find_listed_view(s, word) : s->views;
+    if (at != NULL && at->counts && (word == NULL || node_view_has_member(at, word)))
+        keep_shard_of(s, at);
+    for (const struct node_view *v = s->views; word != NULL && v != s->end; v++) {
+        if (v->counts && node_view_has_member(v, word)) {
+            snprintf(s->member, sizeof s->member, "%s", word);
+            return survey_choose_shard(s, word);
+        }
+    }
+    if (at == NULL)
+        return refuse_member_name(s, word);
+    keep_shard_of(s, at);
+    return take_entrance(s, at);
+}

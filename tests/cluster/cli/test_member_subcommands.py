@@ -1,0 +1,147 @@
+"""failover, forget and safe-to-stop with one address and the members' real names."""
+
+import shutil
+
+import pytest
+
+from clitest import CLI, CONNECT, SERVER, USAGE, Cli, fails
+from kvtest import BINARY, SLOWNESS, eventually, free_ports
+from leadertest import followers, leader_port, prepare_nodes, start_cluster, wait_leader, wait_voters
+from released import LAST, released_program
+from sentineltest import PATIENT
+from shardtest import Shards
+
+
+def at(node, port=None, script=BINARY):
+    return Cli(f"{node.host}:{port or node.port}", script=script)
+
+
+def said(cli, *words):
+    """Its stdout. On a busy machine, stderr may name a wait."""
+    done = cli(*words)
+    assert done.returncode == 0, done
+    return done.stdout.decode().rstrip()
+
+
+def settle(nodes):
+    """Waits until each node has heard that the others could lead. Returns the leader."""
+    leader = wait_voters(nodes, 60)
+    eventually(lambda: all(node.number("safe_to_stop") and node.number("leader_port_ready") for node in nodes), 30,
+               "any node may stop")
+    return leader
+
+
+@pytest.mark.parametrize("tool", ["program", "script alone"])
+def test_failover_takes_real_names_at_any_port(kv, tmp_path, tool):
+    script = BINARY if tool == "program" else shutil.copy(CLI, tmp_path)
+    first, second, third = cluster = start_cluster(kv, **PATIENT)
+    for cli in at(third, script=script), at(third, leader_port(third), script):
+        for node in second, first, third:
+            already = " already" * (settle(cluster) is node)
+            assert said(cli, "failover", node.name) == f"{node.name} leads{already}"
+            assert wait_leader(cluster) is node
+        assert said(cli, "failover", "node3") == "node3 leads already"
+        settle(cluster)
+        assert said(cli, "failover") == f"{wait_leader([first, second]).name} leads"
+        fails(cli("failover", "node9"), USAGE, 'no node "node9"')
+    dead, alive = followers(cluster)
+    dead.kill()
+    eventually(lambda: alive.number("voters_may_fail") == 0, 30, "the node is missed")
+    fails(at(alive, script=script)("failover", dead.name), SERVER)
+
+
+def test_node1_is_the_default_node_if_no_member_has_that_name(kv):
+    nodes = prepare_nodes(kv, **PATIENT)
+    for node, name in zip(nodes, "abc"):
+        node.name = node.options["name"] = name
+        node.start()
+    for script in BINARY, CLI:
+        settle(nodes)
+        node = followers(nodes)[0]
+        assert said(at(node, leader_port(node), script), "failover", "node1") == f"{node.name} leads"
+    fails(at(node)("forget", "node1"), SERVER, "no member")
+
+
+@pytest.mark.parametrize("version", ["this", LAST])
+def test_safe_to_stop_waits_until_another_member_can_be_spared(kv, monkeypatch, version):
+    monkeypatch.delenv("SIMPLE_KV_WAITS_SILENTLY", raising=False)
+    cluster = start_cluster(kv, binary=BINARY if version == "this" else released_program(version), **PATIENT)
+    leader, (asked, away) = settle(cluster), followers(cluster)
+    for script in BINARY, CLI:
+        assert said(at(asked, script=script), "safe-to-stop") == f"{asked.name} is safe to stop"
+        assert said(at(asked, leader_port(asked), script), "safe-to-stop", away.name) == f"{away.name} is safe to stop"
+    if version == "this":
+        assert said(at(asked, leader_port(asked)), "safe-to-stop") == f"{asked.name} is safe to stop"
+    else:
+        fails(at(asked, leader_port(asked))("safe-to-stop"), USAGE, "name the member")
+    away.stop()
+    eventually(lambda: asked.number("voters_may_fail") + leader.number("voters_may_fail") == 0, 30, "it is missed")
+    assert said(at(leader, script=CLI), "safe-to-stop", away.name) == f"{away.name} is safe to stop"
+    waits = [at(one, script=script).start("safe-to-stop", other.name)
+             for script in (BINARY, CLI) for one, other in ((asked, leader), (leader, asked))]
+    for wait in waits:
+        assert any(b"keep a leader" in line for line in wait.stderr) and wait.poll() is None
+    away.start()
+    for wait in waits:
+        assert wait.communicate(timeout=60 * SLOWNESS)[0].endswith(b" is safe to stop\n")
+
+
+def test_the_only_node_with_a_leader_port_is_never_safe_to_stop(kv):
+    first, second, third = nodes = prepare_nodes(kv, bootstrap_expect=3)
+    second.options["leader_port"] = third.options["leader_port"] = 0
+    for node in nodes:
+        node.start()
+    eventually(lambda: all(node.info().get("voters_may_fail") == "1" for node in nodes), 30, "all vote")
+    for node in first, second:
+        fails(at(node)("safe-to-stop", "node1"), 1, "no other node has a leader port")
+        assert said(at(node), "safe-to-stop", "node3") == "node3 is safe to stop"
+    fails(at(second)("failover", "node2"), 1, "no --leader-port")
+
+
+def test_forget_removes_even_the_leader_through_a_leader_port(kv):
+    cluster = start_cluster(kv, **PATIENT)
+    leader, (second, last) = settle(cluster), followers(cluster)
+    cli = at(last, leader_port(last))
+    done = cli("forget", leader.name, second.name)
+    assert done.returncode == 0 and done.stderr.count(b"you can stop it now") == 2, done
+    wait_voters([last])
+    for node in leader, second:
+        assert said(cli, "safe-to-stop", node.name) == f"{node.name} is safe to stop"
+        node.stop()
+    fails(cli("safe-to-stop"), 1, "fewer than three voters")
+    fails(at(last)("forget", last.name), SERVER, "last voter")
+
+
+def test_forget_on_one_survivor_gives_both_a_leader(kv):
+    first, second, *lost = cluster = start_cluster(kv, 5)
+    wait_voters(cluster, 60)
+    for node in lost:
+        node.kill()
+    eventually(lambda: all((node.info()["leader"], node.number("peers_linked")) == ("-", 1) for node in (first, second)),
+               30, "there is no leader")
+    fails(at(second)("forget", "node2"), 1, "stop it first")
+    done = at(second)("forget", "node3", "node4")
+    assert done.returncode == 0 and b"cannot reach node5" in done.stderr and b"reach node4" not in done.stderr, done
+    assert said(at(second), "forget", "node5") == "node2 has forgotten node5"
+    wait_voters([first, second], 60)
+
+
+def test_forget_keeps_shards_apart(kv):
+    shards = Shards(kv, {"a": "0-8191", "b": "8192-16383"}, {"a": 1, "b": 2})
+    last, lost = shards["b"].nodes
+    wait_voters([last, lost])
+    lost.kill()
+    eventually(lambda: last.info()["leader"] == "-", 30, "shard b has no leader")
+    cli = Cli(shards.nodes, script=BINARY)
+    fails(cli("failover", "b1"), 1, "b1 has no leader")
+    assert said(cli, "forget", "b2") == "b1 has forgotten b2"
+    wait_voters([last])
+
+
+def test_wrong_words_and_addresses():
+    cli = Cli(f"127.0.0.1:{free_ports(1)[0]}", script=BINARY)
+    for words in ["forget"], ["forget", ""], ["failover", "a", "b"], ["safe-to-stop", "a", "b"]:
+        fails(cli(*words), USAGE, f"{words[0]} takes")
+    for command in "failover", "forget", "safe-to-stop":
+        fails(cli(command, "--force"), USAGE, "does not know --force")
+        fails(cli(command, "node1"), CONNECT, "cannot reach")
