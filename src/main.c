@@ -12,6 +12,7 @@
 #include "kv/tools/export_rdb.h"
 #include "kv/tools/fetch.h"
 #include "kv/tools/move.h"
+#include "kv/tools/relay.h"
 #include "kv/tools/reshard.h"
 #include "kv/tools/rewind_run.h"
 #include "kv/tools/route_flag.h"
@@ -57,6 +58,8 @@ static int run(int argc, char **argv)
         return subcommands_run(command, argv[0], argv + 2);
     if (argc > 1 && strcmp(argv[1], "--move") == 0)
         return move_run(argv + 2);
+    if (argc > 1 && strcmp(argv[1], "--relay") == 0)
+        return relay_run(argv + 2);
     if (argc > 1 && strcmp(argv[1], "--route") == 0)
         return route_flag_run(argv + 2);
     if (argc > 1 && strcmp(argv[1], "--changes") == 0)

@@ -117,7 +117,7 @@ def test_forget_on_one_survivor_gives_both_a_leader(kv):
     wait_voters(cluster, 60)
     for node in lost:
         node.kill()
-    eventually(lambda: all((node.info()["leader"], node.number("peers_linked")) == ("-", 1) for node in (first, second)),
+    eventually(lambda: all((one.info()["leader"], one.number("peers_linked")) == ("-", 1) for one in (first, second)),
                30, "there is no leader")
     fails(at(second)("forget", "node2"), 1, "stop it first")
     done = at(second)("forget", "node3", "node4")
