@@ -40,6 +40,7 @@ readonly ORDER_WAIT_S=60 # for FORGET and FAILOVER, which a node gives up after 
 readonly ELECTION_WAIT_S=5 # what `status` gives an election
 readonly TOP_SECONDS=2 # between two looks
 readonly ENDED_EARLY="the connection ended before the answer was complete"
+readonly ODD_IN_NAME='[^A-Za-z0-9._:-]' # the name of a node becomes that of a file
 readonly NO_CONNECTION='no connection'
 readonly CONNECTED='CONNECTION ESTABLISHED' # what openssl says on stderr
 readonly SECRET_BYTES=40                    # of letters and digits, which need no escapes in a URL
@@ -61,6 +62,9 @@ WORK_BEGINS=    # like this: a signal can come before mktemp has told the whole 
 NAMES=()        # the nodes of KV_NODES, in its order
 declare -A ADDR # host:port of each
 declare -A HOST PORT
+UNNAMED=()      # those of them to which KV_NODES gives no name
+UNLISTED=()     # further members, of which …
+DESCRIBER=      # … this node has told
 NODE=           # the one -n names
 NODE_NAMED=     # set if there is a -n
 TTL=            # what --ttl says
@@ -158,6 +162,7 @@ Cluster:
                       clients, or not this password) or down. Then the problems of each node,
                       how far back each can rewind (in a script, add --history), the voters, and
                       how many may fail. With --region, also the links of each node
+    --json              for programs; needs the program simple-kv
   top [NODE…]         what the nodes do, live: commands per second, how long half of the requests
                       took at most, and 99 % of them, memory, clients, peers, lag; q ends it
   test                test the running cluster from all sides; removes its keys afterwards
@@ -203,7 +208,8 @@ Exit status:
 
 Environment:
   KV_NODES          the cluster, node1=host:port,node2=host:port… or just host:port,host:port…
-                    (default: the nodes of this machine)
+                    (default: the nodes of this machine). One host:port is enough for status and
+                    top to show all members; the exit status is then that of the one node
   KV_PASSWORD_FILE  file with the password
   KV_USER           user to log in as (default: default)
   KV_CA             certificate of the authority that has signed the nodes' certificates; if set,
@@ -245,6 +251,11 @@ set_colours() {
 
 # --- nodes ----------------------------------------------------------------------------------------
 
+set_address() { # NODE HOST:PORT
+    local host=${2%:*}
+    ADDR[$1]=$2 HOST[$1]=${host//[][]/} PORT[$1]=${2##*:}
+}
+
 parse_nodes() {
     local entry name address
     local -a entries
@@ -252,18 +263,57 @@ parse_nodes() {
     for entry in "${entries[@]}"; do
         [[ -n $entry ]] || continue
         name=node$((${#NAMES[@]} + 1)) address=$entry
-        [[ $entry != *=* ]] || name=${entry%%=*} address=${entry#*=}
+        if [[ $entry == *=* ]]; then name=${entry%%=*} address=${entry#*=}; else UNNAMED+=("$name"); fi
         [[ $name =~ ^[A-Za-z0-9._-]+$ && $address =~ ^\[?([^]=[]+)\]?:([0-9]{1,5})$ ]] ||
             misused "KV_NODES: \"$entry\" should be name=host:port or host:port"
         [[ -z ${ADDR[$name]-} ]] || misused "KV_NODES names $name twice"
         NAMES+=("$name")
-        ADDR[$name]=$address HOST[$name]=${BASH_REMATCH[1]} PORT[$name]=${BASH_REMATCH[2]}
+        set_address "$name" "$address"
     done
     ((${#NAMES[@]} > 0)) || misused "KV_NODES names no node"
 }
 
+list_members() { # NODE: prints the name, address, is_self and state of each member that it knows
+    local line
+    ask "$1" 'INFO members' || return
+    for line in "${ANSWER[@]}"; do
+        case $line in
+            member:*) line=${line#*:} && printf '%s ' "${line//$ODD_IN_NAME/_}" ;;
+            address:* | is_self:*) printf '%s ' "${line#*:}" ;;
+            state:*) echo "${line#*:}" ;;
+        esac
+    done
+}
+
+# Gives the nodes of UNNAMED their real names. node1 still means the first one, unless a member has that name.
+learn_names() {
+    local i node name address is_self state
+    local -a SELECTED=("${UNNAMED[@]}") addresses=()
+    local -A known=() at=() running=()
+    ((${#UNNAMED[@]} > 0)) || return 0
+    write_rows list_members
+    for node in "${UNNAMED[@]}"; do
+        while read -r name address is_self state; do
+            known[$name]=$address
+            [[ $state == down ]] || running[$name]=1
+            [[ $is_self == 0 ]] || address=${ADDR[$node]} DESCRIBER=$name
+            at[${address/#localhost:/127.0.0.1:}]=$name
+        done <"$WORK/row.$node"
+    done
+    for node in "${NAMES[@]}"; do addresses+=("${ADDR[$node]}"); done
+    for name in "${!known[@]}"; do set_address "$name" "${known[$name]}"; done
+    for i in "${!NAMES[@]}"; do
+        node=${NAMES[i]} address=${addresses[i]} name=${at[${addresses[i]/#localhost:/127.0.0.1:}]-}
+        [[ -n $name || -z ${running[$node]-} ]] || name=$address
+        [[ " ${NAMES[*]:0:i} " != *" $name "* || -z $name ]] || name=$address # two shards have this name
+        [[ -z $name || " ${UNNAMED[*]} " != *" $node "* ]] || NAMES[i]=$name
+        set_address "${NAMES[i]}" "$address"
+    done
+    ((${#NAMES[@]} > 1)) || mapfile -t UNLISTED < <(grep -E '^[^ ]+ [^ ]+ 0 ' "$WORK/row.node1" | cut -d ' ' -f 1)
+}
+
 require_node() {
-    [[ -n ${ADDR[$1]-} ]] || misused "no node \"$1\"; the nodes are ${NAMES[*]}"
+    [[ -n ${ADDR[$1]-} ]] || misused "no node \"$1\"; the nodes are" "${NAMES[@]}" "${UNLISTED[@]}"
 }
 
 select_nodes() { # [NODE…]: sets SELECTED to these, each once, or to the one of -n, or to all
@@ -274,7 +324,7 @@ select_nodes() { # [NODE…]: sets SELECTED to these, each once, or to the one o
         [[ " ${SELECTED[*]} " == *" $node "* ]] || SELECTED+=("$node")
     done
     ((${#SELECTED[@]} > 0)) || SELECTED=(${NODE:+"$NODE"})
-    ((${#SELECTED[@]} > 0)) || SELECTED=("${NAMES[@]}")
+    ((${#SELECTED[@]} > 0)) || SELECTED=("${NAMES[@]}" "${UNLISTED[@]}")
 }
 
 # --- temporary files ------------------------------------------------------------------------------
@@ -800,6 +850,20 @@ node_info() { # NODE: sets INFO to the fields of its INFO reply; false if it giv
     esac
 }
 
+# The address of a member may be one that only its peers can reach.
+member_info() { # NODE: as node_info, but DESCRIBER answers for a node of UNLISTED
+    local line name=''
+    [[ " ${UNLISTED[*]} " == *" $1 "* ]] || { node_info "$1"; return; }
+    declare -gA INFO=([state]=down [tcp_port]=${PORT[$1]})
+    ask "$DESCRIBER" 'INFO members' || { REASON="$DESCRIBER does not answer for it: $REASON" && return 1; }
+    for line in "${ANSWER[@]}"; do
+        [[ $line != member:* ]] || name=${line#*:} name=${name//$ODD_IN_NAME/_}
+        [[ $name != "$1" || $line != *:* || $line == region:* ]] || INFO[${line%%:*}]=${line#*:}
+    done
+    REASON=${INFO[problem0]:-it is no longer a member}
+    [[ ${INFO[state]} != down ]]
+}
+
 is_up() { # NODE: takes reads and writes
     node_info "$1" || return
     REASON=${INFO[state_reason]-}
@@ -816,10 +880,10 @@ find_leader_port() { # NODE, whose fields are in INFO: sets LEADER_PORT; false i
 # Scripts search the status for the name of a node. So if all nodes vote, the line names none.
 describe_voters() { # prints the voters as INFO has them
     local node voters=${INFO[voters]//,/, } listed=0 spare="${INFO[voters_may_fail]} more may fail"
-    for node in "${NAMES[@]}"; do
+    for node in "${NAMES[@]}" "${UNLISTED[@]}"; do
         [[ ,${INFO[voters]}, != *",$node,"* ]] || ((listed += 1))
     done
-    if ((listed == ${#NAMES[@]} && listed == INFO[voters_count])); then
+    if ((listed == ${#NAMES[@]} + ${#UNLISTED[@]} && listed == INFO[voters_count])); then
         voters="all $listed nodes"
         ((listed > 1)) || voters='this node'
     fi
@@ -888,15 +952,15 @@ print_problems() { # NODE, whose fields are in INFO
 
 status_row() { # NODE: its row, fields parted by tabs; then a line for each problem
     local state=down leader=-
-    if node_info "$1"; then
+    if member_info "$1"; then
         if find_leader_port "$1"; then
             leader=$LEADER_PORT
             [[ ${INFO[is_leader]-} != 1 ]] || leader+=' (leads)'
             [[ ${INFO[leader_port_ready]-} != 0 ]] || leader+=' (no leader)'
         fi
-        printf '%s\t' "$1" "${ADDR[$1]}" "${INFO[state]}" "${INFO[keys]}" \
-            "${INFO[peers_linked]}/${INFO[peers_expected]}" "${INFO[lag_ms]} ms" \
-            "${INFO[version]}" "${INFO[shard]-}/${INFO[digest]-}" "${INFO[ignored_settings]:--}"
+        printf '%s\t' "$1" "${ADDR[$1]}" "${INFO[state]}" "${INFO[keys]:--}" \
+            "${INFO[peers_linked]:--}/${INFO[peers_expected]:--}" "${INFO[lag_ms]:--} ms" \
+            "${INFO[version]:--}" "${INFO[shard]-}/${INFO[digest]-}" "${INFO[ignored_settings]:--}"
         echo "$leader"
         [[ ${INFO[state]}:$leader != up:*'(no leader)' ]] ||
             ((INFO[leader_nodes_reached] < INFO[leader_nodes_needed])) || : >"$WORK/election"
@@ -939,8 +1003,9 @@ write_status_rows() {
     done
 }
 
-print_status() { # a table of SELECTED; false if one of them is not up
-    local node colour state loose=0 ignoring=0 fields width=10 leader='' led=0 unled=0
+# Scripts check their own node with a plain `status`, so a node of UNLISTED counts only if the user names it.
+print_status() { # [NODE…]: a table of SELECTED; false if one of them is not up
+    local status=0 node colour state loose=0 ignoring=0 fields width=10 leader='' led=0 unled=0
     local -A digests=() shards=() counts=([up]=0)
     local -a reasons=()
     write_status_rows
@@ -959,8 +1024,9 @@ print_status() { # a table of SELECTED; false if one of them is not up
         if [[ $state != up ]]; then
             colour=$YELLOW
             [[ $state != down ]] || colour=$RED
+            [[ $# == 0 && " ${UNLISTED[*]} " == *" $node "* ]] || status=1
         else
-            digests[${fields[7]}]=1 shards[${fields[7]%/*}/]=1
+            [[ ${fields[7]} == */ ]] || digests[${fields[7]}]=1 shards[${fields[7]%/*}/]=1
             [[ ${fields[4]%/*} == "${fields[4]#*/}" ]] || { colour=$YELLOW && ((loose += 1)); }
             case ${fields[9]} in
                 *'(no leader)') colour=$YELLOW && ((unled += 1)) ;;
@@ -973,7 +1039,7 @@ print_status() { # a table of SELECTED; false if one of them is not up
     print_histories
     print_voters
     printf '%s of %s up' "${counts[up]}" "${#SELECTED[@]}"
-    for state in joining readonly refused down; do
+    for state in joining readonly refused unlinked down; do
         [[ -z ${counts[$state]-} ]] || printf ', %s %s' "${counts[$state]}" "$state"
     done
     ((loose == 0)) || printf ', %s not linked to all peers' "$loose"
@@ -984,17 +1050,18 @@ print_status() { # a table of SELECTED; false if one of them is not up
     [[ ${counts[down]-} != "${#SELECTED[@]}" ]] ||
         printf ' (%s starts the nodes of this machine; KV_NODES names others)' "$START"
     echo
-    ((counts[up] == ${#SELECTED[@]}))
+    return "$status"
 }
 
 cmd_status() { # [--history] [NODE…]
     local word SHOWS_HISTORY=''
     local -a named=()
+    [[ " $* " != *' --json '* ]] || { part program.sh && NODE_NAMED='' hand_over status "$@" ${NODE:+"$NODE"}; }
     for word in "$@"; do
         if [[ $word == --history ]]; then SHOWS_HISTORY=yes; else named+=("$word"); fi
     done
     select_nodes "${named[@]}"
-    print_status
+    print_status "${named[@]}" ${NODE:+"$NODE"}
 }
 
 # --- failover and forget --------------------------------------------------------------------------
@@ -1202,19 +1269,19 @@ shorten_us() { # MICROSECONDS
 
 top_row() { # NODE: its state, and the rest of its line
     local rate half most memory lag state=down
-    if node_info "$1"; then
+    if member_info "$1"; then
         shorten "${INFO[instantaneous_ops_per_sec]-}" 1000 '' k M
         rate=$SHORT
         shorten_us "${INFO[request_p50_us]-}"
         half=$SHORT
         shorten_us "${INFO[request_p99_us]-}"
         most=$SHORT
-        shorten "${INFO[memory_bytes]}" 1024 B K M G
+        shorten "${INFO[memory_bytes]-}" 1024 B K M G
         memory=$SHORT
-        shorten "${INFO[lag_ms]}" 1000 ms s
+        shorten "${INFO[lag_ms]-}" 1000 ms s
         lag=$SHORT
         printf '%s\t%7s %6s %6s %7s %7s %6s %8s\n' "${INFO[state]}" "$rate" "$half" "$most" \
-            "$memory" "${INFO[clients]}" "${INFO[peers_linked]}/${INFO[peers_expected]}" "$lag"
+            "$memory" "${INFO[clients]:--}" "${INFO[peers_linked]:--}/${INFO[peers_expected]:--}" "$lag"
     else
         [[ $REASON != ERROR* ]] || state=refused
         printf '%s\t%.54s\n' "$state" "$REASON"
@@ -1474,11 +1541,15 @@ main() {
         misused "KV_TIMEOUT=$TIMEOUT should be a number of seconds"
     [[ -z $TTL || $command == set ]] || misused "--ttl belongs to set; see expire"
     parse_nodes
-    [[ -z $NODE || -n ${ADDR[$NODE]-} ]] ||
-        misused "-n: no node \"$NODE\"; the nodes are ${NAMES[*]}; quote a value that holds -n"
     trap finish EXIT
     make_work_directory
     [[ $command =~ ^(help|secret|down|logs)$ ]] || require_login_files
+    case $command:$NODE in
+        up:* | down:* | restart:* | logs:*) ;; # these give the nodes their names
+        status: | top: | *:?*) learn_names ;;
+    esac
+    [[ -z $NODE || -n ${ADDR[$NODE]-} ]] ||
+        misused "-n: no node \"$NODE\"; the nodes are ${NAMES[*]}${UNLISTED[*]:+ ${UNLISTED[*]}}; quote a value that holds -n"
     NODE_NAMED=$NODE
     if [[ " ${DATA[*]} ${COLLECTIONS[*]} " == *" $command "* ]]; then
         NODE=${NODE:-${NAMES[0]}}

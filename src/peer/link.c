@@ -79,6 +79,7 @@ static const struct rule rules[] = {
     {FRAME_PROGRESS, TO_RECEIVER, LINKED, 16, TUNNEL_PROGRESS_BYTES_MAX, link_on_progress},
     {FRAME_SCRIPT, TO_RECEIVER, LINKED, 8, 10 + SCRIPT_COPY_SHA_BYTES + SCRIPT_COPY_BYTES_MAX,
      link_on_script},
+    {FRAME_REPORT, TO_RECEIVER, LINKED, 3, REPORT_BYTES_MAX, link_on_report},
 };
 
 _Static_assert(FRAME_TYPE_LAST < 64, "IN() has a bit for each type");
@@ -126,6 +127,7 @@ void link_open(struct link *l, struct mesh *mesh, struct moment now, struct addr
     vector_init(&l->ahead_ours, allocator);
     buffer_init(&l->messages, allocator);
     buffer_init(&l->unfinished, allocator);
+    buffer_init(&l->report.text, allocator);
     topics_init(&l->topics, allocator, mesh->topics.seed);
     tunnels_init(&l->tunnels, &l->out, &mesh->tunnels_changed, l->role == LINK_SENDER);
     l->tunnels.link = l;
@@ -259,6 +261,7 @@ void link_close(struct link *l, struct moment now)
     vector_close(&l->ahead_ours);
     buffer_close(&l->messages);
     buffer_close(&l->unfinished);
+    buffer_close(&l->report.text);
     topics_close(&l->topics);
 }
 

@@ -4,6 +4,7 @@
 #include "kv/base/check.h"
 #include "kv/options/running.h"
 #include "kv/server/converter.h"
+#include "kv/server/description.h"
 #include "kv/server/memory_limit.h"
 #include "net/conn.h"
 #include "net/listeners.h"
@@ -65,7 +66,6 @@ static void tell_process(void *owner, struct node_process *process)
                                      .empty_bytes = h->empty_bytes,
                                      .peak_used_bytes = h->peak_used_bytes,
                                      .system_bytes = h->system_bytes,
-                                     .open_files = count_open_files(),
                                      .stopping = h->loop->stopping,
                                      .credentials_invalid = h->loop->credentials_invalid,
                                      .io_threads = (uint32_t)h->loop->io.count,
@@ -102,6 +102,12 @@ static void process_problems(void *owner, problem_fn *take, void *user)
 {
     struct host *h = owner;
     diagnosis_run(h->loop, SHOW_STATUS, take, user);
+}
+
+static void process_members(void *owner, struct buffer *out)
+{
+    struct host *h = owner;
+    description_print(h->loop, out);
 }
 
 static void process_reset_statistics(void *owner)
@@ -176,6 +182,8 @@ void host_begin(struct host *h, struct loop *loop, uint16_t port)
     loop->node->clients.host = (struct node_host){.owner = h,
                                                   .process = tell_process,
                                                   .problems = process_problems,
+                                                  .members = process_members,
+                                                  .open_files = count_open_files,
                                                   .reset_statistics = process_reset_statistics,
                                                   .monotonic_us = monotonic_us,
                                                   .wall_us = wall_us,

@@ -13,6 +13,7 @@
 #include "kv/data/headroom.h"
 #include "kv/leader/hazards.h"
 #include "kv/server/crash.h"
+#include "kv/server/description.h"
 #include "kv/server/loop.h"
 #include "kv/server/probe.h"
 #include "kv/server/process.h"
@@ -70,6 +71,7 @@ struct server {
     struct heap heap;
     uint64_t compact_mono_ms; /* when the next step of a compaction is due */
     uint64_t compact_refused_mono_ms; /* for replica_borrow_store() */
+    uint64_t report_mono_ms; /* for description_tick() */
     struct host host;
     struct http http;
     struct systemd systemd;
@@ -296,6 +298,7 @@ static void on_tick(uv_timer_t *timer)
     offsite_tick(&s->offsite, &s->loop, now.mono_ms);
     discover_tick(&s->discover);
     probes_tick(&s->loop);
+    description_tick(&s->loop, now, &s->report_mono_ms);
     list_for_each (dialing, &s->loop.dials) {
         dial_tick(container_of(dialing, struct dial, all), now);
     }

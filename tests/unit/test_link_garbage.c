@@ -124,6 +124,10 @@ static void send_frame(struct peer *x, enum frame_type type)
         frame_put_u64(&x->frame, 7);
         peer_send(x, FRAME_PROGRESS);
         break;
+    case FRAME_REPORT:
+        buffer_append_text(peer_begin(x), "state:up\n");
+        peer_send(x, FRAME_REPORT);
+        break;
     case FRAME_SCRIPT:
         frame_put_u64(peer_begin(x), 0);
         frame_put_u16(&x->frame, SCRIPT_SHELF_LOAD);
@@ -182,6 +186,7 @@ static bool is_allowed(enum situation s, enum frame_type type)
     case FRAME_CANDIDATE:
     case FRAME_PROGRESS:
     case FRAME_SCRIPT:
+    case FRAME_REPORT:
         return receiver && situation_state(s) != LINK_HELLO;
     case FRAME_DELTA_REQUEST:
     case FRAME_VOTE:
@@ -256,6 +261,7 @@ TEST(link_ends_at_the_header_of_an_oversized_frame)
                  {RECEIVER_LIVE, FRAME_SUBSCRIBERS, 8 + TOPIC_NAME_BYTES_MAX + 1},
                  {RECEIVER_LIVE, FRAME_MESSAGE, 600u << 20},
                  {RECEIVER_LIVE, FRAME_SCRIPT, 2 * SCRIPT_COPY_BYTES_MAX},
+                 {RECEIVER_LIVE, FRAME_REPORT, REPORT_BYTES_MAX + 1},
                  {RECEIVER_LIVE, FRAME_CANDIDATE, 2u << 20},
                  {SENDER_LIVE, FRAME_VOTE, 2u << 20},
                  {SENDER_LIVE, FRAME_TUNNEL_OPEN, TUNNEL_OPEN_BYTES_MAX + 1},

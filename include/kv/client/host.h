@@ -10,6 +10,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+struct buffer;
 struct session;
 
 /* State of the periodic backups, for INFO. The server keeps it up to date. */
@@ -39,7 +40,7 @@ struct node_process {
     uint64_t system_bytes; /* the memory of the machine */
     uint64_t cpu_user_us, cpu_system_us;
     uint64_t children_user_us, children_system_us; /* of the converters that have ended */
-    uint32_t open_files, max_files;
+    uint32_t max_files;
     bool stopping;
     bool credentials_invalid; /* a changed password, users or certificate file cannot be used */
     char ignored_settings[512]; /* sentences about settings that have no effect; "" = none */
@@ -74,6 +75,8 @@ struct node_host {
     void *owner;
     void (*process)(void *owner, struct node_process *process);
     void (*problems)(void *owner, problem_fn *take, void *user); /* those with SHOW_STATUS */
+    void (*members)(void *owner, struct buffer *out); /* appends the section of INFO */
+    uint32_t (*open_files)(void); /* takes time for each connection */
     void (*reset_statistics)(void *owner);
     uint64_t (*monotonic_us)(void *owner);
     uint64_t (*wall_us)(void *owner); /* Unix time */

@@ -10,4 +10,7 @@ struct clients;
 /* Appends all metrics in the text format 0.0.4. */
 void metrics_print(const struct clients *clients, struct moment now, struct buffer *out);
 
+/* Appends lines of INFO, among them all that a report needs (kv/peer/report.h). Visits no client. */
+void info_print_for_report(const struct clients *clients, struct moment now, struct buffer *out);
+
 #endif

@@ -55,9 +55,10 @@ enum frame_type {
     FRAME_PROFILE,
     FRAME_COMPRESSED,
     FRAME_PROGRESS,
-    FRAME_SCRIPT
+    FRAME_SCRIPT,
+    FRAME_REPORT
 };
-#define FRAME_TYPE_LAST FRAME_SCRIPT
+#define FRAME_TYPE_LAST FRAME_REPORT
 
 /* Why a node refuses a link: the code in REFUSED. */
 enum refusal {

@@ -39,6 +39,7 @@
 #include "kv/peer/distance.h"
 #include "kv/peer/frame.h"
 #include "kv/peer/join.h"
+#include "kv/peer/report.h"
 #include "kv/peer/topics.h"
 #include "kv/peer/tunnel.h"
 #include "kv/peer/votes.h"
@@ -228,6 +229,7 @@ struct link {
     struct entry_flow entries;
     struct distance distance;
     struct compression compression;
+    struct link_report report;
 
     /* sender */
     struct backlog_reader reader;

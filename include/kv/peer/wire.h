@@ -19,6 +19,9 @@ static inline bool link_has_room(const struct link *l)
     return buffer_size(&l->out) + l->unsent < LINK_OUTPUT_BYTES && !buffer_failed(&l->out);
 }
 
+/* report.c */
+link_handler link_on_report;
+
 /* wire.c */
 void link_send_members(struct link *l, struct moment now);
 /* True if a new peer should wait for this new node: it searches, or it has not told the peer yet whom it has
@@ -83,5 +86,6 @@ void tunnels_release_held(struct link *l);
 link_handler link_on_setting;
 /* Sends all settings that were ever set, once the handshake is done. */
 void link_send_settings(struct link *l);
+void link_send_setting(struct link *l, const char *name, uint64_t stamp, const char *text);
 
 #endif

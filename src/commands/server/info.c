@@ -9,6 +9,7 @@
 #include "kv/client/pubsub.h"
 #include "kv/client/statistics.h"
 #include "kv/client/transaction.h"
+#include "kv/commands/metrics.h"
 #include "kv/data/libraries.h"
 #include "kv/data/replica.h"
 #include "kv/disk/storage.h"
@@ -640,6 +641,28 @@ void info_print_metrics(const struct facts *f)
         SECTIONS[i].tell(f);
 }
 
+void info_print_for_report(const struct clients *clients, struct moment now, struct buffer *out)
+{
+    struct facts f = facts_of(clients, now, out, false);
+    fact_info(&f, "instantaneous_ops_per_sec", f.process.commands_per_s);
+    slots_tell(&f);
+    tell_own(&f);
+}
+
+/* Not even a part of "everything": its fields would hide this node's own fields of the same names. */
+static void tell_members(const struct facts *f)
+{
+    const struct node_host *host = &f->clients->host;
+    for (size_t i = 1; i < f->call->word_count && host->members != NULL; i++) {
+        if (!command_word_is(f->call, i, "members"))
+            continue;
+        buffer_printf(f->out, "%s# Members\n", buffer_size(f->out) == 0 ? "" : "\n");
+        fact_info(f, "forwarded", f->call->session->is_guest);
+        host->members(host->owner, f->out);
+        return;
+    }
+}
+
 static bool is_asked_for(const struct command_call *call, const struct section *section)
 {
     if (call->word_count == 1)
@@ -667,6 +690,7 @@ void cmd_info(struct command_call *call)
         buffer_printf(&text, "%s# %s\n", buffer_size(&text) == 0 ? "" : "\n", SECTIONS[i].name);
         SECTIONS[i].tell(&f);
     }
+    tell_members(&f);
     if (buffer_failed(&text))
         reply_error(call->reply, "out of memory");
     else

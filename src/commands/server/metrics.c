@@ -216,6 +216,7 @@ static void print_peers(const struct facts *f)
 static void print_process(const struct facts *f)
 {
     const struct node_process *p = &f->process;
+    const struct node_host *host = &f->clients->host;
     double cpu_s = (double)(p->cpu_user_us + p->cpu_system_us) / 1e6;
     buffer_printf(f->out,
                   "# HELP process_cpu_seconds_total CPU time of the process.\n"
@@ -236,7 +237,7 @@ static void print_process(const struct facts *f)
                   "# TYPE process_open_fds gauge\nprocess_open_fds %" PRIu32 "\n"
                   "# HELP process_max_fds Maximum of process_open_fds.\n"
                   "# TYPE process_max_fds gauge\nprocess_max_fds %" PRIu32 "\n",
-                  p->open_files, p->max_files);
+                  host->open_files != NULL ? host->open_files() : 0, p->max_files);
 }
 
 void metrics_print(const struct clients *clients, struct moment now, struct buffer *out)

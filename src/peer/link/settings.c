@@ -244,7 +244,7 @@ bool settings_parse(struct settings *s, struct bytes *text)
 
 /* SETTING: stamp (8), name (text), value (text) */
 
-static void send_setting(struct link *l, const char *name, uint64_t stamp, const char *text)
+void link_send_setting(struct link *l, const char *name, uint64_t stamp, const char *text)
 {
     size_t begun = frame_begin(&l->out);
     frame_put_u64(&l->out, stamp);
@@ -258,7 +258,7 @@ static void send_limit(struct link *l, const char *name, uint64_t bytes)
     char text[NOTE_TEXT_BYTES];
     snprintf(text, sizeof text, "%" PRIu64, bytes);
     if (bytes != 0)
-        send_setting(l, name, 1, text);
+        link_send_setting(l, name, 1, text);
 }
 
 /* The notes go first, so that the other end has them when it chooses. */
@@ -274,15 +274,16 @@ void link_send_settings(struct link *l)
     send_limit(l, PROCESS_LIMIT, s->process_bytes);
     snprintf(text, sizeof text, "%" PRIu64, s->users_digest);
     if (s->has_had_users)
-        send_setting(l, OWN_USERS, 1, text);
+        link_send_setting(l, OWN_USERS, 1, text);
     if (s->policy != NULL)
-        send_setting(l, OWN_POLICY, 1, s->policy);
+        link_send_setting(l, OWN_POLICY, 1, s->policy);
     for (uint32_t id = 0; id < SETTING_IDS; id++) {
         const struct shared_setting *one = &s->all[id];
         for (uint32_t i = 0; i < one->note_count; i++)
-            send_setting(l, note_name(id, name), one->notes_stamp, note_print(one->notes[i], text));
+            link_send_setting(l, note_name(id, name), one->notes_stamp,
+                              note_print(one->notes[i], text));
         if (one->stamp != 0)
-            send_setting(l, settings_name(id), one->stamp, one->text);
+            link_send_setting(l, settings_name(id), one->stamp, one->text);
     }
 }
 
@@ -303,6 +304,8 @@ void link_on_setting(struct link *l, struct moment now, struct frame_reader *pay
         payload->failed = true;
     if (bytes_equal(name, bytes_text(OWN_POLICY)))
         l->has_told_policy = eviction_policy_parse(text, &l->policy);
+    if (bytes_equal(name, bytes_text(REPORT_REQUEST)) && l->role == LINK_SENDER)
+        l->report.is_requested = true;
     if (bytes_equal(name, bytes_text(SYNCED_NAME)) && !synced_judge_self(l, stamp, text))
         payload->failed = true;
     payload->failed = payload->failed || payload->rest.size > 0 ||

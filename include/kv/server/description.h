@@ -1,0 +1,30 @@
+/* The one description of the cluster. `INFO members`, `simple-kv status`, kv-cli.sh and the status page present it.
+ *
+ * It has lines "field:value". Each member, in the order of the names, begins with the line "member:NAME". Then come its
+ * `address`, `is_self`, `is_leader` and `state`, and its report (kv/peer/report.h), whose fields are named as in INFO. A
+ * member without a report has no figures. docs/reference/metrics.md lists the fields. */
+#ifndef KV_SERVER_DESCRIPTION_H
+#define KV_SERVER_DESCRIPTION_H
+
+#include "kv/base/buffer.h"
+#include "kv/base/fields.h"
+#include "kv/base/moment.h"
+
+struct loop;
+
+/* Sends this node's report to its peers if that is due. due_mono_ms: the caller keeps it; 0 at first. */
+void description_tick(struct loop *l, struct moment now, uint64_t *due_mono_ms);
+
+/* Appends the description. Check buffer_failed(). */
+void description_print(struct loop *l, struct buffer *out);
+
+/* Takes the lines of the next member from `rest`. False if there is none. */
+bool description_take_member(struct bytes *rest, struct bytes *member);
+
+/* Returns "leader", "follower" or "no leader"; "" if the member has no leader port, or its role is unknown. */
+const char *description_role(struct bytes member);
+
+/* Returns a numbered field such as "problem0"; empty after the last one. */
+struct bytes description_item(struct bytes text, const char *field, unsigned index);
+
+#endif

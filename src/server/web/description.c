@@ -1,0 +1,221 @@
+/* Makes this node's report, and joins it with those of its peers. */
+#include "kv/server/description.h"
+
+#include "kv/client/shard_map.h"
+#include "kv/commands/metrics.h"
+#include "kv/peer/link.h"
+#include "kv/server/loop.h"
+#include "kv/server/view.h"
+
+#include <inttypes.h>
+
+#define REPORT_MS 500u
+
+/* The fields of a report, each between spaces. None changes on an idle node, which therefore sends no reports. */
+static const char REPORTED[] =
+    " state version shard region keys digest clients memory_bytes instantaneous_ops_per_sec"
+    " request_p50_us request_p99_us peers_linked peers_expected lag_ms history_oldest_ms"
+    " leader leader_port leader_port_published leader_port_ready leader_nodes_reached"
+    " leader_nodes_needed voters voters_state voters_count voters_may_fail is_voter safe_to_stop"
+    " ignored_settings problem link ";
+
+/* --- reports -------------------------------------------------------------------------------- */
+
+static bool is_reported(struct bytes line)
+{
+    char word[48];
+    struct bytes field = bytes_take_until(&line, ':');
+    while (field.size > 0 && field.data[field.size - 1] >= '0' && field.data[field.size - 1] <= '9')
+        field.size--;
+    if (field.size == 0 || field.size + 3 > sizeof word)
+        return false;
+    snprintf(word, sizeof word, " %.*s ", (int)field.size, (const char *)field.data);
+    return strstr(REPORTED, word) != NULL;
+}
+
+/* The text may come from a peer, and goes to terminals. */
+static void append_clean_line(struct buffer *out, struct bytes text)
+{
+    uint8_t *to = buffer_reserve(out, text.size + 1);
+    if (to == NULL)
+        return;
+    for (size_t i = 0; i < text.size; i++)
+        to[i] = text.data[i] < ' ' ? '?' : text.data[i];
+    to[text.size] = '\n';
+    buffer_added(out, text.size + 1);
+}
+
+static void copy_reported(struct bytes text, struct buffer *out)
+{
+    while (text.size > 0) {
+        struct bytes line = bytes_take_until(&text, '\n');
+        if (is_reported(line))
+            append_clean_line(out, line);
+    }
+}
+
+static void report_links(const struct members *members, struct buffer *out)
+{
+    unsigned count = 0;
+    for (uint32_t i = 0; i < members->count; i++) {
+        const struct member *m = members->list[i];
+        if (m->sender != NULL)
+            buffer_printf(out,
+                          "link%u:to %s (%s): round trip %" PRIu64 " ms, sent %" PRIu64
+                          " KiB%s, received %" PRIu64 " KiB\n",
+                          count++, m->name, m->region[0] != '\0' ? m->region : "-",
+                          distance_round_trip_ms(m), m->sent_bytes >> 10,
+                          compression_is_on(m->sender) ? " compressed" : "",
+                          m->received_bytes >> 10);
+    }
+}
+
+static void print_own_report(const struct node *n, struct moment now, struct buffer *out)
+{
+    struct buffer info;
+    buffer_init(&info, n->replica.allocator);
+    info_print_for_report(&n->clients, now, &info);
+    copy_reported(buffer_bytes(&info), out);
+    buffer_close(&info);
+    if (n->mesh.election.self.region[0] != '\0')
+        report_links(&n->mesh.members, out);
+}
+
+void description_tick(struct loop *l, struct moment now, uint64_t *due_mono_ms)
+{
+    struct mesh *mesh = &l->node->mesh;
+    struct buffer report;
+    bool is_awaited = report_request(mesh);
+    if (list_is_empty(&mesh->links) || (!is_awaited && now.mono_ms < *due_mono_ms))
+        return;
+    *due_mono_ms = now.mono_ms + REPORT_MS;
+    buffer_init(&report, mesh->replica->allocator);
+    print_own_report(l->node, now, &report);
+    if (!buffer_failed(&report))
+        report_send(mesh, buffer_bytes(&report));
+    buffer_close(&report);
+}
+
+/* --- the description ------------------------------------------------------------------------ */
+
+static const char *state_without_report(const struct view *v, const struct view_node *n)
+{
+    const struct address *a = n->address;
+    const struct member *m = n->member;
+    if (view_is_linked(n))
+        return (n->refusals & REPLICA_DISK_FAILS) != 0 ? "readonly" : "up";
+    if ((a != NULL && a->refusal == REFUSED_LOADING) ||
+        (m != NULL && m->sender != NULL && m->receiver != NULL))
+        return "joining";
+    bool runs = n->links_to || n->links_from || view_witness(v, n) != NULL ||
+                (a != NULL && address_is_refused(a) && a->refusal != REFUSED_STRANGER);
+    return runs ? "unlinked" : "down";
+}
+
+static void describe_without_report(const struct view *v, const struct view_node *n,
+                                    struct buffer *out)
+{
+    const struct address *a = n->address;
+    const struct shard_map *map = v->node->clients.shards;
+    buffer_printf(out, "state:%s\n", state_without_report(v, n));
+    if (map != NULL)
+        buffer_printf(out, "shard:%s\n", map->shards[map->own].name);
+    if (view_is_linked(n)) {
+        buffer_printf(out, "leader_port:%u\n", (unsigned)n->member->leader_port);
+        return;
+    }
+    buffer_printf(out, "problem0:not linked to %s: ", v->node->replica.config.name);
+    append_clean_line(out,
+                      bytes_text(a != NULL && a->reason[0] != 0 ? a->reason : "no answer yet"));
+}
+
+static void find_own_address(const struct node *n, char text[ADDRESS_TEXT_BYTES])
+{
+    const struct node_config *config = &n->replica.config;
+    const struct members *members = &n->mesh.members;
+    const char *host = config->advertise_host;
+    for (uint32_t i = 0; i < members->address_count && host[0] == '\0'; i++) {
+        if (members->addresses[i]->own)
+            host = members->addresses[i]->host;
+    }
+    if (host[0] != '\0')
+        address_text(host, config->advertise_port, text);
+}
+
+static void describe_member(const struct view *v, const struct view_node *n, struct buffer *out)
+{
+    const struct election *e = &v->node->mesh.election;
+    char address[ADDRESS_TEXT_BYTES] = "-";
+    if (n->self)
+        find_own_address(v->node, address);
+    else if (n->address != NULL || n->member->host[0] != '\0')
+        view_address(n, address);
+    /* By their reports, two members could lead at once. */
+    bool leads = e->leader != NULL && e->leader == (n->self ? &e->self : n->member);
+    buffer_printf(out, "member:%s\naddress:%s\nis_self:%d\nis_leader:%d\n",
+                  n->name != NULL ? n->name : address, address, n->self, leads);
+    if (n->self)
+        print_own_report(v->node, v->now, out);
+    else if (n->member != NULL && report_of(n->member).size > 0)
+        copy_reported(report_of(n->member), out);
+    else
+        describe_without_report(v, n, out);
+}
+
+static void list_other_shards(const struct shard_map *map, struct buffer *out)
+{
+    char address[ADDRESS_TEXT_BYTES];
+    unsigned count = 0;
+    for (const struct shard_node *n = map->nodes; n < map->nodes + map->node_count; n++) {
+        address_text(n->host, n->port, address);
+        if (n->shard != map->own)
+            buffer_printf(out, "shard_node%u:%s %s\n", count++, map->shards[n->shard].name,
+                          address);
+    }
+}
+
+void description_print(struct loop *l, struct buffer *out)
+{
+    struct view v;
+    view_take(&v, l->node, &l->past, loop_now(l));
+    if (l->node->clients.shards != NULL)
+        list_other_shards(l->node->clients.shards, out);
+    for (uint32_t i = 0; i < v.count; i++)
+        describe_member(&v, &v.nodes[i], out);
+}
+
+/* --- reading it ----------------------------------------------------------------------------- */
+
+static void skip_to_member(struct bytes *text)
+{
+    const struct bytes head = bytes_text("member:");
+    while (text->size > 0 &&
+           (text->size < head.size || !bytes_equal(bytes_of(text->data, head.size), head)))
+        bytes_take_until(text, '\n');
+}
+
+bool description_take_member(struct bytes *rest, struct bytes *member)
+{
+    skip_to_member(rest);
+    *member = *rest;
+    bytes_take_until(rest, '\n');
+    skip_to_member(rest);
+    member->size -= rest->size;
+    return member->size > 0;
+}
+
+const char *description_role(struct bytes member)
+{
+    if (fields_number(member, "leader_port") == 0)
+        return "";
+    if (fields_is(member, "is_leader", "1"))
+        return "leader";
+    return fields_is(member, "leader_port_ready", "0") ? "no leader" : "follower";
+}
+
+struct bytes description_item(struct bytes text, const char *field, unsigned index)
+{
+    char name[48];
+    snprintf(name, sizeof name, "%s%u", field, index);
+    return fields_text(text, name);
+}

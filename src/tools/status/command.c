@@ -1,0 +1,113 @@
+/* `simple-kv status` */
+#include "overview.h"
+
+#include <errno.h>
+#include <unistd.h>
+
+#define STATUS_ELECTION_MS 5000u
+#define STATUS_POLL_MS     250u
+
+static const char STATUS_HELP[] =
+    "Usage: simple-kv status [-n NODE] [--json] [--history] [NAME…]\n"
+    "\n"
+    "Shows all nodes of the cluster, or those with these names: state, keys, peers linked of\n"
+    "expected, the lag of the slowest peer, version, leader port, and which node leads. Then the\n"
+    "problems of each node, the voters, and how many may fail. Exits with 1 unless all are up.\n"
+    "\n"
+    "  -n NODE    ask only this node for its view of the cluster\n"
+    "  --json     print JSON, with the load of each node\n"
+    "  --history  show how far back each node can rewind (default on a terminal)\n";
+
+/* A healthy cluster has no leader for a moment after its start, and during a failover. */
+static bool is_electing(const struct overview *s)
+{
+    for (size_t i = 0; i < s->count && s->status == 0; i++) {
+        struct bytes m = overview_member(s, i);
+        if (fields_is(m, "state", "up") && fields_is(m, "leader_port_ready", "0") &&
+            fields_number(m, "leader_nodes_reached") >= fields_number(m, "leader_nodes_needed"))
+            return true;
+    }
+    return false;
+}
+
+static void overview_after_election(struct overview *s, struct tool *t)
+{
+    struct waiting waiting = {0};
+    uint64_t begin_ms = upstream_clock_ms();
+    overview_take(s, t);
+    while (is_electing(s) && upstream_clock_ms() - begin_ms < STATUS_ELECTION_MS) {
+        waiting_sleep(&waiting, STATUS_POLL_MS, "the cluster", "it elects a leader");
+        overview_close(s);
+        overview_take(s, t);
+    }
+}
+
+static bool is_called(const struct overview *s, size_t index, const char *name)
+{
+    struct bytes m = overview_member(s, index);
+    if (strcmp(name, "node1") == 0 && overview_count(s, "member", name) == 0)
+        return fields_is(m, "is_default", "1");
+    return fields_is(m, "member", name);
+}
+
+/* Removes the members that the words do not name. Returns the exit status. */
+static int keep_named_members(struct overview *s, const struct tool *t)
+{
+    for (char **word = t->words; *word != NULL; word++) {
+        bool exists = **word == '-';
+        for (size_t i = 0; i < s->count; i++)
+            exists = exists || is_called(s, i, *word);
+        if (!exists)
+            return tool_misused(t, "no node \"%s\"; status without a name lists the nodes", *word);
+    }
+    for (size_t i = s->count; i-- > 0;) {
+        bool is_named = false;
+        for (char **word = t->words; *word != NULL; word++)
+            is_named = is_named || is_called(s, i, *word);
+        if (is_named)
+            continue;
+        buffer_close(&s->members[i]);
+        memmove(&s->members[i], &s->members[i + 1], (--s->count - i) * sizeof s->members[0]);
+    }
+    s->status = 0; /* only the named members count */
+    return 0;
+}
+
+static int print_overview(const struct overview *s, const struct tool *t, bool as_json,
+                          bool shows_history)
+{
+    if (!as_json)
+        overview_print_table(s, shows_history);
+    else if (!overview_print_json(s))
+        return tool_fail(t, STATUS_FAILED, "out of memory");
+    if (fflush(stdout) != 0)
+        return tool_fail(t, STATUS_FAILED, "cannot write the status: %s", strerror(errno));
+    return s->status == 0 && overview_count(s, "state", "up") == s->count ? 0 : STATUS_FAILED;
+}
+
+static int run_status(struct tool *t)
+{
+    struct overview s;
+    bool as_json = false, has_names = false, shows_history = tool_is_terminal(STDOUT_FILENO);
+    for (char **word = t->words; *word != NULL; word++) {
+        if (strcmp(*word, "--json") == 0)
+            as_json = true;
+        else if (strcmp(*word, "--history") == 0)
+            shows_history = true;
+        else if (**word == '-' || tool_is_address(*word))
+            return tool_unknown_word(t, *word);
+        else
+            has_names = true;
+    }
+    overview_after_election(&s, t);
+    int status = s.count == 0 ? s.status : has_names ? keep_named_members(&s, t) : 0;
+    status = status != 0 ? status : print_overview(&s, t, as_json, shows_history);
+    overview_close(&s);
+    return status;
+}
+
+const struct subcommand status_subcommand = {.name = "status",
+                                             .summary =
+                                                 "show all nodes, the leader, and what is wrong",
+                                             .usage = STATUS_HELP,
+                                             .run = run_status};

@@ -1,0 +1,171 @@
+#include "overview.h"
+
+#include <stdlib.h>
+
+static int compare_members(struct bytes a, struct bytes b)
+{
+    int order = bytes_compare(fields_text(a, "shard"), fields_text(b, "shard"));
+    return order != 0 ? order : bytes_compare(fields_text(a, "member"), fields_text(b, "member"));
+}
+
+/* A member's own word counts most, then its report to a peer. */
+static int weight_of(struct bytes member)
+{
+    return fields_is(member, "is_self", "1") + (fields_text(member, "version").size > 0) +
+           !fields_is(member, "state", "down");
+}
+
+/* lines: taken. */
+static void keep_member(struct overview *s, struct tool *t, struct buffer *lines)
+{
+    struct bytes member = buffer_bytes(lines);
+    size_t at = 0;
+    while (at < s->count && compare_members(overview_member(s, at), member) < 0)
+        at++;
+    if (at < s->count && compare_members(overview_member(s, at), member) == 0) {
+        if (weight_of(member) > weight_of(overview_member(s, at)))
+            buffer_move(&s->members[at], lines);
+        buffer_close(lines);
+        return;
+    }
+    struct buffer *all =
+        buffer_failed(lines) ? NULL : realloc(s->members, (s->count + 1) * sizeof *all);
+    if (all == NULL) {
+        s->status = tool_fail(t, STATUS_FAILED, "out of memory");
+        buffer_close(lines);
+        return;
+    }
+    memmove(all + at + 1, all + at, (s->count++ - at) * sizeof *all);
+    all[at] = *lines;
+    s->members = all;
+}
+
+/* Of two lines with the same field, the first one counts. So the lines that this tool adds come first. */
+static void keep_description(struct overview *s, struct tool *t, const struct remote *r,
+                             const struct tool_node *node)
+{
+    struct bytes rest = buffer_bytes(&r->info), member, name = remote_field(r, "name");
+    struct buffer lines;
+    if (remote_field(r, "member").size == 0) { /* before 0.7.0, a node describes only itself */
+        buffer_init(&lines, &t->allocator);
+        buffer_printf(&lines, "member:%.*s\naddress:%s\nis_self:1\nis_default:%d\n", (int)name.size,
+                      (const char *)name.data, node->address, node == t->nodes);
+        buffer_append(&lines, rest);
+        keep_member(s, t, &lines);
+    }
+    while (description_take_member(&rest, &member)) {
+        buffer_init(&lines, &t->allocator);
+        if (fields_is(member, "is_self", "1") && fields_is(member, "address", "-") &&
+            !remote_field_is(r, "forwarded", "1"))
+            buffer_printf(&lines, "address:%s\n", node->address);
+        if (fields_is(member, "is_self", "1") && node == t->nodes)
+            buffer_append_text(&lines, "is_default:1\n");
+        buffer_append(&lines, member);
+        keep_member(s, t, &lines);
+    }
+}
+
+/* The caller closes `r`. */
+static bool overview_ask(struct overview *s, struct tool *t, const struct tool_node *node,
+                         struct remote *r)
+{
+    tool_connect(t, node, r);
+    remote_query(r, "INFO default members");
+    if (r->status == 0 && remote_field(r, "peers_linked").size == 0)
+        remote_fail(r, STATUS_SERVER, "what answers there is not simple-kv");
+    if (r->status == 0)
+        keep_description(s, t, r, node);
+    return r->status == 0;
+}
+
+/* Only the map names the nodes of another shard. If none of them answers, their addresses stand for their names. */
+static void overview_shard(struct overview *s, struct tool *t, struct bytes info, const char *shard)
+{
+    struct buffer silent, lines;
+    struct bytes entry, member;
+    bool has_answered = false;
+    buffer_init(&silent, &t->allocator);
+    for (unsigned i = 0;
+         !has_answered && (entry = description_item(info, "shard_node", i)).size > 0; i++) {
+        struct tool_node node = {0};
+        struct remote r;
+        if (!bytes_equal(bytes_take_until(&entry, ' '), bytes_text(shard)))
+            continue;
+        snprintf(node.name, sizeof node.name, "%.*s", (int)entry.size, (const char *)entry.data);
+        snprintf(node.address, sizeof node.address, "%s", node.name);
+        has_answered = overview_ask(s, t, &node, &r);
+        buffer_printf(&silent, "member:%s\naddress:%s\nshard:%s\nstate:%s\nproblem0:%s\n",
+                      node.name, node.address, shard,
+                      r.status == STATUS_SERVER ? "refused" : "down", r.io.reason);
+        remote_close(&r);
+    }
+    for (entry = buffer_bytes(&silent);
+         !has_answered && description_take_member(&entry, &member);) {
+        buffer_init(&lines, &t->allocator);
+        buffer_append(&lines, member);
+        keep_member(s, t, &lines);
+    }
+    buffer_close(&silent);
+}
+
+static void overview_other_shards(struct overview *s, struct tool *t, struct bytes info)
+{
+    char shard[SHARD_NAME_BYTES + 1];
+    struct bytes entry;
+    for (unsigned i = 0; (entry = description_item(info, "shard_node", i)).size > 0; i++) {
+        struct bytes name = bytes_take_until(&entry, ' ');
+        snprintf(shard, sizeof shard, "%.*s", (int)name.size, (const char *)name.data);
+        if (overview_count(s, "shard", shard) == 0)
+            overview_shard(s, t, info, shard);
+    }
+}
+
+void overview_take(struct overview *s, struct tool *t)
+{
+    struct buffer with_map;
+    buffer_init(&with_map, &t->allocator);
+    *s = (struct overview){0};
+    for (const struct tool_node *node = t->nodes; node < t->nodes + t->node_count; node++) {
+        struct remote r;
+        if (t->named != NULL && node != t->named)
+            continue;
+        if (!overview_ask(s, t, node, &r))
+            s->status = tool_complain(t, node, &r);
+        else if (remote_field(&r, "shard_node0").size > 0)
+            buffer_move(&with_map, &r.info);
+        remote_close(&r);
+    }
+    overview_other_shards(s, t, buffer_bytes(&with_map));
+    buffer_close(&with_map);
+}
+
+void overview_close(struct overview *s)
+{
+    for (size_t i = 0; i < s->count; i++)
+        buffer_close(&s->members[i]);
+    free(s->members);
+}
+
+size_t overview_count(const struct overview *s, const char *field, const char *value)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < s->count; i++)
+        count += fields_is(overview_member(s, i), field, value);
+    return count;
+}
+
+bool overview_has_equal_data(const struct overview *s)
+{
+    struct bytes last = bytes_text("");
+    for (size_t i = 0; i < s->count; i++) {
+        struct bytes member = overview_member(s, i), digest = fields_text(member, "digest");
+        if (!fields_is(member, "state", "up") || digest.size == 0)
+            continue;
+        if (last.size > 0 &&
+            bytes_equal(fields_text(last, "shard"), fields_text(member, "shard")) &&
+            !bytes_equal(fields_text(last, "digest"), digest))
+            return false;
+        last = member;
+    }
+    return true;
+}

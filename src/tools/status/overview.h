@@ -1,0 +1,37 @@
+/* An overview: the descriptions of the cluster (kv/server/description.h) that the nodes give, joined into one list. */
+#ifndef KV_TOOLS_STATUS_OVERVIEW_H
+#define KV_TOOLS_STATUS_OVERVIEW_H
+
+#include "../shared/tool.h"
+
+#include "kv/server/description.h"
+
+struct overview {
+    struct buffer *members; /* the lines of each, by shard and name */
+    size_t count;
+    int status; /* of the last node of KV_NODES that has not answered; 0 = all have */
+};
+
+/* Asks each node of KV_NODES, and a node of each further shard. Says why a node of KV_NODES does not answer. */
+void overview_take(struct overview *s, struct tool *t);
+
+void overview_close(struct overview *s);
+
+static inline struct bytes overview_member(const struct overview *s, size_t index)
+{
+    return buffer_bytes(&s->members[index]);
+}
+
+/* Returns how many members have this value in this field. */
+size_t overview_count(const struct overview *s, const char *field, const char *value);
+
+/* True if the members that are up have the same data as the others of their shard. */
+bool overview_has_equal_data(const struct overview *s);
+
+/* table.c: prints the table of `kv-cli.sh status`. shows_history: also how far back each node can rewind. */
+void overview_print_table(const struct overview *s, bool shows_history);
+
+/* json.c. False if the memory is full. */
+bool overview_print_json(const struct overview *s);
+
+#endif

@@ -1,0 +1,191 @@
+/* Prints an overview for people. Scripts read this table, too: a new column goes to the end. */
+#include "overview.h"
+
+#include "kv/options/escape.h"
+
+#include <inttypes.h>
+#include <time.h>
+
+struct shown {
+    char text[UPSTREAM_TEXT_BYTES];
+};
+
+struct columns {
+    int name_width, address_width;
+    bool has_leader_port;
+};
+
+static struct shown show_text(struct bytes text)
+{
+    struct shown shown = {"-"};
+    if (text.size > 0)
+        escape_text(shown.text, sizeof shown.text, (const char *)text.data, text.size, ESCAPE_TEXT);
+    return shown;
+}
+
+static struct shown show_field(struct bytes member, const char *field)
+{
+    return show_text(fields_text(member, field));
+}
+
+static struct columns measure_columns(const struct overview *s)
+{
+    struct columns c = {.name_width = 10, .address_width = 22};
+    for (size_t i = 0; i < s->count; i++) {
+        struct bytes member = overview_member(s, i);
+        int name = (int)fields_text(member, "member").size;
+        int address = (int)fields_text(member, "address").size;
+        c.name_width = name > c.name_width ? name : c.name_width;
+        c.address_width = address > c.address_width ? address : c.address_width;
+        c.has_leader_port = c.has_leader_port || fields_number(member, "leader_port") != 0;
+    }
+    return c;
+}
+
+static void print_cells(struct columns c, const char *const cells[8])
+{
+    printf("%-*s %-*s %-9s %10s %6s %9s  ", c.name_width, cells[0], c.address_width, cells[1],
+           cells[2], cells[3], cells[4], cells[5]);
+    if (c.has_leader_port)
+        printf("%-7s  %s\n", cells[6], cells[7]);
+    else
+        puts(cells[6]);
+}
+
+static void print_member_row(struct columns c, struct bytes m)
+{
+    char peers[48] = "-", lag[32] = "-", port[48] = "-";
+    const char *role = description_role(m);
+    if (fields_text(m, "version").size > 0) {
+        snprintf(peers, sizeof peers, "%" PRIu64 "/%" PRIu64, fields_number(m, "peers_linked"),
+                 fields_number(m, "peers_expected"));
+        snprintf(lag, sizeof lag, "%" PRIu64 " ms", fields_number(m, "lag_ms"));
+    }
+    if (role[0] != '\0')
+        snprintf(port, sizeof port, "%" PRIu64 "%s", fields_number(m, "leader_port"),
+                 strcmp(role, "leader") == 0      ? " (leads)"
+                 : strcmp(role, "no leader") == 0 ? " (no leader)"
+                                                  : "");
+    print_cells(c, (const char *[]){show_field(m, "member").text, show_field(m, "address").text,
+                                    show_field(m, "state").text, show_field(m, "keys").text, peers,
+                                    lag, show_field(m, "version").text, port});
+}
+
+static void print_member_lines(struct bytes member)
+{
+    struct shown name = show_field(member, "member"), region = show_field(member, "region");
+    struct bytes line;
+    if (strcmp(region.text, "-") != 0)
+        printf("%s is in region %s\n", name.text, region.text);
+    for (unsigned i = 0; (line = description_item(member, "link", i)).size > 0; i++)
+        printf("  %s\n", show_text(line).text);
+    for (unsigned i = 0; (line = description_item(member, "problem", i)).size > 0; i++)
+        printf("%s: %s\n", name.text, show_text(line).text);
+}
+
+static void print_history_ages(const struct overview *s)
+{
+    uint64_t now_s = (uint64_t)time(NULL);
+    if (overview_count(s, "history_oldest_ms", "") + overview_count(s, "history_oldest_ms", "0") ==
+        s->count)
+        return;
+    for (size_t i = 0; i < s->count; i++) {
+        uint64_t oldest_s = fields_number(overview_member(s, i), "history_oldest_ms") / 1000;
+        uint64_t age_s = now_s > oldest_s ? now_s - oldest_s : 0;
+        fputs(i == 0 ? "history: " : ", ", stdout);
+        if (oldest_s == 0)
+            putchar('-');
+        else if (age_s < 600)
+            printf("%" PRIu64 " s", age_s);
+        else if (age_s < 36000)
+            printf("%" PRIu64 " min", age_s / 60);
+        else
+            printf("%" PRIu64 " h", age_s / 3600);
+    }
+    putchar('\n');
+}
+
+/* The leader knows the voters best, then a node that hears it. 0 = the member knows none. */
+static int knowledge_of_voters(struct bytes m)
+{
+    if (fields_is(m, "voters", "") || fields_is(m, "voters", "-"))
+        return 0;
+    return 1 + !fields_is(m, "leader", "-") + fields_is(m, "is_leader", "1");
+}
+
+static void print_voters_of(struct bytes m)
+{
+    struct shown voters = show_field(m, "voters");
+    fputs("voters: ", stdout);
+    for (const char *c = voters.text; *c != '\0'; c++)
+        printf(*c == ',' ? "%c " : "%c", *c);
+    if (fields_is(m, "voters_state", "changing"))
+        fputs("; a change is running", stdout);
+    else if (fields_number(m, "voters_may_fail") == 0)
+        fputs("; no more may fail", stdout);
+    else
+        printf("; %" PRIu64 " more may fail", fields_number(m, "voters_may_fail"));
+    if (!fields_is(m, "shard", ""))
+        printf(" (shard %s)", show_field(m, "shard").text);
+    putchar('\n');
+}
+
+static void print_voters_of_shards(const struct overview *s)
+{
+    for (size_t i = 0; i < s->count;) {
+        struct bytes best = overview_member(s, i), shard = fields_text(best, "shard");
+        for (; i < s->count && bytes_equal(fields_text(overview_member(s, i), "shard"), shard);
+             i++) {
+            if (knowledge_of_voters(overview_member(s, i)) > knowledge_of_voters(best))
+                best = overview_member(s, i);
+        }
+        if (knowledge_of_voters(best) > 0)
+            print_voters_of(best);
+    }
+}
+
+static void print_count_of(size_t count, const char *what)
+{
+    if (count > 0)
+        printf(", %zu %s", count, what);
+}
+
+static void print_overview_summary(const struct overview *s)
+{
+    static const char *const STATES[] = {"joining", "readonly", "refused", "unlinked", "down"};
+    size_t loose = 0, with_port = 0, unled = 0;
+    for (size_t i = 0; i < s->count; i++) {
+        struct bytes m = overview_member(s, i);
+        if (!fields_is(m, "state", "up"))
+            continue;
+        loose += fields_number(m, "peers_linked") != fields_number(m, "peers_expected");
+        with_port += description_role(m)[0] != '\0';
+        unled += strcmp(description_role(m), "no leader") == 0;
+    }
+    printf("%zu of %zu up", overview_count(s, "state", "up"), s->count);
+    for (size_t i = 0; i < sizeof STATES / sizeof STATES[0]; i++)
+        print_count_of(overview_count(s, "state", STATES[i]), STATES[i]);
+    print_count_of(loose, "not linked to all peers");
+    if (!overview_has_equal_data(s))
+        fputs(", data not equal yet", stdout);
+    if (unled > 0 && unled == with_port)
+        fputs(", no leader", stdout);
+    else
+        print_count_of(unled, "without a leader");
+    putchar('\n');
+}
+
+void overview_print_table(const struct overview *s, bool shows_history)
+{
+    struct columns c = measure_columns(s);
+    print_cells(c, (const char *[]){"NODE", "ADDRESS", "STATE", "KEYS", "PEERS", "PEER LAG",
+                                    "VERSION", "LEADER PORT"});
+    for (size_t i = 0; i < s->count; i++)
+        print_member_row(c, overview_member(s, i));
+    for (size_t i = 0; i < s->count; i++)
+        print_member_lines(overview_member(s, i));
+    if (shows_history)
+        print_history_ages(s);
+    print_voters_of_shards(s);
+    print_overview_summary(s);
+}

@@ -1,0 +1,114 @@
+"""With one address, `simple-kv status` and `kv-cli.sh status` show the whole cluster under its real names."""
+
+import json
+
+import pytest
+
+from clitest import CLI, CONNECT, SERVER, USAGE, Cli, fails, reasons, rows
+from kvtest import BINARY, Cluster, eventually
+from leadertest import followers, leader_port, prepare_nodes, start_cluster, wait_voters
+from released import released_program
+from resp import Resp
+from securitytest import PASSWORD
+from shardtest import Shards, leader_address
+
+BOTH = pytest.mark.parametrize("tool", [BINARY, CLI], ids=["program", "script"])
+
+
+def through(*nodes, tool=BINARY, **env):
+    return Cli(",".join(f"{node.host}:{node.port}" for node in nodes), tool, KV_BINARY=str(BINARY), **env)
+
+
+def wait_table(cli, summary, holds=lambda table: True):
+    """Reports come with a delay. Returns the finished process."""
+    def shown():
+        done = cli("status")
+        return done.stdout and rows(done.stdout)[1] == summary and holds(rows(done.stdout)[0]) and done
+    return eventually(shown, 30, f"status says {summary!r}")
+
+
+def states(done):
+    return {name: row[1] for name, row in rows(done.stdout)[0].items()}
+
+
+def members(cli):
+    return {member["name"]: member for member in json.loads(cli("status", "--json").stdout)["members"]}
+
+
+@BOTH
+def test_one_address_shows_all_nodes_and_a_dead_one_is_down(kv, tool):
+    cluster = start_cluster(kv, bootstrap_expect=3)
+    wait_voters(cluster)
+    cli = through(cluster[2], tool=tool)
+    cluster[0].cmd("SET k v")
+    done = wait_table(cli, "3 of 3 up", lambda table: all(
+        row[2] == "1" and ("(leads)" in row) == (name == cluster[2].info()["leader"]) for name, row in table.items()))
+    assert done.returncode == 0
+    assert {name: row[0] for name, row in rows(done.stdout)[0].items()} == {
+        node.name: f"{node.host}:{node.port}" for node in cluster}
+
+    cluster[0].kill()
+    done = wait_table(cli, "2 of 3 up, 1 down, 2 not linked to all peers")
+    assert states(done) == {"node1": "down", "node2": "up", "node3": "up"}
+    assert "not linked to node3" in reasons(done.stdout)["node1"]
+    assert done.returncode == (1 if tool == BINARY else 0)  # scripts check their own node with kv-cli
+    assert (cli("status", "node1").returncode, cli("status", "node2").returncode) == (1, 0)
+    fails(cli("status", "node4"), USAGE, 'no node "node4"')
+
+
+def test_the_script_takes_names_from_the_nodes_and_not_from_their_order(kv):
+    cluster = start_cluster(kv)
+    for cli in through(cluster[2], tool=CLI), through(*reversed(cluster), tool=CLI):
+        assert b"\nname:node1\r" in cli.out("-n", "node1", "call", "INFO")
+        assert sorted(line.split()[0] for line in cli.out("top").splitlines()[1:]) == [b"node1", b"node2", b"node3"]
+    cluster[0].kill()
+    assert states(cli("status")) == {"node1": "down", "node2": "up", "node3": "up"}
+
+
+@BOTH
+def test_node1_is_the_default_node_if_no_member_has_that_name(kv, tool):
+    cli = through(kv.prepare("berlin").start(), tool=tool)
+    assert states(cli("status")) == {"berlin": "up"}
+    assert list(states(cli("status", "node1")).values()) == ["up"]
+
+
+def test_json_has_the_role_and_the_problems_of_each_member_also_through_a_leader_port(kv):
+    cluster = start_cluster(kv, bootstrap_expect=3)
+    leader = wait_voters(cluster)
+    entrance, paused = followers(cluster)
+    with Resp(paused.host, paused.port) as conn:
+        conn.value("CLIENT", "PAUSE", "600000", "WRITE")
+    cli = Cli(f"{entrance.host}:{leader_port(entrance)}", BINARY)
+    eventually(lambda: "CLIENT PAUSE" in " ".join(members(cli)[paused.name]["problems"]), 30, "the problem shows")
+    eventually(lambda: {name: (member["role"], member["is_voter"], member["address"])
+                        for name, member in members(cli).items()} ==
+               {node.name: ("leader" if node is leader else "follower", True, f"{node.host}:{node.port}")
+                for node in cluster}, 30, "each member has its role")
+    paused.kill()
+    eventually(lambda: members(through(leader, tool=CLI))[paused.name]["keys"] is None, 30, "no old figures show")
+
+
+def test_one_address_shows_all_shards(kv):
+    shards = Shards(kv, {"a": "0-8191", "b": "8192-16383"}, {"b": 2})
+    assert list(states(wait_table(through(shards["a"][0]), "3 of 3 up"))) == ["a1", "b1", "b2"]
+    shards["a"][0].kill()
+    done = wait_table(through(shards["b"][0]), "2 of 3 up, 1 down")
+    assert (states(done)[leader_address(shards["a"][0])], done.returncode) == ("down", 1)
+
+
+@BOTH
+def test_a_member_of_0_6_has_a_row_without_figures(kv, tool):
+    old = kv.prepare("old", binary=released_program("0.6.0")).start()
+    new, = prepare_nodes(kv, 1, peers=f"{old.host}:{old.port}", leader_port=0)
+    Cluster([old, new.start()]).wait_linked()
+    assert rows(wait_table(through(new, tool=tool), "2 of 2 up").stdout)[0]["old"][2] == "-"
+    assert b"0.6.0" in through(old, tool=tool).out("status")
+
+
+def test_the_description_needs_a_login_and_a_running_node(kv):
+    secret = kv.directory / "kv.secret"
+    secret.write_text(PASSWORD)
+    node = kv.prepare(password_file=secret).start()
+    fails(through(node)("status"), SERVER, "KV_PASSWORD_FILE")
+    assert through(node, KV_PASSWORD_FILE=str(secret))("status").returncode == 0
+    fails(through(node.stop())("status"), CONNECT, "refused")
