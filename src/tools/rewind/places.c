@@ -5,6 +5,7 @@
 #include "../shared/info_text.h"
 #include "../shared/observers.h"
 #include "kv/disk/segment.h"
+#include "kv/options/options.h"
 #include "scratch.h"
 
 #include <dirent.h>
@@ -14,6 +15,7 @@
 #include <unistd.h>
 
 #define ORIGIN_DIGITS 16u /* with which run_id begins */
+#define SERVICE_FILE  "/etc/simple-kv/simple-kv.conf"
 
 enum proof { PROOF_NONE, PROOF_FORBIDDEN, PROOF_GIVEN };
 
@@ -167,6 +169,22 @@ static void find_stopped(struct place *p, const char *proved)
     }
 }
 
+/* The default node has its data where the image or the package puts it. */
+static void find_stopped_default(struct place *p)
+{
+    char error[OPTIONS_ERROR_BYTES];
+    char *argv[] = {(char[]){"simple-kv"}, (char[]){"--config=" SERVICE_FILE}, NULL};
+    const char *directory = getenv("KV_DATA_DIR");
+    struct options service;
+    if (directory == NULL &&
+        options_parse(&service, 2, argv, (char *[]){NULL}, error, sizeof error) == 0)
+        directory = service.data_dir;
+    if (directory != NULL && places_are_forbidden(directory))
+        forbid_place(p, directory);
+    else if (directory != NULL && realpath(directory, p->directory) == NULL)
+        p->directory[0] = '\0';
+}
+
 /* A stopped node does not tell its shard, so with shards only running nodes count. */
 static void find_all_stopped(struct places *ps)
 {
@@ -226,6 +244,9 @@ int places_survey(struct places *p, struct tool *t)
     }
     if (status == 0)
         find_all_stopped(p);
+    if (status == 0 && t->has_default_node && p->all->node == t->nodes && p->all->is_stopped &&
+        all_offers().size == 0)
+        find_stopped_default(p->all);
     return status;
 }
 

@@ -76,8 +76,9 @@ static int add_node(struct tool *t, const char *entry, int size)
 static void find_local_node(struct tool *t)
 {
     const char *given = getenv("KV_NODES"), *of_script = getenv("SIMPLE_KV_NODES");
-    if ((given == NULL || given[0] == '\0') &&
-        (of_script == NULL || strchr(of_script, '=') == NULL))
+    t->has_default_node = (given == NULL || given[0] == '\0') &&
+                          (of_script == NULL || strchr(of_script, '=') == NULL);
+    if (t->has_default_node)
         local_node_find(&t->local);
 }
 

@@ -119,7 +119,7 @@ static int tell_refusal(const struct tool *t, const struct tool_node *node, cons
     const char *error = r->io.reason + strlen(REMOTE_REFUSAL), *file = getenv("KV_PASSWORD_FILE");
     char advice[2 * UPSTREAM_TEXT_BYTES] = "";
     if (remote_refused_with(r, "NOAUTH") && geteuid() != 0 && !t->local.is_found &&
-        getenv("KV_NODES") == NULL && strcmp(node->address, LOCAL_NODE_USUAL) == 0)
+        t->has_default_node)
         strcpy(advice,
                " (log in first: use sudo, or KV_PASSWORD_FILE names the file with the password)");
     else if (remote_refused_with(r, "NOAUTH"))
@@ -155,6 +155,10 @@ int tool_complain(const struct tool *t, const struct tool_node *node, const stru
         snprintf(help, sizeof help, "KV_CA is %s", r->address.ca);
     else if (strstr(reason, "handshake failure") != NULL)
         strcpy(help, "it has no certificate? Without KV_CA, nothing uses TLS");
+    else if (!r->io.is_connected && start == NULL && t->has_default_node && !t->local.is_found &&
+             geteuid() != 0)
+        strcpy(help,
+               "KV_NODES says where the nodes are; with sudo, a service on another port is found");
     else if (strstr(reason, "refused") != NULL && start != NULL)
         snprintf(help, sizeof help, "no node runs there; %s starts the nodes of this machine%s",
                  start,

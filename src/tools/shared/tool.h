@@ -28,6 +28,7 @@ struct tool {
     char **words; /* the arguments, without -n NODE and the first "--"; ends with NULL */
     struct tool_node *nodes; /* of KV_NODES, in its order; at least one */
     size_t node_count, learned_count; /* the last ones come from tool_find_member() */
+    bool has_default_node; /* neither KV_NODES nor a source tree says where the nodes are */
     struct local_node local; /* the first node, if it is found; never with KV_NODES */
     const struct tool_node *named; /* by -n; NULL = none */
     const struct tool_node
