@@ -154,6 +154,7 @@ int tool_read_arguments(struct tool *t, char **arguments)
     }
     *kept = NULL;
     find_local_node(t);
+    tool_choose_temporary_directory(t);
     int status = read_nodes(t);
     status = status != 0 ? status : check_variables(t);
     return status != 0 ? status : choose_node(t, name);

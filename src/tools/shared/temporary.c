@@ -12,6 +12,12 @@ const char *tool_temporary_directory(void)
     return given != NULL && given[0] != '\0' ? given : "/tmp";
 }
 
+void tool_choose_temporary_directory(const struct tool *t)
+{
+    if (t->local.is_found && access("/tmp", W_OK) != 0)
+        setenv("TMPDIR", access(t->local.data_dir, W_OK) == 0 ? t->local.data_dir : "/dev/shm", 0);
+}
+
 FILE *tool_temporary_file(void)
 {
     char path[PATH_MAX];

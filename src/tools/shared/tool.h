@@ -167,7 +167,10 @@ void tool_await_joined(struct tool *t);
 /* TMPDIR, or its default. */
 const char *tool_temporary_directory(void);
 
-/* Opens a private file there, to write and read. It has no name, so it goes with the process. NULL, with errno. */
+/* In the read-only container of a node, sets a missing TMPDIR to the data directory, or else to /dev/shm. */
+void tool_choose_temporary_directory(const struct tool *t);
+
+/* Opens a private file in TMPDIR, to write and read. It has no name, so it goes with the process. NULL, with errno. */
 FILE *tool_temporary_file(void);
 
 /* Says that `what` could not be copied there. error: an errno. consequence: such as "; nothing was written", or "".
