@@ -20,30 +20,12 @@ const char *tool_option_value(char ***at, const char *option)
     return (*at)[1] != NULL ? *++*at : "";
 }
 
-const struct tool_node *tool_find_node(const struct tool *t, const char *name)
-{
-    for (size_t i = 0; i < t->node_count; i++) {
-        if (strcmp(t->nodes[i].name, name) == 0)
-            return &t->nodes[i];
-    }
-    return NULL;
-}
-
 bool tool_is_address(const char *word)
 {
     const char *end = word;
     while (isalpha((uint8_t)*end) || *end == '+')
         end++;
     return end != word && strncmp(end, "://", 3) == 0;
-}
-
-const char *tool_nodes_text(const struct tool *t)
-{
-    const char *given = getenv("KV_NODES"), *of_script = getenv("SIMPLE_KV_NODES");
-    return given != NULL && given[0] != '\0' ? given
-           : t->local.is_found               ? t->local.address
-           : of_script != NULL               ? of_script
-                                             : LOCAL_NODE_USUAL;
 }
 
 static int add_node(struct tool *t, const char *entry, int size)

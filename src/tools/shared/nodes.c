@@ -11,6 +11,24 @@
 
 #define NO_NODE "what answers there is not simple-kv"
 
+const char *tool_nodes_text(const struct tool *t)
+{
+    const char *given = getenv("KV_NODES"), *of_script = getenv("SIMPLE_KV_NODES");
+    return given != NULL && given[0] != '\0' ? given
+           : t->local.is_found               ? t->local.address
+           : of_script != NULL               ? of_script
+                                             : LOCAL_NODE_USUAL;
+}
+
+const struct tool_node *tool_find_node(const struct tool *t, const char *name)
+{
+    for (size_t i = 0; i < t->node_count; i++) {
+        if (strcmp(t->nodes[i].name, name) == 0)
+            return &t->nodes[i];
+    }
+    return NULL;
+}
+
 void tool_complete(const struct tool *t, const struct tool_node *node, struct upstream_address *a)
 {
     local_node_complete(&t->local, a);

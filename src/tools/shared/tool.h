@@ -113,12 +113,6 @@ int tool_read_arguments(struct tool *t, char **arguments);
  * Returns NULL for other words. */
 const char *tool_option_value(char ***at, const char *option);
 
-/* KV_NODES, or its default. */
-const char *tool_nodes_text(const struct tool *t);
-
-/* NULL if KV_NODES has no such name. */
-const struct tool_node *tool_find_node(const struct tool *t, const char *name);
-
 /* True for "redis://…" and other words with a scheme. */
 bool tool_is_address(const char *word);
 
@@ -132,6 +126,12 @@ int tool_find_member(struct tool *t, const char *name, const struct tool_node **
 void tool_complete_given(struct tool *t, struct upstream_address *a);
 
 /* --- nodes (nodes.c) -------------------------------------------------------------------------- */
+
+/* KV_NODES, or its default. */
+const char *tool_nodes_text(const struct tool *t);
+
+/* NULL if KV_NODES has no such name. */
+const struct tool_node *tool_find_node(const struct tool *t, const char *name);
 
 /* Adds what the tool has found out to the result of upstream_parse_node_address(). `a` borrows from `t` and `node`. */
 void tool_complete(const struct tool *t, const struct tool_node *node, struct upstream_address *a);
