@@ -1,0 +1,206 @@
+"""The tools beside a node, with no variable set, and the names by which they find the other nodes.
+
+A tool without KV_NODES always runs in a network namespace of the test, where it can find no other node.
+"""
+
+import hashlib
+import os
+import shutil
+import socket
+import subprocess
+import tempfile
+from pathlib import Path
+
+import pytest
+
+from kvtest import BINARY, REPOSITORY, SLOWNESS, clean_environment, eventually, free_ports
+from securitytest import PASSWORD, Authority, SafeLab
+from shardtest import Shards
+
+IMAGE = {"SIMPLE_KV_IMAGE": "yes"}
+REDIS_IMAGE = {"SIMPLE_KV_REDIS_IMAGE": "yes", "KV_BIND": "0.0.0.0", "KV_LEADER_PORT": "auto", "KV_DATA_DIR": "."}
+NOBODY = ["setpriv", "--reuid=65534", "--regid=65534", "--clear-groups"]
+TLS = "--port 0 --tls-port 7000 --tls-cert-file ca-node.crt --tls-key-file ca-node.key --tls-ca-cert-file ca.crt"
+
+
+@pytest.fixture(scope="module")
+def programs():
+    """An installation that every user may run, with an openssl that fails."""
+    with tempfile.TemporaryDirectory() as name:
+        root = Path(name)
+        root.chmod(0o755)
+        for folder in "bin", "share/simple-kv":
+            (root / folder).mkdir(parents=True)
+        subprocess.run([REPOSITORY / "src/package/generate.sh", BINARY, root / "share/simple-kv"], check=True)
+        (root / "share/simple-kv/kv-cli").rename(root / "bin/kv-cli")
+        shutil.copy(BINARY, root / "bin/simple-kv")
+        (root / "bin/openssl").symlink_to("/bin/false")
+        yield root / "bin"
+
+
+class Place:
+    """A host on which an operator types commands."""
+
+    def __init__(self, host, programs, directory):
+        self.host, self.directory, self.server = host, directory, None
+        self.env = {"PATH": f"{programs}:{os.environ['PATH']}", "KV_TIMEOUT": "30"}
+
+    def run(self, *words, status=0, stdin="", **env):
+        with self.host.entered():
+            done = subprocess.run(words, cwd=self.directory, env=clean_environment({**self.env, **env}), text=True,
+                                  input=stdin, capture_output=True, timeout=60 * SLOWNESS)
+        assert status in (None, done.returncode), done
+        return done.stdout + done.stderr
+
+    def start_redis(self, arguments):
+        self.env |= REDIS_IMAGE
+        env = clean_environment({"PATH": self.env["PATH"], **REDIS_IMAGE})
+        with self.host.entered(), open(self.directory / "node.log", "w") as log:
+            self.server = subprocess.Popen(["simple-kv", "redis-server", *arguments.split()], cwd=self.directory,
+                                           env=env, stderr=log)
+        eventually(lambda: self.run("kv-cli", "set", "fruit", "apple", status=None) == "OK\n", 30, "a write")
+
+    def stop(self):
+        if self.server:
+            self.server.kill()
+            self.server.wait()
+
+
+@pytest.fixture
+def here(net, programs):
+    with tempfile.TemporaryDirectory() as name:
+        os.chmod(name, 0o755)
+        place = Place(net["a"], programs, Path(name))
+        yield place
+        place.stop()
+
+
+@pytest.fixture
+def safe(here):
+    with SafeLab(here.directory) as lab:
+        yield lab
+
+
+@pytest.mark.parametrize("arguments", [
+    "--appendonly yes", "--requirepass tiger --port 7000 --inline redis", "redis.conf", "--aclfile users.acl",
+    f"{TLS} --requirepass tiger", TLS, "--port 0 --unixsocket redis.sock --requirepass tiger"])
+def test_the_tools_find_a_node_with_the_settings_of_redis(here, arguments):
+    Authority(here.directory, "ca").sign("node", host="redis.example")
+    (here.directory / "redis.conf").write_text(
+        f'bind {here.host.address}\nport 7001\nrequirepass "a tiger"\nrename-command CONFIG ""\n')
+    (here.directory / "users.acl").write_text(
+        f"user default off\nuser app on #{hashlib.sha256(b'tiger').hexdigest()} ~* +@all\n")
+    here.start_redis(arguments)
+    assert "apple" in here.run("simple-kv", "export")
+    here.run("kv-cli", "call", "FLUSHALL")
+    here.run("kv-cli", "rewind", "before-flush", "--yes")
+    assert here.run("kv-cli", "get", "fruit") == "apple\n"
+    if "unixsocket" not in arguments:
+        here.run("simple-kv", "healthcheck")
+
+
+def test_the_file_that_a_rewind_has_saved_causes_no_warning(here, tmp_path):
+    here.start_redis("--appendonly yes")
+    here.run("kv-cli", "call", "FLUSHALL")
+    assert f"{here.directory}/before-rewind-" in here.run("simple-kv", "rewind", "before-flush", "--yes")
+    here.stop()
+    here.run("simple-kv", "rewind", "latest", "--output", str(tmp_path / "all.backup"))  # of the stopped node
+    here.start_redis("--appendonly yes")
+    assert "not loaded" not in (here.directory / "node.log").read_text()
+
+
+@pytest.mark.parametrize("tool", [["simple-kv", "export"], ["kv-cli", "get", "fruit"]], ids=lambda words: words[0])
+def test_variables_win_and_another_account_gets_no_login(here, tool):
+    here.start_redis("--requirepass tiger --port 8080")
+    (here.directory / "wrong.secret").write_text("lion\n")
+    for variables in {"KV_NODES": "localhost:8080"}, {"KV_PASSWORD_FILE": "none"}, {"KV_USER": "bob"}:
+        assert "log in first" in here.run(*tool, status=4, **variables)
+    assert "wrong user name or password" in here.run(*tool, status=4, KV_PASSWORD_FILE="wrong.secret")
+    assert "log in first" in here.run(*NOBODY, *tool, status=4, ASAN_OPTIONS="detect_leaks=0")
+    assert "apple" in here.run(*tool, KV_PASSWORD_FILE=os.devnull)
+
+
+def test_only_the_usual_node_or_the_only_one_of_an_image_is_taken(here, safe, net):
+    def start(name, host="a", **options):
+        assert safe.node(name, net=net[host], **options).wait_ready().cmd("SET", "node", name) == "OK"
+
+    start("elsewhere", "b", port=8080)
+    start("first")
+    assert "localhost:8080" in here.run("simple-kv", "export", status=3)
+    assert "first" in here.run("simple-kv", "export", **IMAGE)
+    start("second")
+    here.run("simple-kv", "export", status=3, **IMAGE)
+    start("usual", port=8080)
+    assert "usual" in here.run("simple-kv", "export")
+
+
+def test_a_server_that_the_user_names_gets_no_found_password(here, safe):
+    safe.node(net=here.host, port=8080).wait_ready()
+    (here.directory / "map.conf").write_text("a 0-16383 127.0.0.1:7000\n")
+    for words in ["reshard", "map.conf"], ["import", "redis://127.0.0.1:7000"]:
+        with here.host.entered(), socket.create_server(("127.0.0.1", 7000)) as server:
+            server.settimeout(60)
+            with subprocess.Popen([BINARY, *words], cwd=here.directory, env=clean_environment(here.env)) as tool:
+                with server.accept()[0] as connection:
+                    heard = b""
+                    while not heard.strip():
+                        heard = connection.recv(4096) or pytest.fail("the tool has sent nothing")
+                    tool.kill()
+        assert b"AUTH" not in heard and PASSWORD.encode() not in heard
+
+
+def test_all_shards_get_the_found_password(here, safe):
+    with here.host.entered():
+        shards = Shards(safe, {"a": "0-8191", "b": "8192-16383"})
+        shards.wait_ready()
+        shards["a"][0].stop()
+        shards["a"][0].port = 8080
+        shards["a"][0].start().wait_ready()
+        shards.wait_ready()
+    here.run("simple-kv", "backup", "--all-shards", "all.backup")
+    here.run("simple-kv", "restore", "--yes", "all.backup")
+    here.run("simple-kv", "reshard", "-", stdin=shards.text({"a": "0-8190", "b": "8191-16383"}))
+
+
+def test_members_are_reached_with_tls_at_addresses_that_no_certificate_names(here, safe, net):
+    authority = Authority(here.directory, "ca")
+    peers = ",".join(f"{net[name].address}:8080" for name in "abc")
+    shared, other = authority.sign("shared"), authority.sign("other", host="other.example")
+    nodes = [safe.node(name, net=net[name], bind="0.0.0.0", port=8080, peers=peers, tls_cert=pair[0], tls_key=pair[1],
+                       tls_ca=authority.certificate) for name, pair in zip("abc", (shared, shared, other))]
+    eventually(lambda: all(node.wait_ready().number("peers_linked") == 2 for node in nodes), 30, "all links")
+    given = {"KV_NODES": "localhost:8080", "KV_PASSWORD_FILE": "a.password", "KV_CA": "ca.crt",
+             "KV_CERT": str(shared[0]), "KV_CERT_KEY": str(shared[1])}
+    for variables in {}, given:
+        here.run("simple-kv", "export", "-n", "b", **variables)
+        assert "certificate is not valid" in here.run("simple-kv", "export", "-n", "c", status=3, **variables)
+    large = "x" * 900_000
+    here.run("kv-cli", "set", "large", "-", stdin=large, **given)
+    assert here.run("kv-cli", "get", "large", **given) == large + "\n"
+    assert "certificate is not valid" in here.run("kv-cli", "get", "large", status=3,
+                                                  **given | {"KV_NODES": f"{net['c'].address}:8080"})
+
+
+def test_one_address_finds_each_member_by_its_real_name(kv, tmp_path):
+    def back_up(*words):
+        return kv.run("backup", *words, tmp_path / "all.backup", env={"KV_NODES": red.address}, deadline_s=60)
+
+    def join(name):
+        node = kv.node(name, port=free_ports(1)[0], peers=red.address).wait_ready()
+        eventually(lambda: all(each.number("peers_linked") == len(kv.nodes) - 1 for each in kv.nodes), 30, "all links")
+        return node
+
+    def source(*words):
+        """A rewind names the node that has no history."""
+        done = kv.run("rewind", *words, env={"KV_NODES": red.address}, deadline_s=60)
+        assert "memory only" in done.stdout + done.stderr, done
+        return [node.name for node in kv.nodes if node.name in done.stdout + done.stderr]
+
+    red = kv.node("red", port=free_ports(1)[0]).wait_ready()
+    join("green")
+    assert (source(), source("-n", "node1"), source("-n", "green")) == (["red"], ["red"], ["green"])
+    assert 'no node "blue"' in back_up("-n", "blue").stderr
+    node1 = join("node1")
+    assert (source(), source("-n", "node1")) == (["red"], ["node1"])
+    node1.kill()
+    assert f"cannot reach node1 at {node1.address}" in back_up("-n", "node1").stderr
