@@ -275,7 +275,7 @@ parse_nodes() {
 
 list_members() { # NODE: prints the name, address, is_self and state of each member that it knows
     local line
-    ask "$1" 'INFO members' || return
+    ask "$1" 'INFO members' && [[ ${ANSWER[*]} == *'# Members'* ]] || return
     for line in "${ANSWER[@]}"; do
         case $line in
             member:*) line=${line#*:} && printf '%s ' "${line//$ODD_IN_NAME/_}" ;;
@@ -289,13 +289,13 @@ list_members() { # NODE: prints the name, address, is_self and state of each mem
 learn_names() {
     local i node name address is_self state
     local -a SELECTED=("${UNNAMED[@]}") addresses=()
-    local -A known=() at=() running=()
+    local -A known=() at=() alive=()
     ((${#UNNAMED[@]} > 0)) || return 0
     write_rows list_members
     for node in "${UNNAMED[@]}"; do
         while read -r name address is_self state; do
             known[$name]=$address
-            [[ $state == down ]] || running[$name]=1
+            [[ $state == down ]] || alive[$name]=1
             [[ $is_self == 0 ]] || address=${ADDR[$node]} DESCRIBER=$name
             at[${address/#localhost:/127.0.0.1:}]=$name
         done <"$WORK/row.$node"
@@ -304,12 +304,19 @@ learn_names() {
     for name in "${!known[@]}"; do set_address "$name" "${known[$name]}"; done
     for i in "${!NAMES[@]}"; do
         node=${NAMES[i]} address=${addresses[i]} name=${at[${addresses[i]/#localhost:/127.0.0.1:}]-}
-        [[ -n $name || -z ${running[$node]-} ]] || name=$address
+        [[ -n $name || -z ${alive[$node]-} ]] || name=$address
         [[ " ${NAMES[*]:0:i} " != *" $name "* || -z $name ]] || name=$address # two shards have this name
         [[ -z $name || " ${UNNAMED[*]} " != *" $node "* ]] || NAMES[i]=$name
         set_address "${NAMES[i]}" "$address"
     done
     ((${#NAMES[@]} > 1)) || mapfile -t UNLISTED < <(grep -E '^[^ ]+ [^ ]+ 0 ' "$WORK/row.node1" | cut -d ' ' -f 1)
+}
+
+# Seen from here, the address at which the peers know a member can be that of another node.
+require_same_node() {
+    [[ " ${NAMES[*]} " != *" $NODE "* ]] && cut -d ' ' -f 1 "$WORK"/row.* | grep -qxF -e "$NODE" && node_info "$NODE" || return 0
+    [[ ${INFO[name]//$ODD_IN_NAME/_} == "$NODE" ]] ||
+        die "$EXIT_CONNECT" "cannot reach $NODE: another node answers at ${ADDR[$NODE]} (KV_NODES says where the nodes are)"
 }
 
 require_node() {
@@ -1546,6 +1553,7 @@ main() {
     [[ $command =~ ^(help|secret|down|logs)$ ]] || require_login_files
     case $command:$NODE in
         up:* | down:* | restart:* | logs:*) ;; # these give the nodes their names
+        failover:* | safe-to-stop:*) ;;         # see find_member
         status: | top: | *:?*) learn_names ;;
     esac
     [[ -z $NODE || -n ${ADDR[$NODE]-} ]] ||
@@ -1553,6 +1561,7 @@ main() {
     NODE_NAMED=$NODE
     if [[ " ${DATA[*]} ${COLLECTIONS[*]} " == *" $command "* ]]; then
         NODE=${NODE:-${NAMES[0]}}
+        require_same_node
         [[ $command =~ ^(backup|export|restore|import)$ ]] || await_joined # these wait themselves
     fi
     [[ " ${COLLECTIONS[*]} " != *" $command "* ]] || part collections.sh

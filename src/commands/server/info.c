@@ -657,7 +657,6 @@ static void tell_members(const struct facts *f)
         if (!command_word_is(f->call, i, "members"))
             continue;
         buffer_printf(f->out, "%s# Members\n", buffer_size(f->out) == 0 ? "" : "\n");
-        fact_info(f, "forwarded", f->call->session->is_guest);
         host->members(host->owner, f->out);
         return;
     }

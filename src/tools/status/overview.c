@@ -45,6 +45,7 @@ static void keep_description(struct overview *s, struct tool *t, const struct re
                              const struct tool_node *node)
 {
     struct bytes rest = buffer_bytes(&r->info), member, name = remote_field(r, "name");
+    struct bytes entrance = remote_field(r, "entrance"); /* on a leader port, the leader answers */
     struct buffer lines;
     if (remote_field(r, "member").size == 0) { /* before 0.7.0, a node describes only itself */
         buffer_init(&lines, &t->allocator);
@@ -55,10 +56,11 @@ static void keep_description(struct overview *s, struct tool *t, const struct re
     }
     while (description_take_member(&rest, &member)) {
         buffer_init(&lines, &t->allocator);
-        if (fields_is(member, "is_self", "1") && fields_is(member, "address", "-") &&
-            !remote_field_is(r, "forwarded", "1"))
+        bool is_asked =
+            bytes_equal(fields_text(member, "member"), entrance.size > 0 ? entrance : name);
+        if (is_asked && fields_is(member, "address", "-"))
             buffer_printf(&lines, "address:%s\n", node->address);
-        if (fields_is(member, "is_self", "1") && node == t->nodes)
+        if (is_asked && node == t->nodes)
             buffer_append_text(&lines, "is_default:1\n");
         buffer_append(&lines, member);
         keep_member(s, t, &lines);

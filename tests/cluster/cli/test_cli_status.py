@@ -112,3 +112,11 @@ def test_the_description_needs_a_login_and_a_running_node(kv):
     fails(through(node)("status"), SERVER, "KV_PASSWORD_FILE")
     assert through(node, KV_PASSWORD_FILE=str(secret))("status").returncode == 0
     fails(through(node.stop())("status"), CONNECT, "refused")
+
+
+def test_the_script_does_not_write_to_a_stranger_at_the_address_of_a_member(kv):
+    cluster = start_cluster(kv)
+    cluster[0].kill()
+    stranger = kv.prepare("stranger", port=cluster[0].port, cluster="other").start()
+    fails(through(cluster[2], tool=CLI)("-n", "node1", "set", "k", "v"), CONNECT, "another node answers")
+    assert stranger.number("keys") == 0
