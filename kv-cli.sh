@@ -1124,8 +1124,8 @@ cmd_failover() {
 }
 
 tell_forget() { # NODE NAME
-    order "$1" "FORGET $(wire_word "$2")" || { say "$1 has not forgotten $2: $REASON"; return "$EXIT_SERVER"; }
-    echo "$1 has forgotten $2"
+    order "$1" "FORGET $(wire_word "$2")" || { say "${SHOWN[$1]:-$1} has not forgotten $2: $REASON"; return "$EXIT_SERVER"; }
+    echo "${SHOWN[$1]:-$1} has forgotten $2"
 }
 
 # A new node may never have known the name. That is an error only if no node knows it.
@@ -1135,9 +1135,9 @@ forget_on_each() { # NAME NODE…
     for node in "${@:2}"; do
         tell_forget "$node" "$1" 2>/dev/null && continue
         if [[ $REASON == *"no member"* ]]; then
-            unknown+=("$node has not forgotten $1: $REASON")
+            unknown+=("${SHOWN[$node]:-$node} has not forgotten $1: $REASON")
         else
-            say "$node has not forgotten $1: $REASON"
+            say "${SHOWN[$node]:-$node} has not forgotten $1: $REASON"
             status=$EXIT_SERVER
         fi
     done
@@ -1188,26 +1188,18 @@ find_other_shards() { # NAME: sets OTHERS to the nodes of KV_NODES whose shard d
     done
 }
 
-drop_others() { # ARRAY of nodes: removes OTHERS from it
-    local -n nodes=$1
-    local node
-    local -a kept=()
-    for node in "${nodes[@]}"; do [[ $OTHERS == *" $node "* ]] || kept+=("$node"); done
-    nodes=("${kept[@]}")
-}
-
 # A leader removes a voter for the whole cluster. A node that is cut off must then get no FORGET: it would
 # stop waiting for that voter. In all other cases, such as an address or 0.3.0, each node needs the command.
 forget_one() { # NAME: sets LED to a node that had a leader, if the leader has removed the voter
     local node status=0 runs_at='' votes=''
     local -a running=() led=()
-    local -A silent=() SHARD=() OWN_NAME=()
+    local -A silent=() is_led=() SHOWN=() SHARD=() OWN_NAME=()
     for node in "${NAMES[@]}"; do
         if node_info "$node"; then
-            running+=("$node")
+            [[ ,$1,${INFO[voters]-}, != *",$node,"* ]] || SHOWN[$node]=${INFO[name]} # node1 may be another member
             [[ -z ${INFO[shard]-} ]] || SHARD[$node]=${INFO[shard]} OWN_NAME[$node]=${INFO[name]}
             [[ ${INFO[name]-} != "$1" ]] || runs_at=${ADDR[$node]}
-            [[ ${INFO[leader]:--} == - || ! ${INFO[voters_state]-} =~ settled|changing ]] || led+=("$node")
+            [[ ${INFO[leader]:--} == - || ! ${INFO[voters_state]-} =~ settled|changing ]] || is_led[$node]=yes
             [[ ,${INFO[voters]-}, != *",$1,"* ]] || votes=yes
         elif [[ $REASON == ERROR* ]]; then
             die "$EXIT_SERVER" "$node (${ADDR[$node]}) answered: $REASON"
@@ -1216,8 +1208,9 @@ forget_one() { # NAME: sets LED to a node that had a leader, if the leader has r
         fi
     done
     find_other_shards "$1"
-    drop_others running
-    drop_others led
+    for node in "${NAMES[@]}"; do
+        [[ -v silent[$node] || $OTHERS == *" $node "* ]] || running+=("$node") led+=(${is_led[$node]:+"$node"})
+    done
     if [[ ${#led[@]} != 0 && -n $votes$runs_at ]]; then
         for node in "${led[@]}"; do
             [[ $node != "$1" || ${#led[@]} == 1 ]] || continue

@@ -25,10 +25,15 @@ static bool peer_has_state(struct bytes line, const char *state)
     return bytes_equal(info_text_word(line, "state"), bytes_text(state));
 }
 
+static bool peer_is_linked(struct bytes line)
+{
+    return peer_has_state(line, "live") || peer_has_state(line, "delta") ||
+           peer_has_state(line, "hold");
+}
+
 static int forget_through_leader(struct survey *s, struct node_view *v, const char *name)
 {
-    bool runs =
-        survey_view_of(s, name) != NULL || peer_has_state(node_view_peer(v, "name", name), "live");
+    bool runs = survey_view_of(s, name) != NULL || peer_is_linked(node_view_peer(v, "name", name));
     /* On a leader port, the leader cannot forget itself. If no other node can lead, FORGET gives the better reason. */
     if (strcmp(v->name, name) == 0 && strcmp(v->leader, name) == 0 &&
         remote_try(&v->remote, "FAILOVER").kind == '+' && failover_await(s->tool, v) != 0)
@@ -59,7 +64,7 @@ static void name_untold_members(const struct survey *s, const struct node_view *
         if (!node_view_has_member(v, name) || peer_has_state(line, "forgotten") ||
             survey_view_of(s, name) != NULL || is_to_be_forgotten(s->tool, name))
             continue;
-        if (!peer_has_state(line, "live"))
+        if (!peer_is_linked(line))
             tool_say("cannot reach %s; if it returns, run this command there. If it is gone for "
                      "good, forget it, too",
                      name);

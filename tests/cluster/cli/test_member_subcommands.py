@@ -122,7 +122,7 @@ def test_forget_on_one_survivor_gives_both_a_leader(kv):
     fails(at(second)("forget", "node2"), 1, "stop it first")
     done = at(second)("forget", "node3", "node4")
     assert done.returncode == 0 and b"cannot reach node5" in done.stderr and b"reach node4" not in done.stderr, done
-    assert said(at(second), "forget", "node5") == "node2 has forgotten node5"
+    assert said(at(second, script=CLI), "forget", "node5") == "node2 has forgotten node5"
     wait_voters([first, second], 60)
 
 
