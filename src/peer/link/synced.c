@@ -129,7 +129,11 @@ void synced_judge_peer(struct link *l, uint64_t mono_ms)
     const struct synced_voter *v = synced_meet(l);
     if (v == NULL || v->run == l->origin || !oplog_is_before(oplog_position_of(&l->vector), v->at))
         return;
-    link_send_setting(l, SYNCED_NAME, v->at.stamp, synced_text(v->id, v->at.term, text));
+    size_t begun = frame_begin(&l->out);
+    frame_put_u64(&l->out, v->at.stamp);
+    frame_put_text(&l->out, bytes_text(SYNCED_NAME));
+    frame_put_text(&l->out, bytes_text(synced_text(v->id, v->at.term, text)));
+    frame_end(&l->out, begun, FRAME_SETTING);
     notice_warn_once(&l->replica->notices, mono_ms, NULL,
                      "%s lacks writes that it had synced, as after a start from an old image of "
                      "its disk. Next time, give it an empty disk",
