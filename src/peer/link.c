@@ -5,6 +5,7 @@
 #include "kv/leader/voting.h"
 #include "kv/peer/clocks.h"
 #include "kv/peer/messages.h"
+#include "kv/peer/planned_stop.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -164,6 +165,8 @@ static void say_goodbye(struct link *l)
 {
     if (l->member == NULL || l->reason[0] == 0 || l->refusal != REFUSED_NOT || !l->proven)
         return;
+    if (l->member->stopped_run == l->origin)
+        return;
     const char *what = l->role == LINK_SENDER ? "link to" : "link from";
     const char *next = l->role == LINK_SENDER ? "; dialling again" : "";
     notice_add(&l->replica->notices, NOTICE_WARN, "%s %s at %s ended: %s%s", what, l->member->name,
@@ -204,7 +207,8 @@ static void dial_failed(struct mesh *mesh, struct address *a, struct moment now,
     if (repeated)
         return;
     address_text(a->host, a->port, text);
-    notice_add(&mesh->replica->notices, NOTICE_WARN,
+    bool is_expected = planned_stop_is_announced(a->member) || mesh->stop_mono_ms != 0;
+    notice_add(&mesh->replica->notices, is_expected ? NOTICE_INFO : NOTICE_WARN,
                "cannot reach peer %s: %s; trying again within %u s", text, reason,
                DIAL_BACKOFF_MAX_MS / 1000);
 }
@@ -489,6 +493,8 @@ static void on_heartbeat(struct link *l, struct moment now, struct frame_reader 
     uint64_t wall_ms = frame_read_u64(payload);
     bool was_new = (l->member->refusals & MEMBER_IS_NEW) != 0;
     unsigned flags = frame_read_u16(payload);
+    planned_stop_hear(l, flags);
+    flags &= ~PLANNED_STOP_FLAGS;
     l->member->crowding = flags & (MEMBER_IS_CROWDED | MEMBER_IS_OVERFULL);
     l->member->refusals = (flags & ~MEMBER_HAS_TAIL) - l->member->crowding;
     clocks_told(l->mesh, l->member, now, wall_ms, vector_greatest(&l->vector, UINT64_MAX));
@@ -567,6 +573,8 @@ struct buffer *link_output(struct link *l, struct moment now)
 {
     l->now = now;
     link_resume(l);
+    if ((IN(l->state) & LINKED) != 0 && l->stop_told != planned_stop_flags(l))
+        link_send_heartbeat(l, now);
     bool shares = wiped_may_share(l);
     if (shares && l->settings_told != l->mesh->settings.generation)
         link_send_settings(l);

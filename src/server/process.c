@@ -74,6 +74,7 @@ static void tell_process(void *owner, struct node_process *process)
                                      .turns = h->turns,
                                      .requests = h->requests,
                                      .commands_per_s = last.commands_per_s,
+                                     .forwarded_per_s = last.forwarded_per_s,
                                      .p50_us = last.p50_us,
                                      .p99_us = last.p99_us,
                                      .received_bytes_per_s = last.received_bytes_per_s,

@@ -12,6 +12,7 @@
 #include "kv/client/tuning.h"
 #include "kv/data/headroom.h"
 #include "kv/leader/hazards.h"
+#include "kv/peer/planned_stop.h"
 #include "kv/server/crash.h"
 #include "kv/server/description.h"
 #include "kv/server/loop.h"
@@ -28,6 +29,7 @@
 #include "os/volume_user.h"
 #include "version.h"
 #include "web/paths.h"
+#include "web/recorder.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -74,6 +76,7 @@ struct server {
     uint64_t report_mono_ms; /* for description_tick() */
     struct host host;
     struct http http;
+    struct recorder recorder;
     struct systemd systemd;
     struct daemon daemon;
     struct persistence persistence;
@@ -217,6 +220,8 @@ static void server_on_turn(uv_prepare_t *turn)
     io_send(&s->loop.io);
     dial_due(s, now);
     node_end_turn(s->loop.node, now);
+    if (s->loop.options->http_port != 0)
+        recorder_turn(&s->recorder, &s->loop.node->mesh, loop_now(&s->loop));
     server_compact(s, now);
     periodic_step(&s->periodic);
     rdb_saver_step(&s->saver);
@@ -238,7 +243,8 @@ static void note_history(struct server *s, struct moment now)
 {
     const struct node *n = s->loop.node;
     const struct counters *c = &n->replica.counters;
-    struct history_totals totals = {c->commands, c->client_bytes_received, c->client_bytes_sent};
+    struct history_totals totals = {c->commands, c->forwarded, c->client_bytes_received,
+                                    c->client_bytes_sent};
     history_tick(&s->loop.history, now.mono_ms, totals, &s->host.requests);
     if (s->loop.options->http_port != 0)
         view_note(&s->loop.past, n, now);
@@ -280,6 +286,8 @@ static void on_tick(uv_timer_t *timer)
     struct server *s = container_of(timer, struct server, tick);
     struct moment now = loop_now(&s->loop);
     note_history(s, now);
+    if (s->loop.options->http_port != 0)
+        recorder_tick(&s->recorder, &s->loop.node->mesh, now);
     warn_of_merging(s);
     uint64_t due = tick_heap(s, now, node_tick(s->loop.node, now));
     loop_check_disk(&s->loop);
@@ -402,7 +410,7 @@ static bool take_leave(struct server *s)
     }
     bool owed = waiting > 0 || !drained ||
                 !node_has_handed_over(s->loop.node, loop_now(&s->loop)) || waits_for_bus(s);
-    if (owed && !overdue)
+    if (!overdue && (owed || planned_stop_waits(&s->loop.node->mesh, loop_now(&s->loop))))
         return false;
     if (owed)
         log_write(&s->loop.log, LOG_LEVEL_WARN,
@@ -444,6 +452,7 @@ static void begin_stop(struct server *s, const char *cause)
               cause);
     systemd_stopping();
     s->loop.stopping = true;
+    planned_stop_begin(&s->loop.node->mesh, loop_now(&s->loop));
     node_begin_stop(s->loop.node, loop_now(&s->loop));
     s->stop_mono_ms = uv_now(&s->loop.uv) + s->loop.options->shutdown_timeout_ms;
     listeners_close(&s->loop);
@@ -765,6 +774,7 @@ int server_run(const struct options *options, char **argv)
     crash_set_format(options->log_format);
     s->argv = argv;
     s->loop.options = options;
+    s->loop.timeline = &s->recorder.timeline;
     s->loop.log = (struct log){
         .level = options->log_level, .format = options->log_format, .fd = STDERR_FILENO};
     s->loop.accept = conn_accept;

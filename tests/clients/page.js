@@ -42,6 +42,9 @@ async function assertUpdates(page, port) {
   await page.evaluate(select);
   net.connect(port, '127.0.0.1').end(`SET page:${before} value\n`);
   await eventually(keys, `${before + 1}`, 'the page shows the new key');
+  net.connect(port, '127.0.0.1').end('FLUSHDB\n');
+  const flushes = page.getByRole('region', { name: 'Recent events' }).getByText('Database 0 was flushed');
+  await eventually(() => flushes.count(), 1, 'the page shows the new event');
   assert.equal(await page.evaluate(() => `${getSelection()}`), await page.locator('h1').innerText());
 }
 

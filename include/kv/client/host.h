@@ -50,7 +50,7 @@ struct node_process {
     struct histogram turns; /* durations of the turns of the event loop */
     struct histogram requests; /* the same, counted once for each command of a turn */
     /* In the last seconds. p50_us: 50 % of the requests took no longer. */
-    uint64_t commands_per_s, p50_us, p99_us;
+    uint64_t commands_per_s, forwarded_per_s, p50_us, p99_us;
     uint64_t received_bytes_per_s, sent_bytes_per_s; /* from and to clients */
     char system[128]; /* "Linux 6.1 x86_64" */
     char executable[256];

@@ -19,6 +19,7 @@
 
 #include "kv/client/client_ids.h"
 #include "kv/client/receipts.h"
+#include "kv/client/request_count.h"
 #include "kv/client/session.h"
 #include "kv/client/session_state.h"
 #include "kv/leader/election.h"
@@ -46,6 +47,7 @@ struct route {
     struct list waiting; /* in clients.routes_waiting: for the next step of the election */
     struct tunnel *tunnel; /* of a guest; owned; NULL = none */
     struct passage passage; /* of a session that is passed on */
+    struct request_count forwarded; /* reads the input of the passage */
     const struct member *passed_to; /* the leader at the other end of the tunnel */
     uint64_t cut_mono_ms; /* when sentinel.h has seen that the tunnel has ended; 0 = not yet */
     uint64_t waits_mono_ms; /* since when its first command waits for a leader */

@@ -41,6 +41,7 @@ enum replica_refusal { REPLICA_DISK_FAILS = 1, REPLICA_MEMORY_FULL = 2 };
 /* For INFO. */
 struct counters {
     uint64_t commands;
+    uint64_t forwarded; /* commands that this node has passed on to the leader */
     uint64_t sessions; /* accepted connections, including peers and refused ones */
     uint64_t sessions_refused; /* because of --max-clients */
     uint64_t client_bytes_received, client_bytes_sent;

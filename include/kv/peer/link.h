@@ -221,6 +221,7 @@ struct link {
     uint64_t profile_told; /* a sum of generations: profile_send() */
     struct profile profile; /* of the other end */
     bool searches_told; /* whether this node searches, as last sent: join.h */
+    unsigned stop_told; /* planned_stop_flags() in the last heartbeat */
     struct vector vector; /* the other end's, as last received */
     struct join_target target; /* while this node is joining */
     struct vector told; /* this node's vector, as last sent */

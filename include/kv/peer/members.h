@@ -81,6 +81,8 @@ struct member {
     uint64_t origin; /* of its run that last linked to this node; 0 = none */
     uint64_t run; /* the origin of its latest run, which perhaps only a peer has met; 0 = unknown */
     uint64_t run_stamp; /* of that run when it was met: a later run has a greater one */
+    uint64_t stopped_run; /* the last run that has announced its stop: planned_stop.h; 0 = none */
+    bool has_confirmed_stop; /* of this node */
     struct vector confirmed; /* what it has merged in that run */
     uint64_t settled_stamp; /* of this node: the last that it has confirmed without a tail */
     unsigned format; /* the newest one that its version can store: versions.h; 0 = unknown */

@@ -46,6 +46,7 @@ struct mesh {
     uint32_t deltas_out; /* number of deltas being served */
     bool clock_disagrees; /* with most peers: this node refuses writes */
     unsigned crowding; /* like a member's: peers should slow down their writers */
+    uint64_t stop_mono_ms; /* of planned_stop_begin(); 0 = this node keeps running */
     uint64_t clock_leaps; /* clock.leaps when links were last ended because of a leap */
     bool looks_up; /* the peers are looked up in DNS or etcd */
     uint32_t look_ups; /* look-ups that have not answered yet: a joining node waits for them */

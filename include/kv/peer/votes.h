@@ -201,6 +201,7 @@ struct election {
     uint64_t leaderless_mono_ms; /* since when there is no leader, or no hindrance */
     uint64_t changes; /* how often this node has seen a new leader */
     struct last_leader last_leader;
+    struct operator_order heard_order; /* the last one of a peer, also after its end */
     bool due; /* something has happened that election_step() must look at */
     uint64_t steps; /* how many there were */
     uint64_t members_noted; /* members.generation at the last step */

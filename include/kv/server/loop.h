@@ -60,6 +60,7 @@ struct loop {
     struct watchdog watchdog;
     struct history history; /* for INFO and the status page */
     struct view_past past; /* for the status page */
+    const struct timeline *timeline; /* borrowed; for the status page */
     struct loop_aside aside;
     bool credentials_invalid; /* the files have changed, but cannot be used: credentials.h */
     bool peers_need_password; /* refuse peers without TLS */

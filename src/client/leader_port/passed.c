@@ -12,6 +12,7 @@ static void begin_passage(struct route *r)
     passage_init(&r->passage, clients->replica->allocator, &clients->resumes,
                  hash_mix(clients->replica->origin, ++clients->last_passage));
     r->state = ROUTE_PASSED;
+    r->forwarded = (struct request_count){0};
     client_id_release(r->session);
 }
 
@@ -46,6 +47,7 @@ static void open_tunnel(struct route *r, struct moment now, struct link *to_lead
 
 void passed_send(struct route *r, struct moment now, struct bytes bytes)
 {
+    r->session->clients->replica->counters.forwarded += request_count_read(&r->forwarded, bytes);
     if (!passage_send(&r->passage, now, bytes))
         r->session->failed = true;
 }

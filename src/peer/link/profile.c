@@ -160,6 +160,8 @@ void link_on_profile(struct link *l, struct moment now, struct frame_reader *pay
         return;
     bool is_first = l->profile.identity.name_count == 0;
     l->profile = p;
+    if (p.order.kind != ORDER_NONE)
+        e->heard_order = p.order;
     if (is_first) {
         synced_judge_peer(l, now.mono_ms);
         compare_founders(l);

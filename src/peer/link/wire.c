@@ -4,6 +4,7 @@
 #include "kv/base/check.h"
 #include "kv/data/cluster_records.h"
 #include "kv/peer/blank.h"
+#include "kv/peer/planned_stop.h"
 
 #include <errno.h>
 #include <stdarg.h>
@@ -80,6 +81,8 @@ void link_send_heartbeat(struct link *l, struct moment now)
     if (l->is_of_0_6 && blank_is_this_node(l->mesh))
         state |= MEMBER_IS_BLANK;
     l->searches_told = link_searches(l);
+    l->stop_told = planned_stop_flags(l);
+    state |= l->stop_told;
     frame_put_u64(&l->out, now.wall_ms);
     frame_put_u16(&l->out, (uint16_t)(replica_refusals(l->replica, now) | state));
     put_changes(l, &l->replica->vector, &l->told, &l->out);

@@ -15,6 +15,7 @@ static struct history_sample sample_of(const struct history *h, uint64_t took_ms
     histogram_subtract(&since, &h->requests);
     return (struct history_sample){
         .commands_per_s = per_second(h->totals.commands, totals.commands, took_ms),
+        .forwarded_per_s = per_second(h->totals.forwarded, totals.forwarded, took_ms),
         .received_bytes_per_s =
             per_second(h->totals.received_bytes, totals.received_bytes, took_ms),
         .sent_bytes_per_s = per_second(h->totals.sent_bytes, totals.sent_bytes, took_ms),

@@ -66,6 +66,16 @@ void html_duration(struct buffer *out, uint64_t us)
     print_in(out, us, units);
 }
 
+void html_ago(struct buffer *out, uint64_t ms)
+{
+    if (ms < 1000) {
+        buffer_append_text(out, "just now");
+        return;
+    }
+    html_duration(out, ms / 1000 * 1000000);
+    buffer_append_text(out, " ago");
+}
+
 void html_size(struct buffer *out, uint64_t bytes)
 {
     static const struct unit units[] = {

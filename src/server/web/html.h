@@ -18,6 +18,9 @@ void html_number(struct buffer *out, uint64_t number);
 /* "85 µs", "1.2 ms", "12 s", "3 min", "5 h", "2 d" */
 void html_duration(struct buffer *out, uint64_t us);
 
+/* "just now", "3 min ago" */
+void html_ago(struct buffer *out, uint64_t ms);
+
 /* "512 B", "1.5 KiB", "23 MiB" */
 void html_size(struct buffer *out, uint64_t bytes);
 

@@ -104,7 +104,18 @@ static void print_problems(struct page *p)
 
 static void page_print_commands(struct page *p)
 {
-    html_number(p->out, history_at(&p->loop->history, 0).commands_per_s);
+    struct history_sample last = history_at(&p->loop->history, 0);
+    html_number(p->out, last.commands_per_s + last.forwarded_per_s);
+}
+
+static void print_forwarded(struct page *p)
+{
+    uint64_t forwarded = history_at(&p->loop->history, 0).forwarded_per_s;
+    if (forwarded == 0)
+        return;
+    buffer_append_text(p->out, ", ");
+    html_number(p->out, forwarded);
+    buffer_append_text(p->out, " of them forwarded to the leader");
 }
 
 static void print_latency(struct page *p, uint64_t us)
@@ -185,12 +196,7 @@ static void print_disk_note(struct page *p)
 /* The wall clock may have been set back since. */
 static void print_ago(struct page *p, uint64_t wall_ms)
 {
-    if (p->now.wall_ms < wall_ms + 1000) {
-        buffer_append_text(p->out, "just now");
-        return;
-    }
-    html_duration(p->out, (p->now.wall_ms - wall_ms) / 1000 * 1000000);
-    buffer_append_text(p->out, " ago");
+    html_ago(p->out, p->now.wall_ms < wall_ms ? 0 : p->now.wall_ms - wall_ms);
 }
 
 static void print_history(struct page *p)
@@ -296,7 +302,9 @@ static const struct page_mark {
     {"picture", page_picture},
     {"nodes", page_nodes},
     {"voters", page_voters},
+    {"events", page_events},
     {"commands", page_print_commands},
+    {"forwarded", print_forwarded},
     {"commands graph", page_commands_graph},
     {"median", print_median},
     {"slow", print_slow},

@@ -16,7 +16,7 @@ typedef uint64_t value_of(struct history_sample sample);
 
 static uint64_t commands_of(struct history_sample sample)
 {
-    return sample.commands_per_s;
+    return sample.commands_per_s + sample.forwarded_per_s;
 }
 static uint64_t median_of(struct history_sample sample)
 {

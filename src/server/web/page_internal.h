@@ -25,6 +25,9 @@ void page_nodes(struct page *p);
 /* A list item with the voters, and how many more may fail. Prints nothing if there are none. */
 void page_voters(struct page *p);
 
+/* A table row for each recent event, the newest first. */
+void page_events(struct page *p);
+
 /* Graphs of the last 15 minutes. */
 void page_commands_graph(struct page *p);
 void page_latency_graph(struct page *p);

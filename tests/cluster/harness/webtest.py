@@ -35,11 +35,24 @@ class Web:
                 (line.rsplit(" ", 1) for line in text.splitlines() if not line.startswith("#"))}
 
 
+def source_of(node):
+    with urllib.request.urlopen(f"http://127.0.0.1:{node.options['http_port']}/", timeout=15) as response:
+        return re.search("<main>.*</main>", response.read().decode(), re.S).group()
+
+
+def without_tags(source):
+    return html.unescape(re.sub("<[^>]*>", " ", source))
+
+
 def page_of(node):
     """Its text, without the tags."""
-    with urllib.request.urlopen(f"http://127.0.0.1:{node.options['http_port']}/", timeout=15) as response:
-        main = re.search("<main>.*</main>", response.read().decode(), re.S).group()
-    return html.unescape(re.sub("<[^>]*>", " ", main))
+    return without_tags(source_of(node))
+
+
+def rows_of(node, table):
+    """The cells of each row of the table whose heading has this id."""
+    body = re.search(f'id="{table}".*?<tbody>(.*?)</tbody>', source_of(node), re.S).group(1)
+    return [[without_tags(cell).strip() for cell in re.split("<td[^>]*>", row)[1:]] for row in body.split("<tr")[1:]]
 
 
 def shows(node, text):

@@ -10,9 +10,10 @@ from contextlib import ExitStack
 from clitest import Cli
 from disktest import fill
 from kvtest import REPOSITORY, SLOWNESS, Clock, Cluster, eventually, free_ports
+from leadertest import connect
 from resp import Resp, encode
 from securitytest import Authority
-from webtest import page_of, shows
+from webtest import Web, page_of, shows
 
 HOSTILE = "<script>alert('\"')</script>"  # a valid name of a node, and of a client
 
@@ -101,10 +102,12 @@ def test_the_page_says_what_to_do_about_a_full_disk(small_disk, kv):
     shows(peer, f"{node.name} refuses writes because of its disk")
     for one in (node, peer):
         draws(one, {node.name: "alarm", peer.name: "check"})
+        shows(one, f"The disk of {node.name} was full, or failed")
     (small_disk / "filler").unlink()
     for one in (node, peer):
         shows(one, "All 2 nodes are connected and up to date")
         draws(one, {node.name: "check", peer.name: "check"})
+        shows(one, f"The disk of {node.name} took writes again")
 
 
 def test_the_page_blames_the_clock_and_not_the_network(kv, tmp_path):
@@ -194,10 +197,27 @@ def test_the_page_works_in_a_browser_with_and_without_scripts(kv, node_packages)
     """With a node that is down, and names that try to be scripts."""
     one, _, gone = start(kv, "node1", HOSTILE, "gone")
     shows(one, "All 3 nodes are connected and up to date")
+    shows(one, "gone connected")
     gone.kill()
     shows(one, "gone is not reachable")
+    shows(one, "gone became unreachable")
     program = REPOSITORY / "tests" / "clients" / "page.js"
     done = subprocess.run(["node", program, str(one.options["http_port"]), str(one.port), "connection refused",
-                           "One thing needs attention", HOSTILE], capture_output=True, text=True,
+                           "One thing needs attention", f"{HOSTILE} connected", "gone became unreachable"],
+                          capture_output=True, text=True,
                           env={**os.environ, "NODE_PATH": str(node_packages)}, timeout=60 * SLOWNESS)
     assert (done.returncode, done.stdout) == (0, "all right\n"), done.stderr
+
+
+def test_a_follower_counts_the_commands_that_it_forwards(kv):
+    leader = kv.node("one", leader_port=free_ports(1)[0], leader_timeout="10s")
+    follower = kv.node("two", leader_port=free_ports(1)[0], leader_timeout="10s", peers=leader.address,
+                       http_port=free_ports(1)[0], leader_priority=1)
+    eventually(lambda: follower.info()["leader"] == "one", 60, "one leads")
+    with connect(follower) as conn:
+        def page_under_load():
+            for _ in range(50):
+                conn.ask("GET", "key")
+            return page_of(follower)
+        eventually(lambda: re.search(r"[1-9][\d,]* of them forwarded", page_under_load()), 30, "the rate shows")
+    assert not any('command="get"' in name and count for name, count in Web(follower).metrics().items())
