@@ -1270,7 +1270,7 @@ shorten_us() { # MICROSECONDS
 top_row() { # NODE: its state, and the rest of its line
     local rate half most memory lag state=down
     if member_info "$1"; then
-        shorten "${INFO[instantaneous_ops_per_sec]-}" 1000 '' k M
+        shorten "${INFO[commands_per_second]-${INFO[instantaneous_ops_per_sec]-}}" 1000 '' k M
         rate=$SHORT
         shorten_us "${INFO[request_p50_us]-}"
         half=$SHORT

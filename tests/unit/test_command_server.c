@@ -65,7 +65,7 @@ static const char INFO_FIELDS[] =
     "request_p50_us request_p99_us members "
     "members_forgotten "
     "peers_linked reaches_majority majority_lost_data peers_expected look_ups_failing lag_ms "
-    "peer_bytes_sent peer_bytes_received "
+    "commands_per_second peer_bytes_sent peer_bytes_received "
     "records_received deltas_received deltas_served comparisons_received scrubs "
     "divergence_repaired wrong_port_uses leader is_leader leader_changes leader_port data_dir "
     "refilling backups_running";

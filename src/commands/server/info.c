@@ -456,6 +456,7 @@ static void tell_peers(const struct facts *f)
     fact_number(f, NULL, clients->replica->config.min_acks, "min_acks",
                 "Peers that must confirm each write (--min-acks)");
     fact_info(f, "lag_ms", lag_max_ms(clients, f->now));
+    fact_info(f, "commands_per_second", f->process.commands_per_s + f->process.forwarded_per_s);
     fact_number(f, "peer_bytes_sent", c->peer_bytes_sent, "peer_sent_bytes_total",
                 "Bytes sent to peers");
     fact_number(f, "peer_bytes_received", c->peer_bytes_received, "peer_received_bytes_total",
@@ -644,7 +645,6 @@ void info_print_metrics(const struct facts *f)
 void info_print_for_report(const struct clients *clients, struct moment now, struct buffer *out)
 {
     struct facts f = facts_of(clients, now, out, false);
-    fact_info(&f, "instantaneous_ops_per_sec", f.process.commands_per_s);
     slots_tell(&f);
     tell_own(&f);
 }

@@ -302,6 +302,7 @@ static const struct page_mark {
     {"picture", page_picture},
     {"nodes", page_nodes},
     {"voters", page_voters},
+    {"members", page_members},
     {"events", page_events},
     {"commands", page_print_commands},
     {"forwarded", print_forwarded},

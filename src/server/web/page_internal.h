@@ -25,6 +25,9 @@ void page_nodes(struct page *p);
 /* A list item with the voters, and how many more may fail. Prints nothing if there are none. */
 void page_voters(struct page *p);
 
+/* A table row for each member: its role, version, load and problems. */
+void page_members(struct page *p);
+
 /* A table row for each recent event, the newest first. */
 void page_events(struct page *p);
 

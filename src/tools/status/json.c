@@ -16,7 +16,7 @@ static const struct member_key {
     {"shard", "shard", JSON_STRING},
     {"region", "region", JSON_STRING},
     {"keys", "keys", JSON_INTEGER},
-    {"commands_per_second", "instantaneous_ops_per_sec", JSON_INTEGER},
+    {"commands_per_second", "commands_per_second", JSON_INTEGER},
     {"clients", "clients", JSON_INTEGER},
     {"memory_bytes", "memory_bytes", JSON_INTEGER},
     {"peers_linked", "peers_linked", JSON_INTEGER},

@@ -13,7 +13,7 @@ from kvtest import REPOSITORY, SLOWNESS, Clock, Cluster, eventually, free_ports
 from leadertest import connect
 from resp import Resp, encode
 from securitytest import Authority
-from webtest import Web, page_of, shows
+from webtest import Web, page_of, rows_of, shows
 
 HOSTILE = "<script>alert('\"')</script>"  # a valid name of a node, and of a client
 
@@ -198,26 +198,36 @@ def test_the_page_works_in_a_browser_with_and_without_scripts(kv, node_packages)
     one, _, gone = start(kv, "node1", HOSTILE, "gone")
     shows(one, "All 3 nodes are connected and up to date")
     shows(one, "gone connected")
+    eventually(lambda: all(row[1] == "up" and row[3] != "–" for row in rows_of(one, "members")), 10, "all report")
     gone.kill()
     shows(one, "gone is not reachable")
     shows(one, "gone became unreachable")
     program = REPOSITORY / "tests" / "clients" / "page.js"
     done = subprocess.run(["node", program, str(one.options["http_port"]), str(one.port), "connection refused",
-                           "One thing needs attention", f"{HOSTILE} connected", "gone became unreachable"],
-                          capture_output=True, text=True,
+                           "One thing needs attention", f"{HOSTILE} connected", "gone became unreachable",
+                           f"{HOSTILE}\tup\t", "gone\tdown\t"], capture_output=True, text=True,
                           env={**os.environ, "NODE_PATH": str(node_packages)}, timeout=60 * SLOWNESS)
     assert (done.returncode, done.stdout) == (0, "all right\n"), done.stderr
 
 
-def test_a_follower_counts_the_commands_that_it_forwards(kv):
-    leader = kv.node("one", leader_port=free_ports(1)[0], leader_timeout="10s")
-    follower = kv.node("two", leader_port=free_ports(1)[0], leader_timeout="10s", peers=leader.address,
-                       http_port=free_ports(1)[0], leader_priority=1)
+def test_the_table_shows_each_node_and_the_commands_that_a_follower_forwards(kv):
+    def start_node(name, **options):
+        return kv.node(name, leader_port=free_ports(1)[0], http_port=free_ports(1)[0], leader_timeout="10s", **options)
+
+    def table():
+        return "\n".join("|".join(row[:8]) for row in rows_of(leader, "members"))
+
+    leader = start_node("one")
+    follower = start_node("two", peers=leader.address, leader_priority=1)
     eventually(lambda: follower.info()["leader"] == "one", 60, "one leads")
+    figures = rf"{leader.info()['version']}\|[1-9][\d,]*\|\d+\|[\d.,]+ \w*B\|[\d.]+ m?s"
     with connect(follower) as conn:
-        def page_under_load():
+        def shows_load():
             for _ in range(50):
                 conn.ask("GET", "key")
-            return page_of(follower)
-        eventually(lambda: re.search(r"[1-9][\d,]* of them forwarded", page_under_load()), 30, "the rate shows")
+            return (re.search(r"[1-9][\d,]* of them forwarded", page_of(follower)) and
+                    re.fullmatch(rf"one\|up\|leader\|{figures}\ntwo\|up\|follower\|{figures}", table()))
+        eventually(shows_load, 15, "both pages show the load")
     assert not any('command="get"' in name and count for name, count in Web(follower).metrics().items())
+    follower.kill()
+    eventually(lambda: table().endswith("two|down" + "|–" * 6), 10, "the figures of two are gone")

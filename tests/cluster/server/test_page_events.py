@@ -86,9 +86,9 @@ def test_a_priority_a_frozen_leader_and_a_lost_majority_are_causes(kv):
 def test_flushes_and_restores_show_on_each_node_and_after_a_restart(kv, tmp_path):
     one, two = start_pair(kv, data_dir=tmp_path / "data")
     one.cmd("SET", "secret-key", "secret-value")
-    Cli([one]).out("backup", str(tmp_path / "backup"))
+    Cli([one])("backup", tmp_path / "backup").check_returncode()
     one.cmd("FLUSHALL")
-    Cli([one]).out("restore", str(tmp_path / "backup"))
+    Cli([one])("restore", "--yes", tmp_path / "backup").check_returncode()
 
     def check(node):
         shows(node, "A restore, import or rewind finished")
@@ -100,7 +100,9 @@ def test_flushes_and_restores_show_on_each_node_and_after_a_restart(kv, tmp_path
     two.stop()
     check(two.start())
     assert events_of(two)[0] == "All databases were flushed"
-    shows(kv.node(http_port=free_ports(1)[0], restore_from=tmp_path / "backup"), "A node started from a backup")
+    (tmp_path / "new").mkdir()
+    (tmp_path / "backup").rename(tmp_path / "new" / "old.backup")
+    shows(kv.node(http_port=free_ports(1)[0], data_dir=tmp_path / "new"), "A node started from a backup")
 
 
 def test_frequent_events_do_not_push_out_others(kv):
