@@ -2,6 +2,7 @@
 #include "local_node.h"
 
 #include "info_text.h"
+#include "kv/options/options.h"
 #include "kv/peer/members.h"
 #include "kv/server/contact.h"
 
@@ -205,9 +206,12 @@ bool local_node_has(const struct local_node *n, const struct upstream_address *a
            (port == n->port || port == n->leader_port);
 }
 
-/* The other nodes are taken to have the settings of this one. */
-static bool peer_needs_tls(const struct local_node *n, const struct upstream_address *a)
+/* The other nodes are taken to have the settings of this one. A connection to 127.0.0.2 comes from 127.0.0.1, so the
+ * node takes it for one from another machine. */
+static bool address_needs_tls(const struct local_node *n, const struct upstream_address *a)
 {
+    if (local_node_has(n, a) && (n->needs_certificate || !options_is_loopback(n->ip)))
+        return n->needs_certificate;
     return strtol(a->port, NULL, 10) != n->plain_port && strcmp(a->host, "localhost") != 0 &&
            strcmp(a->host, "127.0.0.1") != 0 && strcmp(a->host, "::1") != 0;
 }
@@ -216,8 +220,7 @@ void local_node_complete(const struct local_node *n, struct upstream_address *a)
 {
     if (n == NULL || !n->is_found)
         return;
-    const bool is_own = local_node_has(n, a);
-    if (is_own) {
+    if (local_node_has(n, a)) {
         a->ip = n->ip; /* another program could listen on the other address of "localhost" */
         a->socket = n->socket[0] != '\0' ? n->socket : NULL;
     }
@@ -225,8 +228,7 @@ void local_node_complete(const struct local_node *n, struct upstream_address *a)
     if (a->password[0] == '\0' && !variable_is("KV_PASSWORD_FILE", "none") &&
         (variable_is("KV_USER", "") || variable_is("KV_USER", "default")))
         a->password = n->password;
-    if (a->ca == NULL && n->certificate[0] != '\0' &&
-        (is_own ? n->needs_certificate : peer_needs_tls(n, a))) {
+    if (a->ca == NULL && n->certificate[0] != '\0' && address_needs_tls(n, a)) {
         a->ca = n->ca[0] != '\0' ? n->ca : n->certificate;
         a->known_certificate = n->certificate;
     }
