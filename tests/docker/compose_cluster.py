@@ -20,6 +20,7 @@ PORTS = {"node1": 8081, "node2": 8082, "node3": 8083}
 LEADER_PORTS = {"node1": 8071, "node2": 8072, "node3": 8073}
 NETWORK = "simple-kv_kv-cluster"
 PROGRAM_IMAGE = "simple-kv-tests/program"
+REDIS_IMAGE = f"{PROGRAM_IMAGE}:redis"
 VOLUMES = tuple(f"simple-kv_{node}-data" for node in NODES)
 
 COMMAND_TIMEOUT_S = 60

@@ -10,6 +10,7 @@ would be destroyed: on an engine that is not ours, the tests refuse to begin.
 """
 
 import fcntl
+import json
 import os
 import pathlib
 import re
@@ -98,6 +99,14 @@ def image():
         fcntl.flock(lock, fcntl.LOCK_EX)  # so that the second process finds everything in the cache
         kv.compose("build", timeout_s=kv.BUILD_TIMEOUT_S)
         kv.docker("tag", "simple-kv", kv.PROGRAM_IMAGE)
+
+
+@pytest.fixture(scope="module")
+def redis_image(image):
+    """Compose builds it, so that the same builder finds the compiled program in its cache."""
+    build = {"context": str(kv.REPOSITORY), "target": "redis", "args": ["BASE_IMAGE"]}
+    kv.run(*kv.compose_command(), "-p", "simple-kv-redis", "-f", "-", "build", timeout_s=kv.BUILD_TIMEOUT_S,
+           stdin=json.dumps({"services": {"redis": {"image": kv.REDIS_IMAGE, "build": build}}}))
 
 
 @pytest.fixture(scope="module")

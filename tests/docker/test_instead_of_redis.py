@@ -9,13 +9,13 @@ import re
 import pytest
 
 import compose_cluster as kv
+from compose_cluster import REDIS_IMAGE
 from resp import RedisServer
 
 PROJECT = "simple-kv-instead"
 SUBNET = "10.213.44.0/24"  # Docker could choose the addresses that another test needs
 TIMEOUT_S = 180
 DNS_OF_DOCKER = "0B00007F"  # 127.0.0.11 in /proc/net/tcp
-REDIS_IMAGE = f"{kv.PROGRAM_IMAGE}:redis"
 README = re.findall(r"^```yaml\n(.*?)^```", (kv.REPOSITORY / "README.md").read_text(), re.M | re.S)
 
 
@@ -106,14 +106,6 @@ class Project:
         """Runs redis-cli in the container of a service."""
         return kv.run("docker", "exec", "-e", "REDISCLI_AUTH=secret", self.container(service), "redis-cli", *words,
                       expect=None).split()
-
-
-@pytest.fixture(scope="module")
-def redis_image(image):
-    """Compose builds it, so that the same builder finds the compiled program in its cache."""
-    build = {"context": str(kv.REPOSITORY), "target": "redis", "args": ["BASE_IMAGE"]}
-    kv.run(*kv.compose_command(), "-p", PROJECT, "-f", "-", "build", timeout_s=kv.BUILD_TIMEOUT_S,
-           stdin=json.dumps({"services": {"redis": {"image": REDIS_IMAGE, "build": build}}}))
 
 
 @pytest.fixture(scope="module")
