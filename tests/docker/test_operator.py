@@ -39,7 +39,7 @@ TASKS = [
     (ALONE, "simple-kv forget node3", 4, "node3"),
 ]
 
-# The two other nodes are plain processes. The tools connect from 127.0.0.1, so all three demand TLS.
+# The two other nodes are plain processes. The tools connect from 127.0.0.1, so these two demand TLS.
 PACKAGE = """set -e
 dpkg -i /root/simple-kv_*.deb
 systemctl stop simple-kv
@@ -49,8 +49,8 @@ kv-cli secret kv.secret
 openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=kv -keyout node.key -out node.crt
 rm /usr/bin/openssl
 chgrp simple-kv kv.secret node.key && chmod 640 node.key
-printf '%s = %s\\n' name node2 bind 127.0.0.12 advertise 127.0.0.12:7000 port 7000 leader-port 7001 \\
-    peers 127.0.0.11:7000,127.0.0.12:7000,127.0.0.13:7000 bootstrap-expect 3 \\
+printf '%s = %s\\n' name node2 bind 127.0.0.1 advertise 127.0.0.1:7000 port 7000 leader-port 7001 \\
+    peers 127.0.0.11:7000,127.0.0.1:7000,127.0.0.13:7000 bootstrap-expect 3 \\
     password-file $PWD/kv.secret tls-cert $PWD/node.crt tls-key $PWD/node.key >>simple-kv.conf
 for n in 1 3; do
     systemd-run simple-kv --config $PWD/simple-kv.conf --name node$n --data-dir /root/node$n \\

@@ -204,3 +204,9 @@ def test_one_address_finds_each_member_by_its_real_name(kv, tmp_path):
     assert (source(), source("-n", "node1")) == (["red"], ["node1"])
     node1.kill()
     assert f"cannot reach node1 at {node1.address}" in back_up("-n", "node1").stderr
+
+
+def test_a_node_on_another_loopback_address_is_reached_with_tls(here):
+    Authority(here.directory, "ca").sign("node")
+    here.start_redis(f"{TLS} --requirepass tiger --bind 127.0.0.3")
+    assert "apple" in here.run("simple-kv", "export")
