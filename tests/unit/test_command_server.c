@@ -67,8 +67,8 @@ static const char INFO_FIELDS[] =
     "peers_linked reaches_majority majority_lost_data peers_expected look_ups_failing lag_ms "
     "commands_per_second peer_bytes_sent peer_bytes_received "
     "records_received deltas_received deltas_served comparisons_received scrubs "
-    "divergence_repaired wrong_port_uses leader is_leader leader_changes leader_port data_dir "
-    "refilling backups_running";
+    "divergence_repaired wrong_port_uses leader is_leader leader_changes leader_port entrance "
+    "may_stop peers_may_stop data_dir refilling backups_running";
 
 PAIR_TEST(2, command_info_has_every_field_once)
 {
