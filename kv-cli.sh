@@ -209,7 +209,7 @@ Exit status:
 Environment:
   KV_NODES          the cluster, node1=host:port,node2=host:port… or just host:port,host:port…
                     (default: the nodes of this machine). One host:port is enough for status and
-                    top to show all members; the exit status is then that of the one node
+                    top to show all members of its shard; the exit status is that of the one node
   KV_PASSWORD_FILE  file with the password
   KV_USER           user to log in as (default: default)
   KV_CA             certificate of the authority that has signed the nodes' certificates; if set,
@@ -297,7 +297,8 @@ learn_names() {
             known[$name]=$address
             [[ $state == down ]] || alive[$name]=1
             [[ $is_self == 0 ]] || address=${ADDR[$node]} DESCRIBER=$name
-            at[${address/#localhost:/127.0.0.1:}]=$name
+            address=${address/#localhost:/127.0.0.1:}
+            [[ $is_self == 0 && -n ${at[$address]-} ]] || at[$address]=$name
         done <"$WORK/row.$node"
     done
     for node in "${NAMES[@]}"; do addresses+=("${ADDR[$node]}"); done

@@ -63,7 +63,7 @@ static int run_failover(struct tool *t)
 {
     struct survey s = {0};
     int status = survey_check_words(t, 1, "the node that is to lead, or no argument");
-    status = status != 0 ? status : survey_take(&s, t);
+    status = status != 0 ? status : survey_take(&s, t, t->words[0]);
     if (status == 0 && t->words[0] != NULL)
         status = survey_find_member(&s, t->words[0]);
     status = status != 0 ? status : move_lead(&s);

@@ -36,6 +36,7 @@ static int forget_through_leader(struct survey *s, struct node_view *v, const ch
     bool runs = survey_view_of(s, name) != NULL || peer_is_linked(node_view_peer(v, "name", name));
     /* On a leader port, the leader cannot forget itself. If no other node can lead, FORGET gives the better reason. */
     if (strcmp(v->name, name) == 0 && strcmp(v->leader, name) == 0 &&
+        !remote_field_is(&v->remote, "tcp_port", v->remote.address.port) &&
         remote_try(&v->remote, "FAILOVER").kind == '+' && failover_await(s->tool, v) != 0)
         return STATUS_FAILED;
     if (!send_forget(v, name))
@@ -43,7 +44,9 @@ static int forget_through_leader(struct survey *s, struct node_view *v, const ch
     printf("the cluster has forgotten %s\n", name);
     if (runs)
         tool_say("%s no longer votes, but still runs; you can stop it now", name);
-    return 0;
+    /* A further name needs the new leader. */
+    return strcmp(v->leader, name) == 0 && s->tool->words[1] != NULL ? failover_await(s->tool, v)
+                                                                     : 0;
 }
 
 static bool is_to_be_forgotten(const struct tool *t, const char *name)
@@ -77,6 +80,7 @@ static void name_untold_members(const struct survey *s, const struct node_view *
 static int forget_on_each_node(struct survey *s, const char *word)
 {
     const struct node_view *told = NULL, *unaware = NULL, *own = survey_view_of(s, word);
+    bool is_forced = false;
     int status = 0;
     if (own != NULL)
         return tool_fail(s->tool, STATUS_FAILED,
@@ -86,6 +90,8 @@ static int forget_on_each_node(struct survey *s, const char *word)
         if (v != survey_view_of(s, v->name))
             continue;
         if (send_forget(v, word)) {
+            is_forced |=
+                remote_number(&v->remote, "voters_count") > 0 && node_view_has_member(v, word);
             printf("%s has forgotten %s\n", v->name, word);
             told = v;
         } else if (remote_refused_with(&v->remote, "ERR no member")) {
@@ -94,6 +100,11 @@ static int forget_on_each_node(struct survey *s, const char *word)
             status = node_view_complain(s->tool, v);
         }
     }
+    if (is_forced)
+        tool_warn(s->tool,
+                  "no leader has agreed to this. Keep %s stopped: if it still runs, it can help to "
+                  "elect a second leader",
+                  word);
     if (told != NULL)
         name_untold_members(s, told, word);
     else if (status == 0 && unaware != NULL)
@@ -105,7 +116,13 @@ static int forget_on_each_node(struct survey *s, const char *word)
 static int forget_word(struct tool *t, const char *word)
 {
     struct survey s;
-    int status = survey_take(&s, t);
+    int status = survey_take(&s, t, word);
+    /* Shards can use the same names, so only the user may choose the shard. */
+    if (status == 0 && s.end[-1].node == &s.of_map && s.end[-1].counts)
+        status = tool_fail(t, STATUS_FAILED,
+                           "%s is a member of %s; run this command beside a node of that shard, or "
+                           "with KV_NODES=%s",
+                           word, s.of_map.name, s.of_map.address);
     status = status != 0 ? status : survey_choose_shard(&s, word);
     if (status == 0) {
         struct node_view *led = find_led_recipient(&s, word);

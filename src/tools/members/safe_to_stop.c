@@ -76,7 +76,7 @@ static int run_safe_to_stop(struct tool *t)
     if (t->words[0] == NULL && t->named == NULL && t->node_count > 1)
         return tool_misused(t, "safe-to-stop takes one node");
     int status = survey_check_words(t, 1, "one node");
-    status = status != 0 ? status : survey_take(&s, t);
+    status = status != 0 ? status : survey_take(&s, t, t->words[0]);
     status = status != 0 ? status : survey_find_member(&s, t->words[0]);
     status = status != 0 ? status : await_verdict(&s);
     survey_close(&s);

@@ -71,11 +71,47 @@ int survey_check_words(const struct tool *t, size_t most, const char *takes)
     return 0;
 }
 
-int survey_take(struct survey *s, struct tool *t)
+static void search_map(struct survey *s, const struct shard_map *map, const char *word)
+{
+    struct node_view *v = s->end;
+    uint32_t answered = SHARDS_MAX;
+    v->node = &s->of_map;
+    buffer_init(&v->peers, &s->tool->allocator);
+    for (uint32_t i = 0; i < map->node_count && !v->counts; i++) {
+        const struct shard_node *n = &map->nodes[i];
+        address_text(n->host, n->port, s->of_map.address);
+        snprintf(s->of_map.name, sizeof s->of_map.name, "shard %s", map->shards[n->shard].name);
+        if (n->shard == answered || !node_view_renew(s->tool, v))
+            continue;
+        answered = n->shard;
+        v->counts = node_view_has_member(v, word);
+    }
+    s->end++;
+}
+
+static void search_other_shards(struct survey *s, const char *word)
+{
+    struct node_view *sharded = NULL;
+    for (struct node_view *v = s->views; v != s->end; v++) {
+        if (v->counts &&
+            (node_view_has_member(v, word) || node_view_peer(v, "address", word).size > 0))
+            return;
+        if (v->counts && remote_field(&v->remote, "shard").size > 0)
+            sharded = v;
+    }
+    struct shard_map *map = sharded != NULL ? malloc(sizeof *map) : NULL;
+    struct remote r = {0};
+    if (map != NULL && tool_connect(s->tool, sharded->node, &r) == 0 && remote_read_map(&r, map))
+        search_map(s, map, word);
+    remote_close(&r);
+    free(map);
+}
+
+int survey_take(struct survey *s, struct tool *t, const char *word)
 {
     bool has_answer = false;
     *s = (struct survey){.tool = t};
-    s->end = s->views = calloc(t->node_count, sizeof *s->views);
+    s->end = s->views = calloc(t->node_count + 1, sizeof *s->views);
     if (s->views == NULL)
         return tool_fail(t, STATUS_FAILED, "out of memory");
     for (size_t i = 0; i < t->node_count; i++) {
@@ -88,6 +124,8 @@ int survey_take(struct survey *s, struct tool *t)
         if (remote_refused_with(&v->remote, "") && !remote_refused_with(&v->remote, "LOADING"))
             return node_view_complain(t, v);
     }
+    if (word != NULL)
+        search_other_shards(s, word);
     return has_answer ? 0 : node_view_complain(t, s->views);
 }
 

@@ -1,6 +1,6 @@
 /* What the nodes of KV_NODES say about their clusters, and which member a user's word means.
  *
- * The tools connect only to the addresses of KV_NODES: those of PEERS can belong to another network. */
+ * The tools connect only to the addresses of KV_NODES and of the map of shards: those of PEERS can belong to another network. */
 #ifndef KV_TOOLS_MEMBERS_SURVEY_H
 #define KV_TOOLS_MEMBERS_SURVEY_H
 
@@ -21,7 +21,8 @@ struct node_view {
 
 struct survey {
     struct tool *tool;
-    struct node_view *views, *end; /* in the order of KV_NODES */
+    struct node_view *views, *end; /* in the order of KV_NODES, and then perhaps of … */
+    struct tool_node of_map; /* … a leader port of another shard */
     char member[TOOL_NAME_BYTES]; /* see survey_find_member() */
 };
 
@@ -41,8 +42,9 @@ int node_view_complain(const struct tool *t, const struct node_view *v);
 /* Checks that the words are no options, and that there are at most `most`. takes: for the error, such as "one node". */
 int survey_check_words(const struct tool *t, size_t most, const char *takes);
 
-/* Asks all nodes. Fails if none answers. The caller closes the survey, also after a failure. */
-int survey_take(struct survey *s, struct tool *t);
+/* Asks all nodes. Fails if none answers. The caller closes the survey, also after a failure.
+ * word: if these nodes have no such member, the survey looks for it in the other shards. NULL = none. */
+int survey_take(struct survey *s, struct tool *t, const char *word);
 void survey_close(struct survey *s);
 
 /* Lets only the shard count that knows this name or address. Fails if several know it. */

@@ -258,6 +258,8 @@ static void tell_undo(const struct tool *t, const struct delivery_facts *f, bool
     if (f->undo_ms != 0)
         tool_say("To undo this, and all later writes: %s",
                  tool_command(t, node, (const char *[]){"rewind", when, NULL}, command));
+    if (f->undo_ms != 0 && f->has_shards && !f->is_local && t->node_count == 1)
+        tool_say("That command rewinds one shard. Run it beside a node of each shard.");
 }
 
 static int write_keys(struct tool *t, const struct order *o, struct delivery *d)

@@ -87,7 +87,9 @@ static int choose_shards(struct rewinding *w)
         return status;
     t->named = t->node; /* also for the commands that undo and complete */
     if (w->shard.count != 1)
-        tool_say("This rewinds only shard %s, one of %" PRIu32 ".", w->shard.name, w->shard.count);
+        tool_say("This rewinds only shard %s, one of %" PRIu32
+                 ". To rewind another shard, run the same command beside one of its nodes.",
+                 w->shard.name, w->shard.count);
     return 0;
 }
 

@@ -1,5 +1,7 @@
 #include "overview.h"
 
+#include "../shared/info_text.h"
+
 #include <stdlib.h>
 
 static int compare_members(struct bytes a, struct bytes b)
@@ -47,13 +49,6 @@ static void keep_description(struct overview *s, struct tool *t, const struct re
     struct bytes rest = buffer_bytes(&r->info), member, name = remote_field(r, "name");
     struct bytes entrance = remote_field(r, "entrance"); /* on a leader port, the leader answers */
     struct buffer lines;
-    if (remote_field(r, "member").size == 0) { /* before 0.7.0, a node describes only itself */
-        buffer_init(&lines, &t->allocator);
-        buffer_printf(&lines, "member:%.*s\naddress:%s\nis_self:1\nis_default:%d\n", (int)name.size,
-                      (const char *)name.data, node->address, node == t->nodes);
-        buffer_append(&lines, rest);
-        keep_member(s, t, &lines);
-    }
     while (description_take_member(&rest, &member)) {
         buffer_init(&lines, &t->allocator);
         bool is_asked =
@@ -67,6 +62,51 @@ static void keep_description(struct overview *s, struct tool *t, const struct re
     }
 }
 
+static void append_field(struct buffer *lines, const char *field, struct bytes value)
+{
+    buffer_printf(lines, "%s:", field);
+    buffer_append(lines, value);
+    buffer_append_text(lines, "\n");
+}
+
+static void keep_older_peer(struct overview *s, struct tool *t, const struct remote *r,
+                            struct bytes line)
+{
+    struct bytes name = info_text_word(line, "name"), address = info_text_word(line, "address");
+    struct bytes link = info_text_word(line, "state");
+    bool joins = bytes_equal(link, bytes_text("hold")) || bytes_equal(link, bytes_text("delta"));
+    struct buffer lines;
+    if (name.size == 0 || bytes_equal(link, bytes_text("forgotten")))
+        return;
+    buffer_init(&lines, &t->allocator);
+    append_field(&lines, "member", bytes_equal(name, bytes_text("?")) ? address : name);
+    append_field(&lines, "address", address);
+    append_field(&lines, "shard", remote_field(r, "shard"));
+    buffer_printf(&lines, "state:%s\n",
+                  bytes_equal(link, bytes_text("live")) ? "up"
+                  : joins                               ? "joining"
+                                                        : "down");
+    keep_member(s, t, &lines);
+}
+
+/* Before 0.7.0, a node has no description. INFO tells about the node itself, and PEERS which peers are linked. */
+static void keep_older_node(struct overview *s, struct tool *t, struct remote *r,
+                            const struct tool_node *node)
+{
+    struct buffer lines;
+    bool may_be_forwarded =
+        remote_field_is(r, "is_leader", "1") && !remote_field_is(r, "tcp_port", r->address.port);
+    buffer_init(&lines, &t->allocator);
+    append_field(&lines, "member", remote_field(r, "name"));
+    buffer_printf(&lines, "address:%s\nis_self:1\nis_default:%d\n",
+                  may_be_forwarded ? "-" : node->address, node == t->nodes);
+    buffer_append(&lines, buffer_bytes(&r->info));
+    keep_member(s, t, &lines);
+    remote_ask(r, "PEERS", 0, NULL);
+    for (struct bytes rest = remote_read(r, '$').text; rest.size > 0;)
+        keep_older_peer(s, t, r, bytes_take_until(&rest, '\n'));
+}
+
 /* The caller closes `r`. */
 static bool overview_ask(struct overview *s, struct tool *t, const struct tool_node *node,
                          struct remote *r)
@@ -75,7 +115,9 @@ static bool overview_ask(struct overview *s, struct tool *t, const struct tool_n
     remote_query(r, "INFO default members");
     if (r->status == 0 && remote_field(r, "peers_linked").size == 0)
         remote_fail(r, STATUS_SERVER, "what answers there is not simple-kv");
-    if (r->status == 0)
+    if (r->status == 0 && remote_field(r, "member").size == 0)
+        keep_older_node(s, t, r, node);
+    else if (r->status == 0)
         keep_description(s, t, r, node);
     return r->status == 0;
 }

@@ -103,6 +103,8 @@ def test_a_member_of_0_6_has_a_row_without_figures(kv, tool):
     Cluster([old, new.start()]).wait_linked()
     assert rows(wait_table(through(new, tool=tool), "2 of 2 up").stdout)[0]["old"][2] == "-"
     assert b"0.6.0" in through(old, tool=tool).out("status")
+    new.kill()
+    assert wait_table(through(old), "1 of 2 up, 1 down, 1 not linked to all peers").returncode == 1
 
 
 def test_the_description_needs_a_login_and_a_running_node(kv):

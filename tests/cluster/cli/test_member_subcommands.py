@@ -134,8 +134,21 @@ def test_forget_keeps_shards_apart(kv):
     eventually(lambda: last.info()["leader"] == "-", 30, "shard b has no leader")
     cli = Cli(shards.nodes, script=BINARY)
     fails(cli("failover", "b1"), 1, "b1 has no leader")
-    assert said(cli, "forget", "b2") == "b1 has forgotten b2"
+    done = cli("forget", "b2")
+    assert (done.returncode, done.stdout) == (0, b"b1 has forgotten b2\n") and b"Keep b2 stopped" in done.stderr
     wait_voters([last])
+
+
+def test_one_address_reaches_the_members_of_another_shard(kv):
+    shards = Shards(kv, {"a": "0-8191", "b": "8192-16383"}, {"b": 3}, **PATIENT)
+    cli = at(shards["a"][0])
+    settle(shards["b"])
+    heir, gone = followers(shards["b"])
+    assert said(cli, "safe-to-stop", gone.name) == f"{gone.name} is safe to stop"
+    assert said(cli, "failover", heir.name) == f"{heir.name} leads"
+    settle(shards["b"])
+    fails(cli("forget", gone.name), 1, "is a member of shard b", "KV_NODES=")
+    fails(cli("failover", "b4"), USAGE, 'no node "b4"')
 
 
 def test_wrong_words_and_addresses():
