@@ -277,8 +277,11 @@ void node_turn(struct node *n, struct moment now)
 
 void node_end_turn(struct node *n, struct moment now)
 {
-    if (n->storage != NULL)
-        storage_step(n->storage, now);
+    if (n->storage == NULL)
+        return;
+    if (sync_request_is_due(&n->mesh))
+        storage_sync_now(n->storage, now);
+    storage_step(n->storage, now);
 }
 
 /* --- a tick -------------------------------------------------------------------------------- */
@@ -308,6 +311,7 @@ static void move_stamps(struct node *n, struct moment now)
     join_refused_no_more(&n->mesh);
     uint64_t moved = shift_apply(r, now, &shift);
     n->mesh.newcomer_stamp = stamp_shifted(&shift, n->mesh.newcomer_stamp);
+    sync_request_shift(&n->mesh, &shift);
     tracking_drop_all(&n->clients.tracking); /* expiries have moved */
     awaited_forget_stamps(&n->clients.awaited);
     election_begin(&n->mesh, now);

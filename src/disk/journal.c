@@ -544,6 +544,17 @@ static void sync_when_due(struct storage *s, struct moment now)
         storage_begin_sync(s, now);
 }
 
+void storage_sync_now(struct storage *s, struct moment now)
+{
+    if (s->sync.busy || s->current.file == NULL || s->error != 0 || s->fatal || s->stopped_synced ||
+        s->replica->loading)
+        return;
+    /* A write counts as durable only if a mark covers it. */
+    if (!vector_covers_vector(&s->marked, &s->replica->vector))
+        storage_note_outcome(s, write_batch(s, now), now);
+    storage_begin_sync(s, now);
+}
+
 void storage_create_ahead(struct storage *s, struct moment now)
 {
     bool half_full = s->current.bytes >= s->current.limit / 2;

@@ -569,12 +569,23 @@ void link_tick(struct link *l, struct moment now)
         link_sender_tick(l, now);
 }
 
+static void send_sync_requests(struct link *l)
+{
+    for (const struct sync_request *q; (q = sync_request_take_unsent(l)) != NULL;) {
+        char origin[24];
+        snprintf(origin, sizeof origin, "%" PRIu64, q->origin);
+        link_send_setting(l, SYNC_REQUEST_NAME, q->last, origin);
+    }
+}
+
 struct buffer *link_output(struct link *l, struct moment now)
 {
     l->now = now;
     link_resume(l);
-    if ((IN(l->state) & LINKED) != 0 && l->stop_told != planned_stop_flags(l))
+    if ((IN(l->state) & LINKED) != 0 &&
+        (sync_request_take_synced(l) || l->stop_told != planned_stop_flags(l)))
         link_send_heartbeat(l, now);
+    send_sync_requests(l);
     bool shares = wiped_may_share(l);
     if (shares && l->settings_told != l->mesh->settings.generation)
         link_send_settings(l);
@@ -606,7 +617,7 @@ bool link_is_busy(const struct link *l)
     if (l->role == LINK_RECEIVER)
         return delta_in_has_work(l) || entries_can_step(l);
     return l->delta_out.active || link_stream_has_more(l) || messages_can_step(l) ||
-           requests_are_due(l);
+           requests_are_due(l) || sync_request_is_unsent(l);
 }
 
 uint64_t link_queued_bytes(const struct link *l)

@@ -353,6 +353,9 @@ void storage_set_sync(struct storage *s, enum storage_sync sync);
 /* Makes the next tick sync all writes so far, whatever config.sync is. */
 void storage_sync_soon(struct storage *s);
 
+/* Starts a sync of all that the node has merged. Does nothing during another sync, or while the disk fails. */
+void storage_sync_now(struct storage *s, struct moment now);
+
 /* Call it when a client's write is refused. If the disk is full, the next try may take the room of pinned files. */
 void storage_note_refusal(struct storage *s);
 

@@ -40,6 +40,7 @@
 #include "kv/peer/frame.h"
 #include "kv/peer/join.h"
 #include "kv/peer/report.h"
+#include "kv/peer/sync_request.h"
 #include "kv/peer/topics.h"
 #include "kv/peer/tunnel.h"
 #include "kv/peer/votes.h"
@@ -231,6 +232,7 @@ struct link {
     struct distance distance;
     struct compression compression;
     struct link_report report;
+    struct sync_request syncs[SYNC_REQUEST_ORIGINS]; /* as last sent, or as received */
 
     /* sender */
     struct backlog_reader reader;

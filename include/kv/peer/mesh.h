@@ -10,6 +10,7 @@
 #include "kv/peer/membership.h"
 #include "kv/peer/script_copies.h"
 #include "kv/peer/settings.h"
+#include "kv/peer/sync_request.h"
 #include "kv/peer/topics.h"
 #include "kv/peer/votes.h"
 #include "kv/peer/wiped.h"
@@ -47,6 +48,8 @@ struct mesh {
     bool clock_disagrees; /* with most peers: this node refuses writes */
     unsigned crowding; /* like a member's: peers should slow down their writers */
     uint64_t stop_mono_ms; /* of planned_stop_begin(); 0 = this node keeps running */
+    /* What this node's clients wait for: on its own disk, and on those of its peers. */
+    struct sync_request own_syncs[SYNC_REQUEST_ORIGINS], peer_syncs[SYNC_REQUEST_ORIGINS];
     uint64_t clock_leaps; /* clock.leaps when links were last ended because of a leap */
     bool looks_up; /* the peers are looked up in DNS or etcd */
     uint32_t look_ups; /* look-ups that have not answered yet: a joining node waits for them */

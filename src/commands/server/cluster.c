@@ -156,6 +156,10 @@ static void cmd_waitaof(struct command_call *call)
         reply_number(call->reply, confirmed);
         return;
     }
+    if (here == 1)
+        sync_request_here(call->clients->mesh, origin, stamp);
+    if (confirmed < (uint64_t)peers)
+        sync_request_of_peers(call->clients->mesh, origin, stamp);
     call->wait = (struct command_wait){.wanted = true,
                                        .counts_synced = true,
                                        .stamp = stamp,
