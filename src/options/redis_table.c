@@ -1,8 +1,11 @@
-/* The table of translations. It has the names of Redis 6.2 to 8.8 and Valkey 9.1. Those that CONFIG knows have their
+/* The table of translations. It has the names of Redis 6.2 to 8.10 and Valkey 9. Those that CONFIG knows have their
  * rows in data/settings_table.h. */
 #include "redis_table.h"
 
+#include <ctype.h>
 #include <strings.h>
+
+#define REDIS_STAR_NAME_BYTES_MAX 100u
 
 #define BECOMES(kind_, id, values_)                                                                \
     .kind = REDIS_##kind_, .option = OPTION_##id##_ID, .values = (values_)
@@ -85,12 +88,17 @@ static const struct redis_setting REDIS_TABLE[] = {
     LACKING("loadmodule", NULL, "there are no modules; remove it if no application uses this one"),
     LACKING("rdma-port", "0", "clients connect with TCP; see --bind and --port"),
     LACKING("tls-auth-clients-user", "off", "clients log in with a password; see --acl-file"),
+    LACKING("preload-file", "",
+            "put the dump or the append-only files into dir, as docs/guide/from-redis.md shows"),
+    LACKING("lua-enable-deprecated-api lua-enable-insecure-api", "no",
+            "scripts cannot call getfenv, setfenv or newproxy; remove it if none does"),
 
     NO_EFFECT("the node notices by itself that systemd waits for it", "supervised"),
     NO_EFFECT("the node has its own log",
               "syslog-ident syslog-facility log-timestamp-format always-show-logo "
               "hide-user-data-from-log crash-log-enabled crash-memcheck-enabled "
-              "ignore-warnings"),
+              "ignore-warnings "
+              "debug-context enable-debug-assert use-exit-on-panic watchdog-period"),
     MISSED("the log goes to standard error, or to the logfile", "syslog-enabled", "no"),
     MISSED("the socket gets the group of the node", "unixsocketgroup", ""),
     MISSED("the node loads a file that is cut off, and logs a warning", "aof-load-truncated",
@@ -103,7 +111,9 @@ static const struct redis_setting REDIS_TABLE[] = {
               "rdb-save-incremental-fsync rdb-version-check sanitize-dump-payload "
               "no-appendfsync-on-rewrite auto-aof-rewrite-percentage auto-aof-rewrite-min-size "
               "aof-load-corrupt-tail-max-size aof-use-rdb-preamble "
-              "aof-timestamp-enabled aof-rewrite-incremental-fsync aof-disable-auto-gc"),
+              "aof-timestamp-enabled aof-rewrite-incremental-fsync aof-disable-auto-gc "
+              "rdb-key-save-delay key-load-delay loading-process-events-interval-bytes "
+              "bgsave-default-method forkless-infrastructure-enabled forkless-policy"),
     {"masterauth primaryauth tls-client-key-file-pass", .kind = REDIS_NO_EFFECT,
      .text = "nodes log in to each other with --password-file", .is_secret = true},
     NO_EFFECT("nodes replicate with --peers",
@@ -117,9 +127,11 @@ static const struct redis_setting REDIS_TABLE[] = {
               "slave-announce-port slave-ignore-maxmemory slave-lazy-flush "
               "slave-read-only slave-serve-stale-data "
               "dual-channel-replication-enabled propagation-error-behavior lua-replicate-commands "
-              "bind-source-addr availability-zone import-mode"),
+              "bind-source-addr availability-zone import-mode "
+              "repl-rdb-channel repl-compression repl-compression-*"),
     NO_EFFECT("--password-file encrypts the links of nodes",
-              "tls-replication tls-cluster tls-client-cert-file tls-client-key-file"),
+              "tls-replication tls-cluster tls-client-cert-file tls-client-key-file "
+              "tls-expected-peer-name"),
     NO_EFFECT("the file of --shards describes the shards",
               "cluster-allow-pubsubshard-when-down cluster-allow-reads-when-down "
               "cluster-allow-replica-migration cluster-announce-bus-port "
@@ -132,16 +144,22 @@ static const struct redis_setting REDIS_TABLE[] = {
               "cluster-slave-no-failover cluster-slave-validity-factor "
               "cluster-slot-migration-handoff-max-lag-bytes cluster-slot-migration-log-max-len "
               "cluster-slot-migration-write-pause-timeout cluster-slot-stats-enabled "
-              "slot-migration-max-failover-repl-bytes"),
-    NO_EFFECT("the node has its own data structures",
-              "hash-max-listpack-entries hash-max-listpack-value hash-max-ziplist-entries "
-              "hash-max-ziplist-value list-compress-depth list-max-listpack-size "
-              "list-max-ziplist-size list-max-ziplist-entries list-max-ziplist-value "
-              "set-max-intset-entries set-max-listpack-entries set-max-listpack-value "
-              "zset-max-listpack-entries zset-max-listpack-value zset-max-ziplist-entries "
-              "zset-max-ziplist-value hll-sparse-max-bytes stream-node-max-bytes "
-              "stream-node-max-entries array-slice-size array-sparse-kmax array-sparse-kmin "
-              "activerehashing hash-seed"),
+              "slot-migration-max-failover-repl-bytes "
+              "cluster-slot-migration-max-archived-tasks "
+              "cluster-slot-migration-sync-buffer-drain-timeout cluster-ping-interval "
+              "cluster-message-gossip-perc"),
+    NO_EFFECT(
+        "the node has its own data structures",
+        "hash-max-listpack-entries hash-max-listpack-value hash-max-ziplist-entries "
+        "hash-max-ziplist-value list-compress-depth list-max-listpack-size "
+        "list-max-ziplist-size list-max-ziplist-entries list-max-ziplist-value "
+        "set-max-intset-entries set-max-listpack-entries set-max-listpack-value "
+        "zset-max-listpack-entries zset-max-listpack-value zset-max-ziplist-entries "
+        "zset-max-ziplist-value hll-sparse-max-bytes stream-node-max-bytes "
+        "stream-node-max-entries array-slice-size array-sparse-kmax array-sparse-kmin "
+        "activerehashing hash-seed "
+        "hash-min-template-entries hash-max-template-entries hash-rdb-load-min-template-entries "
+        "hash-rdb-load-max-template-entries hash-rdb-load-template-disassembly-threshold"),
     NO_EFFECT("the node manages memory in its own way",
               "maxmemory-samples maxmemory-eviction-tenacity lfu-decay-time lfu-log-factor "
               "active-expire-effort lazyfree-lazy-eviction lazyfree-lazy-expire "
@@ -149,7 +167,8 @@ static const struct redis_setting REDIS_TABLE[] = {
               "activedefrag active-defrag-cycle-max active-defrag-cycle-min active-defrag-cycle-us "
               "active-defrag-ignore-bytes active-defrag-max-scan-fields "
               "active-defrag-threshold-lower active-defrag-threshold-upper jemalloc-bg-thread "
-              "disable-thp oom-score-adj-values"),
+              "disable-thp oom-score-adj-values "
+              "lazyexpire-nested-arbitrary-keys"),
     NO_EFFECT("it tunes the process of Redis",
               "hz dynamic-hz tcp-backlog mptcp socket-mark-id io-threads-do-reads "
               "lookahead prefetch-batch-max-size max-new-connections-per-cycle "
@@ -157,7 +176,9 @@ static const struct redis_setting REDIS_TABLE[] = {
               "server_cpulist bio-cpulist bio_cpulist aof-rewrite-cpulist aof_rewrite_cpulist "
               "bgsave-cpulist bgsave_cpulist tls-session-caching tls-session-cache-size "
               "tls-session-cache-timeout tls-prefer-server-ciphers tls-dh-params-file "
-              "tls-auto-reload-interval"),
+              "tls-auto-reload-interval "
+              "events-per-io-thread io-threads-always-active min-io-threads-avoid-copy-reply "
+              "min-string-size-avoid-copy-reply min-string-size-avoid-copy-reply-threaded"),
     NO_EFFECT("it is for a feature that simple-kv lacks",
               "rdma-bind rdma-completion-vector rdma-rx-size "
               "enable-debug-command enable-module-command "
@@ -167,8 +188,29 @@ static const struct redis_setting REDIS_TABLE[] = {
               "commandlog-execution-slower-than commandlog-large-reply-max-len "
               "commandlog-large-request-max-len commandlog-reply-larger-than "
               "commandlog-request-larger-than commandlog-slow-execution-max-len "
-              "stream-idmp-duration stream-idmp-maxsize vset-force-single-threaded-execution"),
+              "stream-idmp-duration stream-idmp-maxsize vset-force-single-threaded-execution "
+              "backupdirname backup-sealed-ttl"),
+    {"search-oss-global-password ts-global-password", .kind = REDIS_NO_EFFECT,
+     .text = "there are no modules", .is_secret = true},
+    NO_EFFECT("it tunes a module, and simple-kv has none",
+              "search-* ts-* bf-* cf-* search.* json.* bf.*"),
 };
+
+/* The name goes into the log, so a star stands only for the characters that settings have. */
+static bool redis_name_matches(const char *listed, size_t bytes, const char *name,
+                               size_t name_bytes)
+{
+    if (listed[bytes - 1] != '*')
+        return bytes == name_bytes && strncasecmp(listed, name, bytes) == 0;
+    if (name_bytes < bytes || name_bytes > REDIS_STAR_NAME_BYTES_MAX ||
+        strncasecmp(listed, name, bytes - 1) != 0)
+        return false;
+    for (size_t i = bytes - 1; i < name_bytes; i++) {
+        if (!isalnum((unsigned char)name[i]) && name[i] != '-' && name[i] != '_')
+            return false;
+    }
+    return true;
+}
 
 const struct redis_setting *redis_table_find(const char *name, size_t name_bytes)
 {
@@ -178,7 +220,7 @@ const struct redis_setting *redis_table_find(const char *name, size_t name_bytes
     for (size_t i = 0; i < sizeof REDIS_TABLE / sizeof REDIS_TABLE[0]; i++) {
         for (const char *at = REDIS_TABLE[i].names; *at != '\0'; at += *at == ' ') {
             const size_t bytes = strcspn(at, " ");
-            if (bytes == name_bytes && strncasecmp(at, name, bytes) == 0)
+            if (redis_name_matches(at, bytes, name, name_bytes))
                 return &REDIS_TABLE[i];
             at += bytes;
         }

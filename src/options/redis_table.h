@@ -61,7 +61,8 @@ enum redis_slot {
 };
 
 struct redis_setting {
-    const char *names; /* separated by blanks */
+    const char
+        *names; /* separated by blanks; "search-*" stands for all names that begin with "search-" */
     enum redis_kind kind;
     enum option_id option;
     enum redis_slot slot;

@@ -35,6 +35,22 @@ def test_the_command_line_of_the_image_of_redis(kv, tmp_path):
         assert client.ask("GET", "k").raw == b"$1\r\nv\r\n"
 
 
+def test_newer_settings_stop_the_start_only_if_they_matter(kv, tmp_path):
+    tuning = {"search-workers": 4, "search.reader-threads": 2, "ts-num-threads": 3, "hash-min-template-entries": 8,
+              "repl-compression": "yes", "repl-rdb-channel": "no", "backupdirname": "backupdir"}
+    conf = tmp_path / "redis.conf"
+    conf.write_text(f'dir {tmp_path}\npreload-file ""\n' + "".join(f"{name} {tuning[name]}\n" for name in tuning))
+    node = like_redis(kv, conf, "--bf-error-rate", "0.1")
+    for name in *tuning, "bf-error-rate":
+        assert f"Redis setting {name} has no effect" in node.log()
+    with Resp(node.host, node.port) as client:
+        assert client.value("CONFIG", "SET", "search-workers", 2) == b"OK"
+        for name in "search-", "search-a\nb", "searchworkers":
+            assert client.ask("CONFIG", "SET", name, 2).is_error
+    done = kv.run("redis-server", conf, "--preload-file", "rdb:other.rdb")
+    assert done.returncode == 2 and "put the dump" in done.stderr
+
+
 def test_a_file_that_redis_has_rewritten(kv, tmp_path):
     conf, socket = tmp_path / "redis.conf", tmp_path / "s"
     conf.write_text(f"port 0\nunixsocket s\ndir {tmp_path}\nrequirepass 'a b'\nsave ''\n")
