@@ -47,9 +47,14 @@ bool db_admits_value(struct command_call *call, uint64_t value_bytes)
 {
     if (value_bytes <= call->replica->config.max_value_bytes)
         return true;
-    reply_known_error(call->reply, "ERR string exceeds maximum allowed size (proto-max-bulk-len)",
-                      "value of %" PRIu64 " bytes; a value takes at most %" PRIu64 " (--max-value)",
-                      value_bytes, call->replica->config.max_value_bytes);
+    /* If no --max-value would be enough, the text is that of Redis. */
+    reply_known_error(
+        call->reply,
+        value_bytes > RECORD_VALUE_BYTES_MAX
+            ? "ERR string exceeds maximum allowed size (proto-max-bulk-len)"
+            : "ERR string exceeds maximum allowed size (proto-max-bulk-len); raise --max-value",
+        "value of %" PRIu64 " bytes; a value takes at most %" PRIu64 " (--max-value)", value_bytes,
+        call->replica->config.max_value_bytes);
     return false;
 }
 

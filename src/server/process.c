@@ -8,6 +8,7 @@
 #include "kv/server/memory_limit.h"
 #include "net/conn.h"
 #include "net/listeners.h"
+#include "os/heap.h"
 #include "os/ignored.h"
 #include "os/neighbour.h"
 #include "web/diagnosis.h"
@@ -111,6 +112,12 @@ static void process_members(void *owner, struct buffer *out)
     description_print(h->loop, out);
 }
 
+static void process_purge(void *owner)
+{
+    const struct host *h = owner;
+    heap_return_all(h->heap);
+}
+
 static void process_reset_statistics(void *owner)
 {
     struct host *h = owner;
@@ -164,6 +171,11 @@ static void tell_addresses(void *owner, const struct session *s, char *theirs, c
     socket_name_self(&c->socket, ours, host, size < sizeof host ? size : sizeof host);
 }
 
+static int process_descriptor(const struct session *s)
+{
+    return socket_descriptor(&container_of(s, struct conn, session)->socket);
+}
+
 static bool has_ended(void *owner, const struct session *s)
 {
     (void)owner;
@@ -172,9 +184,10 @@ static bool has_ended(void *owner, const struct session *s)
 
 /* --- turns ---------------------------------------------------------------------------------- */
 
-void host_begin(struct host *h, struct loop *loop, uint16_t port)
+void host_begin(struct host *h, struct loop *loop, struct heap *heap, uint16_t port)
 {
     *h = (struct host){.loop = loop,
+                       .heap = heap,
                        .port = port,
                        .empty_bytes = memory_resident_bytes(),
                        .system_bytes = uv_get_total_memory()};
@@ -186,9 +199,11 @@ void host_begin(struct host *h, struct loop *loop, uint16_t port)
                                                   .members = process_members,
                                                   .open_files = count_open_files,
                                                   .reset_statistics = process_reset_statistics,
+                                                  .purge = process_purge,
                                                   .monotonic_us = monotonic_us,
                                                   .wall_us = wall_us,
                                                   .addresses = tell_addresses,
+                                                  .descriptor = process_descriptor,
                                                   .has_ended = has_ended,
                                                   .is_neighbour = neighbour_is,
                                                   .random = process_random,

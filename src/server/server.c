@@ -730,7 +730,7 @@ static int run_loop(struct server *s)
     migration_await_probes(&s->loop.node->clients, loop_now(&s->loop));
     if (s->loop.options->has_one_port && leader_port != 0)
         port = leader_port; /* INFO and the log name the port that is open */
-    host_begin(&s->host, &s->loop, port);
+    host_begin(&s->host, &s->loop, &s->heap, port);
     rdb_saver_open(&s->saver, &s->host);
     start_handles(s);
     crash_watch(&s->loop.node->clients.running);

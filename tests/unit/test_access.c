@@ -403,7 +403,7 @@ CLIENT_TEST(commands_without_keys_are_known)
 {
     static const char *const harmless[] = {
         "BGSAVE", "FAILOVER", "FUNCTION", "GATEWAY",  "KEYS",      "REPLCONF", "RESHARD",
-        "SAVE",   "SCAN",     "SHUTDOWN", "SNAPSHOT", "REPLICAOF", "SLAVEOF"};
+        "SAVE",   "SCAN",     "SHUTDOWN", "SNAPSHOT", "REPLICAOF", "SLAVEOF",  "BGREWRITEAOF"};
     struct pair *p = start(state);
     const struct command_index *index = &p->nodes[0].node->clients.commands;
     for (size_t i = 0; i < index->count; i++) {

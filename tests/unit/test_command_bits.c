@@ -23,14 +23,16 @@ CLIENT_TEST(bits_lie_within_the_largest_value)
     pair_start(p, 0);
     assert_answer(p, "SETBIT k 8000 1",
                   "ERROR an offset in bits is a whole number from 0 to 7999 (--max-value)");
-    assert_resp(p, "SETBIT k 8000 1", "-ERR bit offset is not an integer or out of range");
-    assert_resp(p, "GETBIT k 8000", "-ERR bit offset is not an integer or out of range");
+    assert_resp(p, "SETBIT k 8000 1",
+                "-ERR bit offset is not an integer or out of range; raise --max-value");
+    assert_resp(p, "GETBIT k 8000",
+                "-ERR bit offset is not an integer or out of range; raise --max-value");
     assert_resp(p, "BITFIELD k SET u8 #1000 1",
-                "-ERR bit offset is not an integer or out of range");
+                "-ERR bit offset is not an integer or out of range; raise --max-value");
     assert_resp(p, "BITFIELD k SET u8 #9223372036854775807 1",
                 "-ERR bit offset is not an integer or out of range");
     assert_resp(p, "BITFIELD k SET u8 7993 1",
-                "-ERR string exceeds maximum allowed size (proto-max-bulk-len)");
+                "-ERR string exceeds maximum allowed size (proto-max-bulk-len); raise --max-value");
     assert_resp(p, "EXISTS k", ":0");
     assert_resp(p, "SETBIT k 7999 1", ":0");
     assert_resp(p, "STRLEN k", ":1000");

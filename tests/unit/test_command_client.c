@@ -42,11 +42,11 @@ CLIENT_TEST(command_client_list_shows_each_connection)
     p->now.mono_ms += 2000;
     pair_command(p, 0, "CLIENT SETNAME me");
     assert_non_null(strstr(pair_command(p, 0, "CLIENT LIST"),
-                           "2\nid=1 addr=10.0.0.9:1 laddr=10.0.0.1:8080 name=me age="));
+                           "2\nid=1 addr=10.0.0.9:1 laddr=10.0.0.1:8080 fd=-1 name=me age="));
     assert_non_null(strstr(pair_command(p, 0, "CLIENT LIST"), " cmd=client|list user=default "));
     assert_non_null(strstr(pair_command(p, 0, "CLIENT LIST ID 7 2"),
-                           "1\nid=2 addr=10.0.0.9:2 laddr=10.0.0.1:8080 name= age=2 idle=2 "
-                           "flags=N db=0 sub=0 psub=0 ssub=0 multi=-1 qbuf=0 "));
+                           "1\nid=2 addr=10.0.0.9:2 laddr=10.0.0.1:8080 fd=-1 name= age=2 idle=2 "
+                           "flags=N db=0 sub=0 psub=0 ssub=0 multi=-1 watch=0 qbuf=0 "));
     assert_non_null(strstr(pair_command(p, 0, "CLIENT LIST ID 2"), " cmd=NULL user=default "));
     assert_string_equal(pair_command(p, 0, "CLIENT LIST TYPE pubsub"), "0");
     assert_string_equal(pair_command(p, 0, "CLIENT LIST ID 3"), "0");

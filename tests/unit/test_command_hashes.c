@@ -41,11 +41,11 @@ CLIENT_TEST(a_limit_refuses_all_fields_or_none)
     p->nodes[0].config.max_value_bytes = 8;
     pair_start(p, 0);
     assert_resp(p, "HSET h a 1 b 123456789",
-                "-ERR string exceeds maximum allowed size (proto-max-bulk-len)");
+                "-ERR string exceeds maximum allowed size (proto-max-bulk-len); raise --max-value");
     assert_resp(p, "HLEN h", ":0");
     assert_resp(p, "HSET h a-long-name 12345678", ":1");
     assert_resp(p, "HINCRBYFLOAT h a-long-name 1e9",
-                "-ERR string exceeds maximum allowed size (proto-max-bulk-len)");
+                "-ERR string exceeds maximum allowed size (proto-max-bulk-len); raise --max-value");
     assert_resp(p, "HGET h a-long-name", "$8\r\n12345678");
     p->nodes[0].node->replica.config.max_memory_bytes =
         store_memory_bytes(p->nodes[0].node->replica.store) + 100;

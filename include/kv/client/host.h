@@ -78,10 +78,12 @@ struct node_host {
     void (*members)(void *owner, struct buffer *out); /* appends the section of INFO */
     uint32_t (*open_files)(void); /* takes time for each connection */
     void (*reset_statistics)(void *owner);
+    void (*purge)(void *owner); /* returns free memory to the system */
     uint64_t (*monotonic_us)(void *owner);
     uint64_t (*wall_us)(void *owner); /* Unix time */
     /* Writes the client's and the node's address as "IP:port", with at most `size` bytes each. */
     void (*addresses)(void *owner, const struct session *s, char *theirs, char *ours, size_t size);
+    int (*descriptor)(const struct session *s); /* of the client's socket; -1 = it is closed */
     /* True if the client has closed its sending side, also if the node has not read that far. */
     bool (*has_ended)(void *owner, const struct session *s);
     /* True if a client with this IP address is in the node's own network: see --leader-publish. */

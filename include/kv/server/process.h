@@ -11,6 +11,7 @@
 
 struct host {
     struct loop *loop; /* borrowed */
+    struct heap *heap; /* borrowed */
     uint16_t port; /* listening port */
     uint32_t converters; /* processes of converter.h */
     uint64_t longest_ns; /* longest turn since the last reset */
@@ -20,8 +21,8 @@ struct host {
     uint64_t empty_bytes, peak_used_bytes, system_bytes;
 };
 
-/* Connects h to the node and starts to measure. h and loop: borrowed until the loop ends. */
-void host_begin(struct host *h, struct loop *loop, uint16_t port);
+/* Connects h to the node and starts to measure. h, loop and heap: borrowed until the loop ends. */
+void host_begin(struct host *h, struct loop *loop, struct heap *heap, uint16_t port);
 
 /* Measures a turn. Must be the last call in every turn. */
 void host_end_turn(struct host *h);

@@ -151,6 +151,9 @@ uint64_t socket_stalled_ms(const struct socket *s, uint64_t mono_ms);
  * a round trip and a further call. */
 bool socket_is_abandoned(struct socket *s);
 
+/* Returns -1 if the socket is closed. */
+int socket_descriptor(const struct socket *s);
+
 /* True if the other end has closed at least its sending side, also if bytes before that are still unread. */
 bool socket_has_ended(const struct socket *s);
 

@@ -8,7 +8,7 @@ static const char FOREIGN_CATEGORIES[] =
 
 static const char FOREIGN_COMMANDS[] =
     "arcount ardel ardelrange arget argetrange argrep arinfo arinsert arlastitems arlen armget "
-    "armset arnext arop arring arscan arseek arset bgrewriteaof clusterscan commandlog debug "
+    "armset arnext arop arring arscan arseek arset clusterscan commandlog debug "
     "digest hotkeys increx migrate pfdebug pfselftest psync restore-asking trimslots vadd vcard "
     "vdim vemb vgetattr vinfo vismember vlinks vrandmember vrange vrem vsetattr vsim xackdel "
     "xcfgset xdelex xidmprecord xnack";
@@ -29,7 +29,6 @@ static const struct {
     {"commandlog", "get help len reset"},
     {"hotkeys", "get help reset start stop"},
     {"latency", "graph histogram"},
-    {"memory", "purge"},
     {"module", "load loadex unload"},
     {"script", "debug show"},
     {"sentinel", "ckquorum config debug flushconfig info-cache is-master-down-by-addr monitor myid "

@@ -95,14 +95,23 @@ static void print_command(const struct command_call *call, const struct session 
     }
 }
 
+/* The socket of a guest belongs to another process. Redis also shows -1 for a client without one. */
+static int client_descriptor(const struct session *s)
+{
+    const struct node_host *host = &s->clients->host;
+    return s->is_guest || host->descriptor == NULL ? -1 : host->descriptor(s);
+}
+
 /* Prints the fields of Redis that apply to this node. */
 static void print_client(const struct command_call *call, const struct session *s,
                          struct buffer *out)
 {
     char theirs[ADDRESS_BYTES], ours[ADDRESS_BYTES];
     uint64_t now = call->now.mono_ms;
+    const struct transaction *t = s->transaction;
     session_addresses(s, theirs, ours, ADDRESS_BYTES);
-    buffer_printf(out, "id=%" PRIu64 " addr=%s laddr=%s", client_id_of(s), theirs, ours);
+    buffer_printf(out, "id=%" PRIu64 " addr=%s laddr=%s fd=%d", client_id_of(s), theirs, ours,
+                  client_descriptor(s));
     print_text(out, " name=", session_label(s, SESSION_NAME));
     buffer_printf(out, " age=%" PRIu64 " idle=%" PRIu64 " flags=", (now - s->opened_mono_ms) / 1000,
                   (now - s->active_mono_ms) / 1000);
@@ -110,9 +119,10 @@ static void print_client(const struct command_call *call, const struct session *
     buffer_printf(out, " db=%u sub=%" PRIu32 " psub=%" PRIu32 " ssub=%" PRIu32, s->database,
                   pubsub_count(s, TOPIC_CHANNEL), pubsub_count(s, TOPIC_PATTERN),
                   pubsub_count(s, TOPIC_SHARD));
-    buffer_printf(out, " multi=%" PRId64, transaction_queued(s));
-    buffer_printf(out, " qbuf=%zu qbuf-free=%zu argv-mem=0", buffer_size(&s->in),
-                  s->in.capacity - buffer_size(&s->in));
+    buffer_printf(out, " multi=%" PRId64 " watch=%zu", transaction_queued(s),
+                  t == NULL ? 0 : transaction_watch_count(t));
+    buffer_printf(out, " qbuf=%zu qbuf-free=%zu argv-mem=0 multi-mem=%zu", buffer_size(&s->in),
+                  s->in.capacity - buffer_size(&s->in), t == NULL ? 0 : buffer_size(&t->queue));
     buffer_printf(out, " obl=%zu oll=0 omem=%zu tot-mem=%zu events=%s%s", output_bytes(s),
                   output_bytes(s), memory_bytes(s), session_wants_input(s) ? "r" : "",
                   output_bytes(s) > 0 ? "w" : "");

@@ -98,6 +98,14 @@ static void cmd_memory_malloc_stats(struct command_call *call)
     reply_text(call->reply, bytes_text("Stats not supported for the current allocator\n"));
 }
 
+static void cmd_memory_purge(struct command_call *call)
+{
+    const struct node_host *host = &call->clients->host;
+    if (host->purge != NULL)
+        host->purge(host->owner);
+    reply_ok(call->reply);
+}
+
 static void cmd_memory_help(struct command_call *call)
 {
     static const char *const lines[] = {
@@ -105,6 +113,8 @@ static void cmd_memory_help(struct command_call *call)
         "    Return a report on the memory of this node, for people.",
         "MALLOC-STATS",
         "    Say that the allocator keeps no statistics.",
+        "PURGE",
+        "    Return the free memory of this node to the system.",
         "STATS",
         "    Return figures on the memory of this node.",
         "USAGE <key> [SAMPLES <count>]",
@@ -120,6 +130,7 @@ static const struct command subcommands_memory[] = {
     {"HELP", cmd_memory_help, .access = ACCESS_MONITOR, .arity = 2},
     {"MALLOC-STATS", cmd_memory_malloc_stats, .access = ACCESS_MONITOR, .arity = 2,
      .info = READS_NO_KEY},
+    {"PURGE", cmd_memory_purge, .access = ACCESS_ADMIN, .arity = 2, .info = READS_NO_KEY},
     {"STATS", cmd_memory_stats, .access = ACCESS_MONITOR, .arity = 2, .info = READS_NO_KEY},
     {"USAGE", cmd_memory_usage, .access = ACCESS_READ, .arity = -3, .keys = {KEY(2, "RO")}},
     {0},

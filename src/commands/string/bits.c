@@ -20,13 +20,18 @@ bool command_bit_offset(struct command_call *call, size_t index, unsigned field_
     uint64_t size_max = db_config(call)->max_value_bytes;
     bool counts_fields = field_bits > 0 && word.size > 0 && word.data[0] == '#';
     int64_t number;
-    if (command_parse_integer(bytes_after(word, counts_fields), &number) && number >= 0 &&
+    bool is_possible =
+        command_parse_integer(bytes_after(word, counts_fields), &number) && number >= 0 &&
         !__builtin_mul_overflow(number, counts_fields ? (int64_t)field_bits : 1, &number) &&
-        (uint64_t)number / 8 < size_max) {
+        (uint64_t)number / 8 < RECORD_VALUE_BYTES_MAX;
+    if (is_possible && (uint64_t)number / 8 < size_max) {
         *offset = (uint64_t)number;
         return true;
     }
-    reply_known_error(call->reply, "ERR bit offset is not an integer or out of range",
+    reply_known_error(call->reply,
+                      is_possible
+                          ? "ERR bit offset is not an integer or out of range; raise --max-value"
+                          : "ERR bit offset is not an integer or out of range",
                       "an offset in bits is a whole number from 0 to %" PRIu64 " (--max-value)",
                       size_max * 8 - 1);
     return false;

@@ -56,6 +56,17 @@ static void cmd_snapshot(struct command_call *call)
         reply_started(call, storage_snapshot(call->clients->storage) == 0);
 }
 
+/* A snapshot replaces the journal, as a rewrite replaces the append-only file. */
+static void cmd_bgrewriteaof(struct command_call *call)
+{
+    if (refuse_snapshot(call))
+        return;
+    if (storage_snapshot(call->clients->storage) == 0)
+        reply_known_status(call->reply, "Background append only file rewriting started", "OK");
+    else
+        reply_error(call->reply, "Background append only file rewriting already in progress");
+}
+
 /* A node restarts from its own files, not from the dump. A sync of the journal makes them durable, and costs much
  * less than a snapshot beside the dump. */
 static bool begin_bgsave(struct command_call *call)
@@ -174,10 +185,23 @@ static void cmd_backup(struct command_call *call)
         reply_error(call->reply, "out of memory");
 }
 
+/* Redis 8.10 has another command of this name, with subcommands such as START. */
+static void refuse_backup_arguments(struct command_call *call)
+{
+    reply_known_error(call->reply,
+                      "ERR wrong number of arguments for 'backup' command: simple-kv lacks the "
+                      "subcommands of Redis; use ./kv-cli.sh backup, or BGSAVE",
+                      "wrong number of words for BACKUP; usage: BACKUP");
+}
+
 const struct command commands_saving[] = {
     {"BACKUP", cmd_backup, "server", ACCESS_ADMIN, .arity = 1,
      .flags = ADMIN | ALL_KEYS | NO_MULTI | NO_SCRIPT, .usage = "",
-     .summary = "Sends a backup of all data, and closes the connection."},
+     .summary = "Sends a backup of all data, and closes the connection.",
+     .refuse_arity = refuse_backup_arguments},
+    {"BGREWRITEAOF", cmd_bgrewriteaof, "server", ACCESS_ADMIN, .arity = 1,
+     .flags = ADMIN | NO_SCRIPT, .usage = "",
+     .summary = "Starts a snapshot, which replaces the journal.", .info = "+no_async_loading"},
     {"BGSAVE", cmd_bgsave, "server", ACCESS_ADMIN, .arity = -1, .flags = ADMIN | NO_SCRIPT,
      .usage = "[SCHEDULE]", .summary = "Starts a SAVE in the background.",
      .info = "+no_async_loading"},

@@ -555,8 +555,7 @@ void socket_finish(struct socket *s, uint64_t linger_ms)
         socket_start_reading(s);
 }
 
-/* Returns -1 if the socket is closed. */
-static int fd_of(const struct socket *s)
+int socket_descriptor(const struct socket *s)
 {
     int fd = -1;
     if (s->thread != NULL)
@@ -576,7 +575,7 @@ static size_t untaken_bytes(const struct socket *s)
     } else if (s->flushing) {
         left += s->copied_bytes;
     }
-    if (left == 0 || ioctl(fd_of(s), SIOCOUTQ, &in_kernel) != 0)
+    if (left == 0 || ioctl(socket_descriptor(s), SIOCOUTQ, &in_kernel) != 0)
         return left;
     return left + (size_t)in_kernel;
 }
@@ -605,7 +604,7 @@ static int hang_ups(int fd)
 
 bool socket_has_ended(const struct socket *s)
 {
-    return hang_ups(fd_of(s)) != 0;
+    return hang_ups(socket_descriptor(s)) != 0;
 }
 
 /* In TCP, both ways to close look the same until data arrives: only a closed socket answers it with a reset. An urgent
@@ -614,7 +613,7 @@ bool socket_is_abandoned(struct socket *s)
 {
     struct sockaddr_storage own = {.ss_family = AF_UNIX};
     socklen_t bytes = sizeof own;
-    int fd = fd_of(s);
+    int fd = socket_descriptor(s);
     if (!s->has_probed && hang_ups(fd) == POLLRDHUP &&
         getsockname(fd, (struct sockaddr *)&own, &bytes) == 0 && own.ss_family != AF_UNIX)
         s->has_probed = send(fd, "\n", 1, MSG_OOB | MSG_DONTWAIT | MSG_NOSIGNAL) == 1;
@@ -647,7 +646,7 @@ void socket_name_peer(const struct socket *s, char *address, char *host, size_t 
     socklen_t bytes = sizeof other;
     snprintf(host, size, "?");
     snprintf(address, size, "?");
-    if (getpeername(fd_of(s), (struct sockaddr *)&other, &bytes) == 0)
+    if (getpeername(socket_descriptor(s), (struct sockaddr *)&other, &bytes) == 0)
         write_address(&other, address, host, size);
 }
 
@@ -657,7 +656,7 @@ void socket_name_self(const struct socket *s, char *address, char *host, size_t 
     socklen_t bytes = sizeof own;
     snprintf(host, size, "?");
     snprintf(address, size, "?");
-    if (getsockname(fd_of(s), (struct sockaddr *)&own, &bytes) == 0)
+    if (getsockname(socket_descriptor(s), (struct sockaddr *)&own, &bytes) == 0)
         write_address(&own, address, host, size);
 }
 
@@ -676,7 +675,7 @@ bool socket_fd_is_local(int fd)
 
 bool socket_is_local(const struct socket *s)
 {
-    return socket_fd_is_local(fd_of(s));
+    return socket_fd_is_local(socket_descriptor(s));
 }
 
 int socket_address(const char *ip, uint16_t port, struct sockaddr_storage *address)

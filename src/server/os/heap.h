@@ -89,6 +89,9 @@ void heap_compact(struct heap *h, struct store *s, uint64_t least_ns);
  * node has allocated with malloc. */
 bool heap_return_some(struct heap *h, uint64_t mono_ms, uint64_t other_bytes);
 
+/* Does in one step what heap_return_some() does over time. */
+void heap_return_all(struct heap *h);
+
 /* Returns the whole pages within allocated memory to the kernel. Their contents are lost. */
 void heap_discard(struct bytes unused);
 

@@ -98,6 +98,12 @@ void heap_free_large(struct heap *h, void *block)
         heap_trim(h);
 }
 
+void heap_return_all(struct heap *h)
+{
+    heap_return_zones(h, h->empty_zones);
+    heap_trim(h);
+}
+
 bool heap_return_some(struct heap *h, uint64_t mono_ms, uint64_t other_bytes)
 {
     h->libc.other_bytes = other_bytes;

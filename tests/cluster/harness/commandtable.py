@@ -14,7 +14,7 @@ from resp import Resp
 GROUPS = ("string", "hash", "list", "set", "sorted-set", "geo", "stream", "bitmap", "hyperloglog", "generic",
           "pubsub", "connection", "server", "transactions")
 FIELD_EXPIRY = set("hexpire hexpireat hexpiretime hpersist hpexpire hpexpireat hpexpiretime hpttl httl".split())
-REDIS_7_4 = FIELD_EXPIRY | set("""acl append asking auth bgsave bitcount bitfield bitfield_ro bitop bitpos blmove
+REDIS_7_4 = FIELD_EXPIRY | set("""acl append asking auth bgrewriteaof bgsave bitcount bitfield bitfield_ro bitop bitpos blmove
 blmpop blpop brpop brpoplpush bzmpop bzpopmax bzpopmin client cluster command config copy dbsize decr decrby del
 discard dump echo eval failover eval_ro evalsha evalsha_ro exec exists expire expireat expiretime fcall fcall_ro
 flushall flushdb function geoadd geodist geohash
