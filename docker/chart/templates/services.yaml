@@ -23,7 +23,8 @@ spec:
     - name: leader
       port: 6379
 ---
-# Without a leader, no pod is ready. This service still leads to their local ports.
+# Leads to the local ports, also without a leader. If no pod is ready then, the service must ignore readiness,
+# so it also leads to pods that start or stop.
 apiVersion: v1
 kind: Service
 metadata:
@@ -31,7 +32,7 @@ metadata:
   labels: {{- include "simple-kv.labels" (list $) | nindent 4 }}
 spec:
   {{- include "simple-kv.families" $ }}
-  publishNotReadyAddresses: true
+  publishNotReadyAddresses: {{ eq $.Values.readiness "leader" }}
   selector:
     app: {{ $name }}
   ports:

@@ -61,11 +61,21 @@ static void respond_ready(struct loop *l, struct MHD_Connection *c, struct http_
                               : clients_state_reason(clients, reason));
 }
 
+static bool is_always_needed(const struct mesh *mesh, struct moment now)
+{
+    struct health health = health_of(mesh, now);
+    const char *verdict = health_may_stop(mesh, &health, &mesh->election.self, now);
+    return strcmp(verdict, "few_voters") == 0 || strcmp(verdict, "only_leader_port") == 0;
+}
+
 /* A node that is joining may not know yet that other nodes have leader ports. */
 static void respond_safe_to_stop(struct loop *l, struct MHD_Connection *c, struct http_answer *a)
 {
     const struct mesh *mesh = &l->node->mesh;
-    (void)c;
+    if (http_has_argument(c, "or-never") && is_always_needed(mesh, loop_now(l))) {
+        buffer_append_text(&a->text, "the leader always needs this node; waiting does not help\n");
+        return;
+    }
     bool is_safe = mesh_has_leader_ports(mesh) ? health_of(mesh, loop_now(l)).is_safe_to_stop
                                                : !mesh->replica->joining;
     a->status = is_safe ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE;

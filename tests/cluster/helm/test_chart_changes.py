@@ -88,6 +88,21 @@ def test_the_pods_of_a_shrink_that_was_given_up_are_restarted_and_vote_again(net
     assert all(pods.passes(name, "livenessProbe") for name in NAMES[:3])
 
 
+def test_the_last_pod_of_a_shrink_stops_at_once_although_its_file_counts_three_nodes(network, kv):
+    pods = Pods(kv, network)
+    pods.apply(release())
+    pods.wait_voters()
+    pods.run_hook(release(nodes=1))
+    for name in NAMES[1:3]:
+        pods.delete(name)
+    pods.wait_voters()
+    eventually(lambda: pods.info(NAMES[0])["peers_linked"] == "0", 60, "the other pods are gone")
+    pods.wait_ready(NAMES[0])
+    (kv.directory / "sleeps").unlink()
+    pods.delete(NAMES[0])
+    assert (kv.directory / "sleeps").read_text() == "5\n"
+
+
 def test_the_chart_of_0_3_0_is_upgraded_pod_by_pod_and_keeps_its_local_port_without_a_quorum(network, kv, tmp_path):
     unpack_release("0.3.0", tmp_path, "docker/chart")
     pods, values = Pods(kv, network), {"password": PASSWORD}
@@ -104,6 +119,7 @@ def test_the_chart_of_0_3_0_is_upgraded_pod_by_pod_and_keeps_its_local_port_with
         pods[name].kill()
     eventually(lambda: pods.info(first)["leader_port_ready"] == "0", 60, "the last pod has no leader")
     pods.wait_ready(first)
+    assert not upgraded["Service/cache-simple-kv-local"]["spec"]["publishNotReadyAddresses"]
     assert pods.ask(first, "SET", "local", 1, port="kv") == b"OK"
 
 
