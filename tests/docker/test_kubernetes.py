@@ -1,128 +1,176 @@
-"""docker/kubernetes.yml and the chart's rewind job in a real Kubernetes, with the commands of
-docs/guide/kubernetes.md."""
+"""docs/guide/kubernetes.md on a real kubelet, in a namespace with the strictest Pod Security Standard."""
 
 import json
 import os
+import pathlib
 import re
-import shlex
 import shutil
+from contextlib import contextmanager
 
 import pytest
+import yaml
 
 import compose_cluster as kv
-from kubernetes import GATEWAY, Kubernetes
+from kubernetes import MACHINE, TIMEOUT_S, Kubernetes
+from released import LAST, unpack_release
 
-PROGRAMS = os.environ.get("KV_TEST_KUBERNETES")  # set by tests/run.sh --long
-MANIFEST = kv.REPOSITORY / "docker/kubernetes.yml"
-DOCUMENT = (kv.REPOSITORY / "docs/guide/kubernetes.md").read_text()
+MANIFEST = (kv.REPOSITORY / "docker/kubernetes.yml").read_text()
+IMAGE = re.search(r"image: (\S+)", MANIFEST).group(1)
+GUIDES = "".join((kv.REPOSITORY / f"docs/guide/{name}.md").read_text() for name in ("kubernetes", "gateway"))
 NODES = ("simple-kv-0", "simple-kv-1", "simple-kv-2")
-ROLL_TIMEOUT_S = 180
+DOMAIN = "default.svc.cluster.local"
+# A kubelet, or kube-proxy, sets these for the whole machine if it may.
+KERNEL_SETTINGS = ("vm/overcommit_memory", "vm/panic_on_oom", "kernel/panic", "kernel/panic_on_oops",
+                   "kernel/keys/root_max*", "net/netfilter/nf_conntrack_max")
 
-VOLUME = """
-apiVersion: v1
-kind: PersistentVolume
-metadata: {{name: disk{number}}}
-spec: {{capacity: {{storage: 10Gi}}, accessModes: [ReadWriteOnce], hostPath: {{path: {path}}}}}
----
-"""
+pytestmark = pytest.mark.skipif(not os.environ.get("KV_TEST_KUBERNETES"), reason="takes long: tests/run.sh --long")
 
-# Sets one key after another through the service, until the file "end" exists. Prints how many were acknowledged.
-WRITER = """
-import os, redis, sys
-host, secret, end = sys.argv[1:]
-client = redis.Redis(host, 8080, password=open(secret).read().strip(), socket_timeout=3)
-count = 0
-while not os.path.exists(end):
-    try:
-        client.set(f"key{count}", count)
-        count += 1
-    except redis.RedisError:
-        pass
-print(count)
-"""
 
-pytestmark = pytest.mark.skipif(not PROGRAMS, reason="takes long: tests/run.sh --long")
+def example(text):
+    """The first block or span of code in the guides that contains the text."""
+    return next(code for code in map("".join, re.findall(r"```\w*\n(.*?)```|`(.*?)`", GUIDES, re.S)) if text in code)
 
 
 @pytest.fixture
 def kubernetes(image, tmp_path):
-    with Kubernetes(PROGRAMS, tmp_path) as cluster:
-        tagged = re.search(r"image: (\S+)", MANIFEST.read_text()).group(1)
-        kv.docker("tag", "simple-kv", tagged)
-        cluster.load(tagged)
-        volumes = ""
-        for number in range(len(NODES)):
-            path = tmp_path / f"disk{number}"
-            path.mkdir()
-            path.chmod(0o777)  # a real volume is given to fsGroup
-            volumes += VOLUME.format(number=number, path=path)
-        cluster.kubectl("apply", "-f", "-", stdin=volumes)
+    settings = {path: path.read_text() for name in KERNEL_SETTINGS for path in pathlib.Path("/proc/sys").glob(name)}
+    for name in "docker", "kv-cli.sh":
+        (tmp_path / name).symlink_to(kv.REPOSITORY / name)
+    (tmp_path / "values.yaml").write_text(example("repository:"))
+    with Kubernetes(tmp_path) as cluster:
+        cluster.load(kv.PROGRAM_IMAGE, IMAGE, f"registry.example.com/{IMAGE}")
         cluster.kubectl("label", "namespace", "default", "pod-security.kubernetes.io/enforce=restricted")
         yield cluster
+        assert {path: path.read_text() for path in settings} == settings
 
 
-def follow(text, kubernetes, secret):
-    """Runs the commands in the manifest's first lines."""
-    commands = re.findall(r"^#   (\S.*)$", text, re.MULTILINE)
-    assert [command.split()[0] for command in commands] == ["./kv-cli.sh", "kubectl", "kubectl"]
-    for command in commands:
-        program, *words = command.replace("kv.secret", str(secret)).split()
-        kv.cli(*words) if program == "./kv-cli.sh" else kubernetes.kubectl(*words)
+def set_values(kubernetes, **values):
+    path = kubernetes.directory / "values.yaml"
+    path.write_text(yaml.dump({**yaml.safe_load(path.read_text()), **values}))
 
 
-def roll(kubernetes):
-    kubernetes.kubectl("rollout", "status", "statefulset/simple-kv", f"--timeout={ROLL_TIMEOUT_S}s",
-                       timeout_s=ROLL_TIMEOUT_S + 10)
+def upgrade(kubernetes, **values):
+    set_values(kubernetes, **values)
+    kubernetes.shell(example("helm upgrade simple-kv"))
 
 
-def addresses(kubernetes):
-    """{name of a node: its IP address}"""
-    words = kubernetes.kubectl("get", "pods", "-l", "app=simple-kv", "-o",
-                               "jsonpath={range .items[*]}{.metadata.name}={.status.podIP} {end}").split()
-    return dict(word.split("=") for word in words)
+def call(kubernetes, *words, node=NODES[0]):
+    return kubernetes.kubectl("exec", node, "--", "kv-cli", "call", *words).strip()
 
 
-def count_keys(kubernetes, secret, node):
-    return int(kubernetes.run("env", f"REDISCLI_AUTH={secret.read_text().strip()}", "redis-cli", "-h",
-                              addresses(kubernetes)[node], "-p", "8080", "dbsize"))
+def restart_all(kubernetes):
+    kubernetes.shell("kubectl rollout restart statefulset; kubectl rollout status statefulset")
 
 
-def test_nodes_are_replaced_one_by_one_while_clients_write(kubernetes, tmp_path):
-    secret = tmp_path / "kv.secret"
-    follow(MANIFEST.read_text(), kubernetes, secret)
-    roll(kubernetes)
-    nodes = ",".join(f"{name}={address}:8080" for name, address in addresses(kubernetes).items())
-    assert ", 0 failed" in kubernetes.run("env", f"KV_NODES={nodes}", f"KV_PASSWORD_FILE={secret}",
-                                          "./kv-cli.sh", "test")
-    kubernetes.begin("forward", PROGRAMS + "/bin/kubectl", "--kubeconfig", tmp_path / "config", "port-forward",
-                     "service/simple-kv", "8080")
-    kv.until("a node to answer at localhost", lambda: "1 of 1 up" in kubernetes.run(
-        "env", "KV_NODES=localhost:8080", f"KV_PASSWORD_FILE={secret}", "./kv-cli.sh", "status", expect=None))
-    service = kubernetes.kubectl("get", "service", "simple-kv", "-o", "jsonpath={.spec.clusterIP}")
-    assert "is_leader:1" in kubernetes.run("env", f"REDISCLI_AUTH={secret.read_text().strip()}", "redis-cli", "-h",
-                                           service, "INFO")
-    writer = kubernetes.begin("writer", "/usr/bin/python3", "-c", WRITER, service, secret,
-                              tmp_path / "end")
-    def count(node):
-        return count_keys(kubernetes, secret, node)
-    kv.until("the writer to write", lambda: count(NODES[0]) > 1000)
-    kubernetes.kubectl("rollout", "restart", "statefulset/simple-kv")
-    roll(kubernetes)
-    before = count(NODES[0])
-    kv.until("the writer to write on", lambda: count(NODES[0]) > before + 1000)
-    (tmp_path / "end").touch()
-    assert writer.wait(kv.COMMAND_TIMEOUT_S) == 0
-    acknowledged = int((tmp_path / "writer.log").read_text())
-    for node in NODES:  # the last write may have arrived without its answer
-        kv.until(f"{node} to have everything", lambda node=node: count(node) in (acknowledged, acknowledged + 1))
+@contextmanager
+def writer(kubernetes, service, *words):
+    """Yields a dict that gets the results of kubernetes_writer.py at the end."""
+    here, results = kubernetes.directory, {}
+    process = kubernetes.begin("writer", "/usr/bin/python3", kv.REPOSITORY / "tests/docker/kubernetes_writer.py",
+                               f"{service}.{DOMAIN}", *words)
+    kv.until("the first write", (here / "begun").exists, TIMEOUT_S)
+    yield results
+    (here / "end").touch()
+    assert process.wait(TIMEOUT_S) == 0
+    results.update(json.loads((here / "written.json").read_text()))
+    print(results)
 
-    forget = re.search(r"^kubectl (exec .*?)\n```", DOCUMENT, re.MULTILINE | re.DOTALL).group(1)
-    forget = forget.replace("\\\n", "").replace("simple-kv-4", "simple-kv-2")
-    assert kubernetes.kubectl(*shlex.split(forget)) == "OK\nOK\n+OK\n"  # of AUTH, FORGET and QUIT
-    kubernetes.kubectl("scale", "statefulset/simple-kv", "--replicas=2")
-    kubernetes.kubectl("wait", "--for=delete", "pod/simple-kv-2")
-    assert "voters_count:2" in kubernetes.run("env", f"REDISCLI_AUTH={secret.read_text().strip()}", "redis-cli", "-h",
-                                              addresses(kubernetes)[NODES[0]], "-p", "8080", "INFO", "all")
+
+def test_the_manifest_is_restarted_under_load_shrunk_and_taken_over(kubernetes):
+    kubernetes.shell("\n".join(re.findall(r"^#   (\S.*)$", MANIFEST, re.M)) + "\nkubectl rollout status statefulset")
+    kubernetes.begin("forward", *example("port-forward").split())
+    kv.until("a node to answer at localhost", lambda: "PONG" in kubernetes.shell(
+        example("KV_NODES=") + " ./kv-cli.sh call PING", expect=None))
+    with writer(kubernetes, "simple-kv", "8080") as written:
+        restart_all(kubernetes)
+    assert written["errors"] == []
+    for node in NODES:
+        kv.until(f"{node} to have everything",
+                 lambda node=node: int(call(kubernetes, "DBSIZE", node=node)) == written["count"])
+
+    kubernetes.shell(example("forget").replace("simple-kv-4", NODES[2]))
+    kubernetes.kubectl("apply", "-f", "-", stdin=re.sub(r'(replicas: |count: ")3', r"\g<1>2", MANIFEST))
+    kubernetes.kubectl("wait", "--for=delete", f"pod/{NODES[2]}", "--timeout=120s")
+    set_values(kubernetes, nodes=2, image={}, resources={})  # as in the manifest, so that no pod restarts
+    kubernetes.shell(example("--take-ownership"))
+    assert "2 of 2 nodes are linked, 2 vote" in kubernetes.shell(example("helm test"))
+
+
+def start_gateway(kubernetes):
+    pod = yaml.safe_load(example("initContainers:"))
+    pod["containers"] = [{"name": "app", "image": IMAGE, "command": ["sleep", "infinity"],
+                          "securityContext": pod["initContainers"][0]["securityContext"]}]
+    kubernetes.kubectl("create", "secret", "generic", "gateway", "--from-file=password=gateway.secret")
+    kubernetes.kubectl("create", "-f", "-", stdin=json.dumps(
+        {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "app"}, "spec": pod}))
+    kubernetes.kubectl("wait", "--for=condition=Ready", "pod/app", "--timeout=120s")
+
+
+def test_a_release_is_installed_operated_shrunk_and_removed(kubernetes):
+    kubernetes.shell(example("user gateway on").splitlines()[0] + "\n" + example("secret generic acl"))
+    set_values(kubernetes, acl={"existingSecret": "acl"})
+    notes = kubernetes.shell(example("helm install"))
+    kubernetes.shell(example("helm test"))
+    assert "3 of 3 up" in kubernetes.shell(notes.split("to test them:")[1])
+    kubernetes.shell(example("simple-kv failover"))
+    assert "is_leader:1" in call(kubernetes, "INFO", "all", node=NODES[1])
+    start_gateway(kubernetes)
+    assert kubernetes.shell('kubectl exec app -- env "REDISCLI_AUTH=$(cat kv.secret)" redis-cli INCR n') == "1\n"
+
+    # More than the 64 MiB of /dev/shm.
+    kubernetes.shell('export REDISCLI_AUTH=$(cat kv.secret); for key in $(seq 100); do '
+                     f'head -c 1M /dev/urandom | redis-cli -e -h simple-kv.{DOMAIN} -x SET $key >/dev/null; done')
+    backup, restore = example("simple-kv restore").splitlines()
+    kubernetes.shell(backup)
+    for program in "simple-kv", "kv-cli":
+        call(kubernetes, "FLUSHALL")
+        kubernetes.shell(restore.replace("-- simple-kv", f"-- {program}"))
+
+    upgrade(kubernetes, nodes=1, persistentVolumeClaimRetentionPolicy={"whenScaled": "Delete"})
+    kubernetes.kubectl("delete", "pod", NODES[0], "--timeout=120s")  # its file still counts three nodes
+    assert "1 of 1 nodes" in kubernetes.shell("kubectl rollout status statefulset\n" + example("helm test"))
+    assert call(kubernetes, "DBSIZE") == "101"
+    kubernetes.shell("helm uninstall simple-kv")
+    assert re.findall(r'"data-(.*?)"', kubernetes.shell(example("delete pvc"))) == [NODES[0]]
+
+
+def test_the_last_chart_is_upgraded_under_load_without_an_error_on_the_local_service(kubernetes, tmp_path):
+    unpack_release(LAST, tmp_path / "last", "docker/chart")
+    set_values(kubernetes, readiness="local", image={"repository": IMAGE})
+    kubernetes.shell(example("helm install").replace("docker/chart", "last/docker/chart"))
+    with writer(kubernetes, "simple-kv-local", "8080") as written:
+        kubernetes.shell("helm upgrade simple-kv docker/chart --reuse-values --wait")
+    assert written["errors"] == []
+    kv.until("all writes to be there", lambda: int(call(kubernetes, "DBSIZE")) == written["count"])
+    kubernetes.shell(example("helm test"))
+
+
+def test_shards_with_tls_are_split_operated_and_restarted_under_load(kubernetes):
+    names = ",".join(f"DNS:{name}.{DOMAIN},DNS:*.{name}-nodes.{DOMAIN}" for name in ("simple-kv", "simple-kv-b"))
+    kubernetes.shell("openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=nodes "
+                     f"-addext 'subjectAltName={names}' -keyout tls.key -out tls.crt\n"
+                     "kubectl create secret tls nodes --cert tls.crt --key tls.key")
+    set_values(kubernetes, tls={"existingSecret": "nodes"}, shards=yaml.safe_load(example("{a: 0-16383")))
+    kubernetes.shell(example("helm install") + example("helm test"))
+    kubernetes.shell(example(">new.conf") + "\nsed -i 's/^a 0-16383/a 0-8191/; s/^b -/b 8192-16383/' new.conf")
+    kubernetes.shell(example("simple-kv reshard"))
+    upgrade(kubernetes, **yaml.safe_load(example("shards:")))
+    kubernetes.shell(example("simple-kv failover"))
+    assert "6 of 6 up" in kubernetes.kubectl("exec", "simple-kv-b-0", "--", "simple-kv", "status")
+
+    with writer(kubernetes, "simple-kv", "6379", "cluster") as written:
+        restart_all(kubernetes)
+        kubernetes.shell(example("helm test"))
+    assert written["pause_s"] < 15  # DNS keeps an old address for up to 30 s
+
+    firsts = NODES[0], "simple-kv-b-0"
+    backup, restore = example("simple-kv restore").splitlines()
+    kubernetes.shell(backup.replace("simple-kv backup", example("backup --all-shards")))
+    for node in firsts:
+        call(kubernetes, "FLUSHALL", node=node)
+    kubernetes.shell(restore)
+    kv.until("all writes to be back",
+             lambda: sum(int(call(kubernetes, "DBSIZE", node=node)) for node in firsts) >= written["count"])
 
 
 def load_rclone(kubernetes, directory):
@@ -136,51 +184,37 @@ def load_rclone(kubernetes, directory):
 
 
 def test_jobs_of_the_chart_undo_a_flush_from_a_disk_and_from_the_bucket(kubernetes, tmp_path):
-    values, bucket = tmp_path / "values.yaml", tmp_path / "bucket"
-    values.write_text(json.dumps({
-        "password": "sixteen-or-more-letters", "options": {"history": "10m"},
-        "resources": {"limits": {"memory": "256Mi"}},
-        "backup": {"remote": "far:kv", "existingSecret": "rclone",
-                   "image": load_rclone(kubernetes, tmp_path / "image")}}))
+    set_values(kubernetes, options={"history": "10m"}, backup={
+        "remote": "far:kv", "existingSecret": "rclone", "image": load_rclone(kubernetes, tmp_path / "image")})
+    bucket = tmp_path / "bucket"
     bucket.mkdir()
-    kubernetes.begin("bucket", "rclone", "serve", "webdav", "--config=/dev/null", f"--addr={GATEWAY}:9000", bucket)
+    kubernetes.begin("bucket", "rclone", "serve", "webdav", "--config=/dev/null", f"--addr={MACHINE}:9000", bucket)
     kubernetes.kubectl("create", "secret", "generic", "rclone",
-                       f"--from-literal=rclone.conf=[far]\ntype = webdav\nurl = http://{GATEWAY}:9000\n")
-    function = re.search(r"^rewind\(\) \{.*?^\}", DOCUMENT, re.MULTILINE | re.DOTALL).group()
-
-    def shell(command):
-        path = f"{PROGRAMS}/bin:{os.environ['KV_TEST_PROGRAMS']}:{os.environ['PATH']}"
-        return kubernetes.run("env", f"PATH={path}", f"KUBECONFIG={tmp_path}/config", "bash", "-ec",
-                              f"{function}\n{command}".replace("values.yaml", str(values)))
+                       f"--from-literal=rclone.conf=[far]\ntype = webdav\nurl = http://{MACHINE}:9000\n")
+    function = re.search(r"^rewind\(\) \{.*?^\}", GUIDES, re.MULTILINE | re.DOTALL).group()
 
     def rewind(options, outcome="Complete"):
-        job = shell(f"rewind {options}").split()[0]
+        job = kubernetes.shell(f"{function}\nrewind {options}").split()[0]
         ended = kv.until("the job to end", lambda: re.search("Complete|Failed", kubernetes.kubectl(
-            "get", job, "-o", "jsonpath={.status.conditions[*].type}")), ROLL_TIMEOUT_S)
+            "get", job, "-o", "jsonpath={.status.conditions[*].type}")), TIMEOUT_S)
         log = kubernetes.kubectl("logs", job)
-        print(log)
         assert ended.group() == outcome
         return log
 
-    def call(*words):
-        return kubernetes.kubectl("exec", NODES[0], "--", "kv-cli", "call", *words).strip()
-
-    shell("helm install simple-kv docker/chart --values values.yaml")
-    roll(kubernetes)
-    call("SET", "fruit", "apple")
-    call("FLUSHALL")
+    kubernetes.shell(example("helm install"))
+    call(kubernetes, "SET", "fruit", "apple")
+    call(kubernetes, "FLUSHALL")
     assert "before-flush" in rewind("")
     log = rewind("--set rewind.to=before-flush,rewind.confirm=true")
-    assert call("GET", "fruit") == "apple"
+    assert call(kubernetes, "GET", "fruit") == "apple"
     restore = "--set rewind.from=bucket,rewind.to=before-flush,rewind.confirm=true"
     assert "rewind.overwrite" in rewind(restore, "Failed")
     rewind(re.search(r"^To undo.*?: rewind (.*)", log, re.MULTILINE).group(1))
-    assert call("DBSIZE") == "0"
+    assert call(kubernetes, "DBSIZE") == "0"
 
-    now = int(call("TIME").split()[0])
-    kv.until("the flush to be in the bucket",
-             lambda: int(re.search(r"last_offsite_copy:(\d+)", call("INFO", "all")).group(1)) > now + 10,
-             ROLL_TIMEOUT_S)
+    now = int(call(kubernetes, "TIME").split()[0])
+    kv.until("the flush to be in the bucket", lambda: now + 10 < int(
+        re.search(r"last_offsite_copy:(\d+)", call(kubernetes, "INFO", "all")).group(1)), TIMEOUT_S)
     rewind(restore)
-    assert call("GET", "fruit") == "apple"
-    kubernetes.kubectl("delete", "pod", NODES[2], "--timeout=60s", timeout_s=70)  # the grace period is 300 s
+    assert call(kubernetes, "GET", "fruit") == "apple"
+    kubernetes.kubectl("delete", "pod", NODES[2], "--timeout=60s")  # the grace period is 300 s
