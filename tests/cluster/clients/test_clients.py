@@ -15,8 +15,9 @@ import pytest
 import redis
 
 from clientprograms import CLIENTS, DEADLINE_S, HAPROXY_DEFAULTS, HAProxy, run
+from gateway import start_gateway
 from kvtest import REPOSITORY, SLOWNESS, eventually, free_ports
-from leadertest import leader_port, start_cluster
+from leadertest import leader_port, start_cluster, wait_voters
 from processes import accepted_socket
 from resp import RedisServer, Resp, encode
 from securitytest import PASSWORD, SafeLab
@@ -256,6 +257,17 @@ def test_node_packages(trio, node_packages, program):
               env={"NODE_PATH": str(node_packages)})
     assert out.endswith("all right\n"), out
     trio.wait_equal()
+
+
+def test_glide_outlives_the_leader_behind_a_gateway(kv, node_packages):
+    cluster = start_cluster(kv, leader_timeout="20s")
+    leader, gateway = wait_voters(cluster), start_gateway(kv, cluster)
+    with subprocess.Popen(["node", CLIENTS / "gateway-glide.js", str(gateway.port)], text=True, stdin=subprocess.PIPE,
+                          stdout=subprocess.PIPE, env={**os.environ, "NODE_PATH": str(node_packages)}) as glide:
+        print("count", file=glide.stdin, flush=True)
+        assert glide.stdout.readline() == "1\n"
+        leader.kill()
+        assert glide.communicate("count\n", DEADLINE_S)[0] == "2\nall right\n"
 
 
 # The server closes the connection, as in a failover. Without a handler for 'error', this ends a Node.js program.
