@@ -30,7 +30,7 @@ static const struct {
     {"hotkeys", "get help reset start stop"},
     {"latency", "graph histogram"},
     {"module", "load loadex unload"},
-    {"script", "debug show"},
+    {"script", "show"},
     {"sentinel", "ckquorum config debug flushconfig info-cache is-master-down-by-addr monitor myid "
                  "pending-scripts remove reset set simulate-failure"}};
 

@@ -23,6 +23,14 @@ static void cmd_evalsha_ro(struct command_call *call)
     scripts_run(call, SCRIPT_BY_SHA | SCRIPT_READ_ONLY);
 }
 
+static void cmd_script_debug(struct command_call *call)
+{
+    if (command_word_is(call, 2, "NO"))
+        reply_ok(call->reply);
+    else
+        reply_error(call->reply, "simple-kv has no debugger, so SCRIPT DEBUG takes only NO");
+}
+
 static void cmd_script_flush(struct command_call *call)
 {
     if (call->word_count == 2 || (call->word_count == 3 && (command_word_is(call, 2, "SYNC") ||
@@ -35,6 +43,8 @@ static void cmd_script_flush(struct command_call *call)
 static void cmd_script_help(struct command_call *call)
 {
     static const char *const lines[] = {
+        "DEBUG NO",
+        "    Change nothing: there is no debugger.",
         "EXISTS <sha1> [<sha1> ...]",
         "    Return information about the existence of the scripts in the script cache.",
         "FLUSH [ASYNC|SYNC]",
@@ -48,6 +58,7 @@ static void cmd_script_help(struct command_call *call)
 }
 
 static const struct command subcommands_script[] = {
+    {"DEBUG", cmd_script_debug, .access = ACCESS_READ, .arity = 3, .info = "-allow_busy"},
     {"EXISTS", cmd_script_exists, .access = ACCESS_READ, .arity = -3, .info = "-allow_busy"},
     {"FLUSH", cmd_script_flush, .access = ACCESS_WRITE, .arity = -2, .info = "-allow_busy"},
     {"HELP", cmd_script_help, .access = ACCESS_MONITOR, .arity = 2},

@@ -26,6 +26,11 @@ def test_memory_purge_keeps_the_data(kv):
         assert conn.value("MEMORY", "PURGE") == b"OK" and conn.value("GET", 0) == b"x" * 1000
 
 
+def test_the_debugger_of_scripts_can_only_be_off(kv):
+    node = kv.node()
+    assert node.cmd("SCRIPT DEBUG no") == "OK" and "takes only NO" in node.cmd("SCRIPT DEBUG YES")
+
+
 def test_client_list_shows_the_socket_and_the_transaction(kv):
     node = kv.node()
     with Resp(node.host, node.port) as conn, Resp(node.host, node.port) as other:
