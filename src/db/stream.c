@@ -118,19 +118,3 @@ int db_stream_remove(struct db_elements *s, struct xid id)
                ? 1
                : -1;
 }
-
-bool db_stream_trim(struct db_elements *s, uint64_t count)
-{
-    struct xstate state = db_stream_state(s);
-    struct db_walk w = db_stream_walk_ids(s, (struct db_range){0, count});
-    struct db_element entry;
-    struct buffer copies;
-    buffer_init(&copies, s->call->replica->allocator);
-    while (db_elements_next(&w, &entry))
-        db_copies_add(&copies, entry.name, 0);
-    state.removed += count;
-    bool done = elements_have_memory(s, !buffer_failed(&copies)) &&
-                db_stream_put_state(s, &state) && elements_erase_copies(s, RECORD_XENTRY, &copies);
-    buffer_close(&copies);
-    return done;
-}

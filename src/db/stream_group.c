@@ -253,6 +253,50 @@ static int64_t clear_pending(const struct db_group *g, const struct bytes *consu
     return elements_erase_copies(g->stream, RECORD_XPENDING, &names) ? count : -1;
 }
 
+/* --- all groups ------------------------------------------------------------------------------ */
+
+struct xid db_groups_delivered(struct db_elements *s)
+{
+    struct xid least = XID_MAX;
+    struct db_element group;
+    for (struct db_walk w = walk_groups(s); db_elements_next(&w, &group);) {
+        struct xid delivered = xgroup_read(group.value).delivered;
+        if (xid_compare(delivered, least) < 0)
+            least = delivered;
+    }
+    return least;
+}
+
+/* Walks to the next group in which the id is pending, and sets g->key. False at the end. */
+static bool next_with_pending(struct db_walk *groups, struct xid id, struct db_group *g)
+{
+    struct db_element group;
+    struct xpending pending;
+    while (db_elements_next(groups, &group)) {
+        xgroup_key(group.name, g->key);
+        if (db_pending_get(g, id, &pending))
+            return true;
+    }
+    return false;
+}
+
+bool db_groups_have_pending(struct db_elements *s, struct xid id)
+{
+    struct db_walk groups = walk_groups(s);
+    return next_with_pending(&groups, id, &(struct db_group){.stream = s});
+}
+
+bool db_groups_remove_pending(struct db_elements *s, struct xid id)
+{
+    uint8_t name[XPENDING_NAME_BYTES];
+    struct db_group g = {.stream = s};
+    struct buffer names;
+    buffer_init(&names, s->call->replica->allocator);
+    for (struct db_walk groups = walk_groups(s); next_with_pending(&groups, id, &g);)
+        db_copies_add(&names, pending_name(g.key, id, name), 0);
+    return elements_erase_copies(s, RECORD_XPENDING, &names);
+}
+
 /* --- consumers ------------------------------------------------------------------------------- */
 
 bool db_consumer_is_valid(struct command_call *call, struct bytes name)

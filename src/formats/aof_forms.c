@@ -19,18 +19,15 @@ static void remove_words(struct bytes *words, size_t *count, size_t first, size_
     *count -= end - first;
 }
 
-/* Redis turns "MAXLEN ~ 10 LIMIT 5" into "MAXLEN = 12 LIMIT 5", and ignores the limit when it loads. KEEPREF is the
- * default. */
+/* Redis turns "MAXLEN ~ 10 LIMIT 5" into "MAXLEN = 12 LIMIT 5", and ignores the limit when it loads. */
 static void rewrite_trim(struct bytes *words, size_t *count)
 {
-    for (size_t i = 2; i + 1 < *count || (i < *count && is_one_of(words[i], "KEEPREF"));) {
+    for (size_t i = 2; i + 1 < *count;) {
         if (is_one_of(words[i], "LIMIT"))
             remove_words(words, count, i, i + 2);
-        else if (is_one_of(words[i], "KEEPREF"))
-            remove_words(words, count, i, i + 1);
         else if (is_one_of(words[i], "MAXLEN MINID"))
             i += is_one_of(words[i + 1], "= ~") ? 3 : 2;
-        else if (is_one_of(words[i], "NOMKSTREAM"))
+        else if (is_one_of(words[i], "NOMKSTREAM KEEPREF DELREF ACKED"))
             i++;
         else
             return;
@@ -39,11 +36,11 @@ static void rewrite_trim(struct bytes *words, size_t *count)
 
 static void rewrite_set(struct bytes *words, size_t *count)
 {
-    for (size_t i = 3; i + 1 < *count; i++) {
-        if (is_one_of(words[i], "IFEQ IFNE IFDEQ IFDNE")) {
+    for (size_t i = 3; i + 1 < *count;) {
+        if (is_one_of(words[i], "IFEQ IFNE IFDEQ IFDNE"))
             remove_words(words, count, i, i + 2);
-            return;
-        }
+        else
+            i++;
     }
 }
 

@@ -189,6 +189,7 @@ CLIENT_TEST(set_ifeq_writes_only_over_this_value)
     assert_resp(p, "TTL k", ":5");
     assert_resp(p, "SET k v IFEQ", "-ERR syntax error");
     assert_resp(p, "SET k v IFEQ x NX", "-ERR syntax error");
+    assert_resp(p, "SET k v IFEQ x IFNE y", "-ERR syntax error");
     assert_resp(p, "SET k v XX IFEQ x", "-ERR syntax error");
 }
 
@@ -232,7 +233,8 @@ CLIENT_TEST(msetex_writes_all_keys_or_none)
 
 CLIENT_TEST(rmw_reject_refuses_the_conditions_on_strings)
 {
-    static const char *const refused[] = {"SET k v IFEQ v", "DELEX k IFNE v", "DELIFEQ k v",
+    static const char *const refused[] = {"SET k v IFEQ v",  "SET k v IFNE v",
+                                          "DELEX k IFNE v",  "DELIFEQ k v",
                                           "MSETEX 1 k v NX", "MSETEX 1 k v KEEPTTL"};
     struct pair *p = *state;
     p->nodes[0].config.rmw_reject = true;

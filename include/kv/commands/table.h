@@ -56,7 +56,7 @@ extern const struct command commands_strings[], commands_numbers[], commands_bit
     commands_hyperloglog[];
 extern const struct command commands_xadd[], commands_xrange[], commands_xread[], commands_xgroup[],
     commands_xpending[], commands_xclaim[], commands_xinfo[], commands_dump_restore[],
-    commands_transfer[], commands_field_expiry[];
+    commands_transfer[], commands_field_expiry[], commands_xdel[];
 extern const struct command commands_sync[], commands_slots[], commands_reshard[];
 
 extern const struct command commands_functions[], commands_acl[], commands_memory[];

@@ -40,8 +40,16 @@ bool db_stream_add(struct db_elements *s, enum db_id_given given, struct xid *id
 /* Removes an entry. Returns 1, or 0 if there is none. */
 int db_stream_remove(struct db_elements *s, struct xid id);
 
-/* Removes the oldest entries. count: at most all. */
-bool db_stream_trim(struct db_elements *s, uint64_t count);
+/* How a removal treats the entries that groups still need. */
+enum db_references {
+    DB_KEEPREF, /* removes them, and their ids stay pending */
+    DB_DELREF, /* removes them, also from the pending entries */
+    DB_ACKED /* keeps them */
+};
+
+/* Removes up to `most` entries of a range, oldest first. Returns how many. */
+int64_t db_stream_trim(struct db_elements *s, struct db_range range, uint64_t most,
+                       enum db_references references);
 
 /* --- groups ------------------------------------------------------------------------------------ */
 
@@ -53,6 +61,15 @@ struct db_group {
 };
 
 uint64_t db_group_count(struct db_elements *s);
+
+/* Returns the id up to which all groups have read. XID_MAX if there are none. */
+struct xid db_groups_delivered(struct db_elements *s);
+
+/* True if the id is pending in any group. */
+bool db_groups_have_pending(struct db_elements *s, struct xid id);
+
+/* Removes the id from the pending entries of all groups. */
+bool db_groups_remove_pending(struct db_elements *s, struct xid id);
 
 /* False if the stream has no such group. *g can then be used to create it. */
 bool db_group_find(struct db_group *g, struct db_elements *s, struct bytes name);

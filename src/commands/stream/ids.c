@@ -93,10 +93,10 @@ bool xid_of_end(struct command_call *call, struct bytes text, struct xid *id)
     return true;
 }
 
-bool xids_are_valid(struct command_call *call, size_t first)
+bool xids_are_valid(struct command_call *call, size_t first, size_t end)
 {
     struct xid id;
-    for (size_t i = first; i < call->word_count; i++) {
+    for (size_t i = first; i < end; i++) {
         if (!xid_of_word(call, call->words[i], &id))
             return false;
     }

@@ -1,4 +1,4 @@
-/* What the commands on streams share: ids in words, and replies. */
+/* What the commands on streams share: ids and options in words, and replies. */
 #ifndef KV_COMMANDS_STREAM_STREAMS_H
 #define KV_COMMANDS_STREAM_STREAMS_H
 
@@ -21,8 +21,14 @@ bool xid_of_bound(struct command_call *call, struct bytes text, struct xid *id);
 bool xid_of_start(struct command_call *call, struct bytes text, struct xid *id);
 bool xid_of_end(struct command_call *call, struct bytes text, struct xid *id);
 
-/* Checks the words from words[first] on, or replies with an error. */
-bool xids_are_valid(struct command_call *call, size_t first);
+/* Checks the words from words[first] to before words[end], or replies with an error. */
+bool xids_are_valid(struct command_call *call, size_t first, size_t end);
+
+/* --- removals: xdel.c ------------------------------------------------------------------------ */
+
+/* Reads KEEPREF, DELREF or ACKED. False if words[index] is another word. */
+bool xreferences_parse(const struct command_call *call, size_t index,
+                       enum db_references *references);
 
 /* --- replies: replies.c ---------------------------------------------------------------------- */
 

@@ -1,4 +1,4 @@
-/* Commands that add and remove the entries of a stream. */
+/* Commands that add entries to a stream, trim it, and set its last id. */
 #include "kv/commands/table.h"
 #include "streams.h"
 
@@ -9,7 +9,8 @@
 
 struct options {
     enum { TRIM_NOTHING, TRIM_BY_LENGTH, TRIM_BY_ID } trim;
-    bool roughly, has_limit, only_existing;
+    bool roughly, has_limit, has_references, only_existing;
+    enum db_references references;
     int64_t length, limit;
     struct xid least;
     size_t id_at; /* of XADD */
@@ -63,7 +64,9 @@ static bool options_fit(struct command_call *call, bool adds, struct options *o)
         return refuse(call, "syntax error, LIMIT cannot be used without the special ~ option");
     if (!o->has_limit && o->roughly)
         o->limit = TRIM_LIMIT_DEFAULT;
-    return true;
+    /* As in Redis, DELREF and ACKED do not trim in steps: ~ only sets their limit. */
+    o->roughly = o->roughly && o->references == DB_KEEPREF;
+    return o->references != DB_ACKED || !command_refuse_rmw(call);
 }
 
 /* Reads the options of XADD and its id, or those of XTRIM. Or replies with an error. */
@@ -78,6 +81,8 @@ static bool read_options(struct command_call *call, bool adds, struct options *o
             o->has_limit = true;
             valid = command_integer(call, ++i, &o->limit) &&
                     (o->limit >= 0 || refuse(call, "The LIMIT argument must be >= 0."));
+        } else if (!o->has_references && xreferences_parse(call, i, &o->references)) {
+            o->has_references = true;
         } else if (!adds) {
             reply_error_syntax(call->reply);
             valid = false;
@@ -111,7 +116,7 @@ static uint64_t excess_by_length(const struct options *o, uint64_t length)
     return length > (uint64_t)o->length ? length - (uint64_t)o->length : 0;
 }
 
-/* Returns how many of the oldest entries a trim removes. */
+/* Returns how many entries a trim removes at most. */
 static uint64_t trim_count(struct db_elements *s, const struct options *o)
 {
     uint64_t length = db_elements_count(s);
@@ -142,10 +147,12 @@ static int64_t trim_stream(struct db_elements *s, const struct options *o)
     uint64_t count = trim_count(s, o);
     if (count == 0)
         return 0;
-    if (!db_stream_trim(s, count))
-        return -1;
-    command_notify(s->call, EVENT_STREAM, "xtrim", s->key);
-    return (int64_t)count;
+    /* For each entry that ACKED keeps, it removes a later one. */
+    uint64_t end = o->trim == TRIM_BY_ID ? db_stream_before(s, o->least) : db_elements_count(s);
+    int64_t removed = db_stream_trim(s, (struct db_range){0, end}, count, o->references);
+    if (removed > 0)
+        command_notify(s->call, EVENT_STREAM, "xtrim", s->key);
+    return removed;
 }
 
 static void cmd_xtrim(struct command_call *call)
@@ -189,26 +196,7 @@ static void cmd_xadd(struct command_call *call)
         reply_xid(call->reply, o.id);
 }
 
-/* --- XDEL and XSETID ------------------------------------------------------------------------- */
-
-static void cmd_xdel(struct command_call *call)
-{
-    struct db_elements s;
-    int64_t deleted = 0;
-    if (!db_elements_open(call, call->words[1], DB_STREAM, &s) ||
-        (db_elements_exist(&s) && !xids_are_valid(call, 2)))
-        return;
-    for (size_t i = 2; i < call->word_count; i++) {
-        struct xid id = XID_ZERO;
-        int removed = xid_parse(call->words[i], &id) ? db_stream_remove(&s, id) : 0;
-        if (removed < 0)
-            return;
-        deleted += removed;
-    }
-    if (deleted > 0)
-        command_notify(call, EVENT_STREAM, "xdel", s.key);
-    reply_number(call->reply, deleted);
-}
+/* --- XSETID ---------------------------------------------------------------------------------- */
 
 /* Reads the words of XSETID, or replies with an error. */
 static bool read_state(struct command_call *call, struct xstate *given, int64_t *added)
@@ -262,15 +250,13 @@ static void cmd_xsetid(struct command_call *call)
 const struct command commands_xadd[] = {
     {"XADD", cmd_xadd, "stream", ACCESS_WRITE, .arity = -5, .keys = {KEY(1, "RW update")},
      .flags = WRITE | GROWS | FAST,
-     .usage = "key [NOMKSTREAM] [MAXLEN|MINID [~] threshold [LIMIT number]] *|id field value "
-              "[field value ...]",
+     .usage = "key [NOMKSTREAM] [KEEPREF|DELREF|ACKED] [MAXLEN|MINID [~] threshold [LIMIT number]] "
+              "*|id field value [field value ...]",
      .summary = "Adds an entry to a stream, and returns its ID."},
     {"XTRIM", cmd_xtrim, "stream", ACCESS_WRITE, .arity = -4, .keys = {KEY(1, "RW delete")},
-     .flags = WRITE | SLOW, .usage = "key MAXLEN|MINID [~] threshold [LIMIT number]",
+     .flags = WRITE | SLOW,
+     .usage = "key MAXLEN|MINID [~] threshold [LIMIT number] [KEEPREF|DELREF|ACKED]",
      .summary = "Removes the oldest entries of a stream, and returns their number."},
-    {"XDEL", cmd_xdel, "stream", ACCESS_WRITE, .arity = -3, .keys = {KEY(1, "RW delete")},
-     .flags = WRITE | FAST, .usage = "key id [id ...]",
-     .summary = "Deletes stream entries, and returns how many existed."},
     {"XSETID", cmd_xsetid, "stream", ACCESS_WRITE, .arity = -3, .keys = {KEY(1, "RW update")},
      .flags = WRITE | GROWS | FAST, .usage = "key id [ENTRIESADDED number] [MAXDELETEDID id]",
      .summary = "Sets the last ID of a stream."},

@@ -11,7 +11,7 @@ static void cmd_xack(struct command_call *call)
     if (!db_elements_open(call, call->words[1], DB_STREAM, &s))
         return;
     bool found = db_group_find(&g, &s, call->words[2]);
-    if (found && !xids_are_valid(call, 3))
+    if (found && !xids_are_valid(call, 3, call->word_count))
         return;
     for (size_t i = 3; found && i < call->word_count; i++) {
         struct xid id = XID_ZERO;

@@ -79,7 +79,8 @@ static void cmd_getrange(struct command_call *call)
 struct set_options {
     bool only_new, only_old; /* NX, XX */
     bool get, keeps_expiry, persists;
-    size_t equal_index; /* of the word after IFEQ; 0 = none */
+    size_t compared_index; /* of the word after IFEQ or IFNE; 0 = none */
+    bool must_differ; /* IFNE */
     size_t time_index; /* of the word with the expiry; 0 = none */
     enum command_time time;
 };
@@ -111,9 +112,9 @@ static bool take_time(const struct command_call *call, size_t *index, struct set
 static bool take_msetex_option(const struct command_call *call, size_t *index,
                                struct set_options *o)
 {
-    if (command_word_is(call, *index, "NX") && !o->only_old && o->equal_index == 0)
+    if (command_word_is(call, *index, "NX") && !o->only_old && o->compared_index == 0)
         return o->only_new = true;
-    if (command_word_is(call, *index, "XX") && !o->only_new && o->equal_index == 0)
+    if (command_word_is(call, *index, "XX") && !o->only_new && o->compared_index == 0)
         return o->only_old = true;
     if (command_word_is(call, *index, "KEEPTTL") && o->time_index == 0)
         return o->keeps_expiry = true;
@@ -126,9 +127,12 @@ static bool take_set_option(const struct command_call *call, size_t *index, stru
         return true;
     if (command_word_is(call, *index, "GET"))
         return o->get = true;
-    if (!command_word_is(call, *index, "IFEQ") || o->only_new || o->only_old || o->equal_index != 0)
+    if (o->only_new || o->only_old || o->compared_index != 0)
         return false;
-    o->equal_index = ++*index;
+    o->must_differ = command_word_is(call, *index, "IFNE");
+    if (!o->must_differ && !command_word_is(call, *index, "IFEQ"))
+        return false;
+    o->compared_index = ++*index;
     return *index < call->word_count;
 }
 
@@ -158,7 +162,7 @@ static inline bool read_options(struct command_call *call, size_t first, struct 
 static inline bool may_set(struct command_call *call, const struct set_options *o,
                            uint64_t *expires_ms)
 {
-    bool reads = o->only_new || o->only_old || o->get || o->keeps_expiry || o->equal_index != 0;
+    bool reads = o->only_new || o->only_old || o->get || o->keeps_expiry || o->compared_index != 0;
     return (o->time_index == 0 || command_expiry(call, o->time_index, o->time, expires_ms)) &&
            !(reads && command_refuse_rmw(call));
 }
@@ -199,12 +203,13 @@ static void set_with_options(struct command_call *call)
     if (!read_options(call, 3, &o, take_set_option) || !may_set(call, &o, &expires_ms))
         return;
     bool found = db_find(call, call->words[1], o.get ? DB_READ : DB_CHANGE, &old);
-    int equal = o.equal_index == 0 ? 1 : db_string_equals(call, &old, call->words[o.equal_index]);
+    int equal =
+        o.compared_index == 0 ? 1 : db_string_equals(call, &old, call->words[o.compared_index]);
     if (equal < 0)
         return;
     if (o.keeps_expiry)
         expires_ms = old.expires_ms;
-    if ((o.only_new && found) || (o.only_old && !found) || !equal) {
+    if ((o.only_new && found) || (o.only_old && !found) || equal == o.must_differ) {
         if (o.get)
             db_string_reply(call, &old);
         else
@@ -482,7 +487,8 @@ const struct command commands_strings[] = {
      .summary = "Returns the length of a string in bytes."},
     {"SET", cmd_set, "string", ACCESS_WRITE, .arity = -3,
      .keys = {KEY(1, "RW access update variable_flags")}, .flags = WRITE | GROWS, .rest_index = 2,
-     .usage = "key value [NX|XX|IFEQ old-value] [GET] [EX s|PX ms|EXAT s|PXAT ms|KEEPTTL]",
+     .usage = "key value [NX|XX|IFEQ old-value|IFNE old-value] [GET] [EX s|PX ms|EXAT s|PXAT "
+              "ms|KEEPTTL]",
      .summary = "Sets the value of a key."},
     {"SETNX", cmd_setnx, "string", ACCESS_WRITE, .arity = 3, .keys = {KEY(1, "OW insert")},
      .flags = WRITE | READS_FIRST | GROWS | FAST, .rest_index = 2, .usage = "key value",
