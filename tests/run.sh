@@ -422,7 +422,7 @@ run_sim() {
     check "sim lives" "$out/gcc/tests/sim/simple-kv-sim" --mode lives --seed "$first" --seeds 80
     check "sim lives sanitized" "$out/clang-asan/tests/sim/simple-kv-sim" --mode lives --seed $((first + 1000000)) --seeds 5
     check "sim windows" "$out/gcc/tests/sim/simple-kv-sim" --mode windows --seed "$first" --seeds 80
-    for mode in fields leader-fields users trims; do
+    for mode in fields leader-fields users trims queues; do
         check "sim $mode" "$out/gcc/tests/sim/simple-kv-sim" --mode "$mode" --seed "$first" --seeds 30
         check "sim $mode sanitized" "$out/clang-asan/tests/sim/simple-kv-sim" --mode "$mode" \
             --seed $((first + 1000000)) --seeds 3

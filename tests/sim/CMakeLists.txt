@@ -4,7 +4,7 @@ target_include_directories(memory_disk PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
 target_link_libraries(memory_disk PUBLIC kv_base)
 
 # A library, so that mutations.py can replace some of its files.
-add_library(sim STATIC bank.c bank_audit.c evictions.c excuses.c lives.c trims.c visits.c
+add_library(sim STATIC bank.c bank_audit.c evictions.c excuses.c lives.c port_client.c queues.c trims.c visits.c
                        checker.c checker_bounds.c checker_disk.c checker_end.c checker_join.c checker_reload.c
                        checker_shift.c choice_stories.c disks.c faults.c
                        fields.c fields_observers.c fields_reads.c fields_writes.c hash_model.c heaps.c libraries.c

@@ -49,6 +49,8 @@
  *  46 a node runs the newest version of a library that it has had; in the end, all nodes run the same functions
  *  47 each node has the stored users of a committed change, and never goes back to earlier ones: users.c
  *  55 a trim removes its range, and loses, doubles or brings back nothing that other nodes have written: trims.h
+ *  56 a deleted job does not come back; on the leader port, a job stays until all groups have acknowledged it, and SET with
+ *     IFNE reports each change once: queues.h
  *
  * With a history (keeping.h):
  *  48 a rewind gives a state that the node had, with whole requests, also from files with gaps; before a flush, one without it

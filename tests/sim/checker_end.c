@@ -4,6 +4,7 @@
 #include "libraries.h"
 #include "lives.h"
 #include "parts.h"
+#include "queues.h"
 #include "trims.h"
 #include "visits.h"
 
@@ -219,6 +220,7 @@ void checker_quiescent(struct sim *s)
     visits_check(s);
     lives_check(s);
     trims_check(s);
+    queues_check(s);
     fields_check(s);
     libraries_check(s);
     check_laws(s, (uint32_t)random_below(&s->faults, s->plan.keys));

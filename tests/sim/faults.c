@@ -4,9 +4,9 @@
 #include "checker.h"
 #include "leader.h"
 #include "parts.h"
+#include "port_client.h"
 #include "stories.h"
 #include "time_faults.h"
-#include "trims.h"
 
 #include "kv/base/hash.h"
 
@@ -140,7 +140,7 @@ void faults_begin(struct sim *s)
     for (uint32_t i = 0; i < s->size; i++)
         set_up_node(s, &s->nodes[i]);
     leader_set_up(s);
-    trims_set_up(s);
+    port_clients_set_up(s);
     for (uint32_t i = 0; i < SIM_NODES_MAX && has(s, FAULT_DELAY); i++) {
         for (uint32_t k = 0; k < SIM_NODES_MAX; k++)
             s->delay_ms[i][k] = pick(s, 300);

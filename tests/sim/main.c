@@ -46,6 +46,7 @@ static int usage(void)
           "      lives           many keys that are renewed, expire and return\n"
           "      windows         the same with short expiries on every write, and few tombstones\n"
           "      trims           long lists and sorted sets that are trimmed on both ports\n"
+          "      queues          jobs in streams, which two groups acknowledge and delete\n"
           "      fields          hashes whose fields expire, and functions\n"
           "      leader-fields   the same on the leader port\n"
           "      users           clients of the leader port create, change and delete users\n"

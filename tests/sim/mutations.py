@@ -29,7 +29,7 @@ import subprocess
 import sys
 import time
 
-INVARIANTS = range(1, 56)
+INVARIANTS = range(1, 57)
 LIMIT_S = 300  # for one search
 FAILED = re.compile(r"seed (\d+) FAILED, invariant (\d+): (.*)")
 SHRUNK = re.compile(r"shrunk: invariant (\d+): (.*)")

@@ -44,7 +44,7 @@ void parts_plan(struct sim_plan *plan)
         /* As in Redis, a transaction goes on if one of its commands fails. */
         plan->faults &= ~(EXCUSES | 1u << FAULT_ALLOCATION | 1u << FAULT_MEMORY);
     }
-    if (plan->parts == PARTS_TRIMS) { /* a node may join, but the checker has no excuses */
+    if (parts_use_both_ports(plan)) { /* a node may join, but the checker has no excuses */
         plan->faults &= ~((EXCUSES & ~(1U << FAULT_JOIN)) | 1U << FAULT_MEMORY);
         plan->fault_one_in *= 8; /* a cut needs some calm seconds */
         plan->nodes = plan->nodes < 3 ? plan->nodes : 3;

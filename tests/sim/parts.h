@@ -21,6 +21,7 @@ enum parts_kinds {
     PARTS_FIELDS, /* fields.h and libraries.h, instead of all other requests; only with --mode */
     PARTS_WINDOWS, /* PARTS_LIVES with keys whose writers all set an expiry; only with --mode */
     PARTS_TRIMS, /* trims.h, instead of all other requests; only with --mode */
+    PARTS_QUEUES, /* queues.h, instead of all other requests; only with --mode */
     PARTS_KINDS
 };
 
@@ -32,6 +33,11 @@ static inline bool parts_have_leader(const struct sim_plan *plan)
 static inline bool parts_have_lives(const struct sim_plan *plan)
 {
     return plan->parts == PARTS_LIVES || plan->parts == PARTS_WINDOWS;
+}
+
+static inline bool parts_use_both_ports(const struct sim_plan *plan)
+{
+    return plan->parts == PARTS_TRIMS || plan->parts == PARTS_QUEUES;
 }
 
 /* Returns which of them a run with this seed has, unless --mode says so: enum parts_kinds. */

@@ -326,6 +326,7 @@ struct sim {
     struct buffer visits; /* that clients have noted: visits.c */
     struct buffer trims; /* trims.c */
     uint32_t trimmed_numbers; /* the last number that an element has got there */
+    struct buffer queues; /* queues.c */
     struct buffer lives; /* lives.c */
     struct buffer hashes; /* fields.c */
     struct buffer libraries; /* libraries.c */

@@ -1,11 +1,10 @@
 /* Each element has a number of its own. The checker knows only what clients have added, changed and seen go, and no records. */
 #include "trims.h"
 
-#include "leader_internal.h"
 #include "parts.h"
+#include "port_client.h"
 
 #include "kv/base/check.h"
-#include "kv/client/route.h"
 
 #include <stdlib.h>
 
@@ -38,14 +37,6 @@ struct content {
     uint32_t values[READ_MAX];
 };
 
-struct client {
-    struct sim *sim;
-    struct sim_node *node;
-    uint32_t key;
-    bool of_leader;
-    uint64_t origin, stamp; /* of its last write; stamp 0 = its last request has written nothing */
-};
-
 static uint32_t draw(struct sim *s, uint32_t bound)
 {
     return (uint32_t)random_below(&s->work, bound);
@@ -56,48 +47,16 @@ static bool is_list(uint32_t key)
     return key % 2 == 0;
 }
 
-void trims_set_up(struct sim *s)
-{
-    if (s->plan.parts != PARTS_TRIMS)
-        return;
-    for (uint32_t i = 0; i < s->size; i++) {
-        s->nodes[i].config.leader_port = SIM_LEADER_PORT;
-        s->nodes[i].config.leader_timeout_ms = 1000;
-        s->nodes[i].config.bootstrap_expect = (uint16_t)s->size;
-    }
-}
-
 /* --- requests ---------------------------------------------------------------------------------- */
 
-/* Runs a command, and leaves its reply in s->scratch. Returns false if it has none at once, or an error. The client does not wait
- * for a commit: in the end, the vectors say which writes count. */
-static bool run(struct client *c, const char *command)
-{
-    struct sim *s = c->sim;
-    const struct replica *r = &c->node->node->replica;
-    uint64_t changed = r->changed_records;
-    struct session session;
-    session_init(&session, &c->node->node->clients);
-    if (!c->of_leader || route_begin(&session))
-        local_send(s, c->node, &session, command);
-    struct bytes reply = buffer_bytes(&session.out);
-    buffer_truncate(&s->scratch, 0);
-    bool answered =
-        !session.failed && requests_parse_reply(reply, &s->scratch) > 0 && reply.data[0] != '-';
-    session_close(&session);
-    c->origin = replica_origin_of(r, c->of_leader);
-    c->stamp = r->changed_records == changed ? 0 : c->of_leader ? r->log.last : r->last_write;
-    return answered;
-}
-
-static bool read_content(struct client *c, struct content *content)
+static bool read_content(struct port_client *c, struct content *content)
 {
     char command[48];
     snprintf(command, sizeof command,
              is_list(c->key) ? "LRANGE t%u 0 -1" : "ZRANGE t%u 0 -1 WITHSCORES", c->key);
     uint64_t fail_one_in = c->sim->allocator.fail_one_in;
     c->sim->allocator.fail_one_in = 0;
-    bool answered = run(c, command);
+    bool answered = port_client_run(c, command);
     c->sim->allocator.fail_one_in = fail_one_in;
     if (!answered)
         return false;
@@ -111,7 +70,7 @@ static bool read_content(struct client *c, struct content *content)
     return true;
 }
 
-static void note(const struct client *c, enum deed_kind kind, uint32_t value)
+static void note(const struct port_client *c, enum deed_kind kind, uint32_t value)
 {
     struct deed deed = {kind, value % CHANGE, c->origin, c->stamp};
     if (c->stamp != 0)
@@ -128,16 +87,16 @@ static bool contains(const struct content *content, uint32_t value)
 }
 
 /* Runs a command, and notes what it has done. Returns false if it has failed. */
-static bool change(struct client *c, const char *command, const struct content *before,
+static bool change(struct port_client *c, const char *command, const struct content *before,
                    struct content *after)
 {
-    struct client reader = *c;
+    struct port_client reader = *c;
     /* A cut does not wait for what a removed node writes on its local port. So with removals, all clients use the leader port. */
     if (!c->of_leader && plan_has(&c->sim->plan, FAULT_FORGET))
         return false;
     sim_tell(c->sim, "%s: %s port: %.60s", c->node->name, c->of_leader ? "leader" : "local",
              command);
-    bool answered = run(c, command);
+    bool answered = port_client_run(c, command);
     if (c->stamp == 0)
         return false;
     CHECK(read_content(&reader, after));
@@ -153,7 +112,7 @@ static bool change(struct client *c, const char *command, const struct content *
 }
 
 /* Scores rise with the time, fall, or are mixed. */
-static void put_add(struct client *c, uint32_t count, struct buffer *command)
+static void put_add(struct port_client *c, uint32_t count, struct buffer *command)
 {
     struct sim *s = c->sim;
     uint32_t way = draw(s, 8) == 0 ? draw(s, 3) : (uint32_t)(s->plan.seed / 2 % 3);
@@ -175,7 +134,7 @@ static void put_add(struct client *c, uint32_t count, struct buffer *command)
 }
 
 /* Most trims keep an end, so that is where pops and changes meet them. */
-static void put_small(struct client *c, const struct content *content, struct buffer *command)
+static void put_small(struct port_client *c, const struct content *content, struct buffer *command)
 {
     struct sim *s = c->sim;
     bool is_left = draw(s, 2) == 0;
@@ -194,7 +153,7 @@ static void put_small(struct client *c, const struct content *content, struct bu
 }
 
 /* Even a trim that fails must keep what is outside of its range. */
-static void trim(struct client *c, const struct content *before)
+static void trim(struct port_client *c, const struct content *before)
 {
     char command[160];
     struct content after;
@@ -231,13 +190,13 @@ static void trim(struct client *c, const struct content *before)
 }
 
 /* Chance would seldom let a pop or change be in flight just when the leader trims the key. */
-static void write_beside(const struct client *of_leader)
+static void write_beside(const struct port_client *of_leader)
 {
     struct sim *s = of_leader->sim;
     struct content before;
     struct content after;
     struct buffer command;
-    struct client c = {.sim = s, .node = &s->nodes[draw(s, s->size)], .key = of_leader->key};
+    struct port_client c = {.sim = s, .node = &s->nodes[draw(s, s->size)], .key = of_leader->key};
     if (c.node == of_leader->node || c.node->node == NULL || c.node->paused_until_ms > s->now_ms ||
         s->allocator.fail_one_in != 0 || !read_content(&c, &before) || before.count == 0)
         return;
@@ -253,7 +212,7 @@ void trims_step(struct sim *s, struct sim_node *n)
     struct content before;
     struct content after;
     struct buffer command;
-    struct client c = {.sim = s, .node = n, .key = draw(s, KEYS)};
+    struct port_client c = {.sim = s, .node = n, .key = draw(s, KEYS)};
     c.of_leader = n->node->replica.log.term != 0 && draw(s, 8) != 0;
     if ((!c.of_leader && draw(s, STEP_ONE_IN) != 0) || !read_content(&c, &before))
         return;
@@ -289,11 +248,8 @@ struct fate {
 static void find_elements(struct sim *s, struct sim_node *n, struct fate *fates)
 {
     struct content content;
-    /* A read waits until removed elements are freed, and a leader frees none while it has open requests. */
-    CHECK(replica_take_store(&n->node->replica));
-    while (node_free_some(n->node)) {
-    }
-    for (struct client c = {.sim = s, .node = n}; c.key < KEYS; c.key++) {
+    port_clients_prepare_reads(n);
+    for (struct port_client c = {.sim = s, .node = n}; c.key < KEYS; c.key++) {
         CHECK(read_content(&c, &content));
         for (uint32_t i = 0; i < content.count; i++) {
             fates[content.values[i] % CHANGE].found++;

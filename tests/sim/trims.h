@@ -5,9 +5,6 @@
 
 #include "sim.h"
 
-/* Before the nodes first start: gives them their leader ports. */
-void trims_set_up(struct sim *s);
-
 /* A client of the node writes now and then. */
 void trims_step(struct sim *s, struct sim_node *n);
 

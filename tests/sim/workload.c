@@ -6,6 +6,7 @@
 #include "fields.h"
 #include "lives.h"
 #include "parts.h"
+#include "queues.h"
 #include "stories.h"
 #include "trims.h"
 #include "visits.h"
@@ -277,6 +278,7 @@ void workload_step(struct sim *s, struct sim_node *n, struct sim_client *c)
          : parts_have_lives(&s->plan)    ? lives_step
          : s->plan.parts == PARTS_FIELDS ? fields_step
          : s->plan.parts == PARTS_TRIMS  ? trims_step
+         : s->plan.parts == PARTS_QUEUES ? queues_step
                                          : visits_step)(s, n);
         messages_publish(s, n);
         c->next_ms = s->now_ms + 1 + random_below(&s->work, THINK_MS);

@@ -419,6 +419,7 @@ void sim_open(struct sim *s, const struct sim_plan *plan, FILE *story)
     buffer_init(&s->scratch, &s->plain);
     buffer_init(&s->visits, &s->plain);
     buffer_init(&s->trims, &s->plain);
+    buffer_init(&s->queues, &s->plain);
     buffer_init(&s->lives, &s->plain);
     buffer_init(&s->hashes, &s->plain);
     buffer_init(&s->libraries, &s->plain);
@@ -444,6 +445,7 @@ void sim_close(struct sim *s)
     buffer_close(&s->scratch);
     buffer_close(&s->visits);
     buffer_close(&s->trims);
+    buffer_close(&s->queues);
     buffer_close(&s->lives);
     buffer_close(&s->hashes);
     buffer_close(&s->libraries);
