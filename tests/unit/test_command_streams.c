@@ -110,3 +110,29 @@ PAIR_TEST(2, a_new_consumer_that_waits_gets_one_reply)
     pair_run(p, 1000);
     assert_string_equal(pair_replies(p, 0), "NOT_FOUND");
 }
+
+CLIENT_TEST(the_limit_of_a_trim_does_not_count_the_entries_that_acked_keeps)
+{
+    struct pair *p = *state;
+    pair_start(p, 0);
+    for (int i = 0; i < 9; i++)
+        pair_command(p, 0, "XADD x * f v");
+    pair_command(p, 0, "XGROUP CREATE x g 0\nXREADGROUP GROUP g c COUNT 3 STREAMS x >");
+    pair_command(p, 0, "XREADGROUP GROUP g c NOACK COUNT 3 STREAMS x >");
+    assert_answer(p, "XTRIM x MAXLEN ~ 0 LIMIT 2 ACKED", "2");
+    assert_answer(p, "XTRIM x MAXLEN ~ 0 LIMIT 2 ACKED", "1");
+    assert_answer(p, "XLEN x", "6");
+}
+
+CLIENT_TEST(rmw_reject_refuses_deletions_that_depend_on_acknowledgements)
+{
+    static const char *const refused[] = {"XDELEX x ACKED IDS 1 1", "XACKDEL x g ACKED IDS 1 1",
+                                          "XTRIM x MAXLEN 0 ACKED", "XADD x ACKED MAXLEN 0 2 f v"};
+    struct pair *p = *state;
+    p->nodes[0].config.rmw_reject = true;
+    pair_start(p, 0);
+    assert_resp(p, "XADD x 1 f v", "$3\r\n1-0");
+    for (size_t i = 0; i < sizeof refused / sizeof refused[0]; i++)
+        assert_non_null(strstr(client_send(p, refused[i]), "(--rmw reject)"));
+    assert_resp(p, "XDELEX x DELREF IDS 1 1", "*1\r\n:1");
+}
