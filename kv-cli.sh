@@ -543,10 +543,11 @@ explain_refusal() { # adds to REASON what to do about a missing or refused login
 }
 
 complain() { # NODE STATUS: ends the script with what exchange left in REASON
-    local help='./kv-cli.sh status shows which nodes are up'
+    local who=$1 help='./kv-cli.sh status shows which nodes are up'
+    [[ ${UNNAMED[*]} != "$1" ]] || who='the node' # its real name may be another one
     if (($2 != EXIT_CONNECT)); then
         explain_refusal
-        die "$2" "$1 (${ADDR[$1]}) answered: $REASON"
+        die "$2" "$who (${ADDR[$1]}) answered: $REASON"
     fi
     case $REASON in
         *certificate*) help="KV_CA is ${KV_CA-}" ;;

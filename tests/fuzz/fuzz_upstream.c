@@ -22,7 +22,7 @@ static uint64_t digest_info(struct bytes text)
     uint64_t database, keys;
     uint64_t digest = info_text_reply_room(info) + info_text_has_mode(info, "cluster") +
                       info_text_count(info, "cmdstat_set") +
-                      info_text_pair(info_text_field(info, "db0"), "expires");
+                      info_text_pair(fields_text(info, "db0"), "expires");
     while (info_text_take_database(&info, &database, &keys))
         digest = hash_mix(digest + database, keys);
     free(copy);

@@ -254,7 +254,7 @@ static bool look_at_server(struct fetch *f)
                      "%s is a Sentinel, and has no keys. Use the address of the primary", url);
     if (f->steps.status != 0)
         return false;
-    if (info_text_is(info, "master_link_status", "down"))
+    if (fields_is(info, "master_link_status", "down"))
         steps_object(
             &f->steps, STATUS_SERVER, f->is_piped ? NULL : heading,
             "it is a replica whose link to its primary is down, so it may lack writes. Copy from "

@@ -83,7 +83,7 @@ static void mind_replicas(struct move *m, struct watch *w)
 /* A write between INFO and the seal shows in the seal now, and in the changes at the next look. */
 static void count_late_writes(struct move *m, struct watch *w, bool has_restarted)
 {
-    uint64_t changes = info_text_number(buffer_bytes(&m->redis_info), LATE_WRITES_FIELD);
+    uint64_t changes = fields_number(buffer_bytes(&m->redis_info), LATE_WRITES_FIELD);
     uint64_t seal = late_writes_seal(m->redis);
     bool is_unsealed = seal == 0 || seal != w->seal;
     /* The replay of an append-only file counts as changes, but not as calls. Unknown calls wrap around. */
@@ -157,8 +157,7 @@ void late_writes_watch(struct move *m, bool was_open)
         remote_fail(m->redis, STATUS_FAILED, "late writes, which simple-kv does not have: %" PRIu64,
                     w.late);
     info = buffer_bytes(&m->redis_info);
-    if (info_text_field(info, "master_host").size > 0 &&
-        !redis_replicas_have_fenced_primary(m, info))
+    if (fields_text(info, "master_host").size > 0 && !redis_replicas_have_fenced_primary(m, info))
         remote_fail(m->redis, STATUS_FAILED,
                     "it has failed over to a server without the fence, which may have accepted "
                     "writes that simple-kv does not have");

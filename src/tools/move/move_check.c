@@ -33,12 +33,12 @@ static bool check_kind(struct move *m)
             "use ./kv-cli.sh import with the dump.rdb of each primary");
     if (info_text_has_mode(info, "sentinel"))
         remote_fail(m->redis, STATUS_SERVER, "it is a Sentinel. Use the address of the primary");
-    if (info_text_field(info, "memory_bytes").size > 0)
+    if (fields_text(info, "memory_bytes").size > 0)
         remote_fail(m->redis, STATUS_USAGE,
                     "it is simple-kv, not Redis. To move a cluster, add the new nodes to it, and "
                     "forget the old ones");
     bool is_redis = move_take_failure(m, m->redis);
-    bool is_replica = info_text_is(info, "role", "slave") || info_text_is(info, "role", "replica");
+    bool is_replica = fields_is(info, "role", "slave") || fields_is(info, "role", "replica");
     if (is_replica && !(m->request.retires && m->request.is_inward))
         steps_object(&m->steps, STATUS_FAILED, m->redis->name,
                      "it is a replica. Use the address of the primary");
@@ -48,7 +48,7 @@ static bool check_kind(struct move *m)
 static void check_nodes(struct move *m)
 {
     struct remote *node = m->node;
-    bool is_shard = info_text_field(remote_try(node, "INFO all").text, "shard").size > 0;
+    bool is_shard = fields_text(remote_try(node, "INFO all").text, "shard").size > 0;
     move_read_record(m);
     struct bytes absent = remote_field(node, "absent_nodes");
     if (remote_field(node, "old_nodes").size > 0)
@@ -108,7 +108,7 @@ static void check_room(struct move *m, const struct move_contents *source, bool 
 
 static uint64_t count_unsaved(struct remote *r)
 {
-    return info_text_number(remote_try(r, "INFO persistence").text, LATE_WRITES_FIELD);
+    return fields_number(remote_try(r, "INFO persistence").text, LATE_WRITES_FIELD);
 }
 
 /* A side that clients write to has the newest data. The cluster's counter includes the writes on other nodes. */

@@ -1,6 +1,6 @@
 #include "move_mark.h"
 
-#include "../shared/info_text.h"
+#include "kv/base/fields.h"
 
 #include "kv/base/hash.h"
 
@@ -8,8 +8,8 @@
 
 static uint64_t hash_processes(struct move *m)
 {
-    uint64_t redis = hash_key(info_text_field(remote_try(m->redis, "INFO server").text, "run_id"));
-    return redis ^ hash_key(info_text_field(remote_try(m->node, "INFO server").text, "run_id"));
+    uint64_t redis = hash_key(fields_text(remote_try(m->redis, "INFO server").text, "run_id"));
+    return redis ^ hash_key(fields_text(remote_try(m->node, "INFO server").text, "run_id"));
 }
 
 void move_mark_set(struct move *m)

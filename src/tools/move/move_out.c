@@ -163,7 +163,7 @@ static const char *out_switch_over(struct move *m)
 
 int64_t move_out_save_rules(struct remote *redis)
 {
-    if (info_text_is(remote_try(redis, "INFO persistence").text, "aof_enabled", "1"))
+    if (fields_is(remote_try(redis, "INFO persistence").text, "aof_enabled", "1"))
         return 0;
     remote_ask(redis, "CONFIG GET save", 0, NULL);
     if (remote_read_any(redis).number != 2)

@@ -1,6 +1,6 @@
 #include "move_sources.h"
 
-#include "../shared/info_text.h"
+#include "kv/base/fields.h"
 #include "move_state.h"
 
 #include <netdb.h>
@@ -96,7 +96,7 @@ static void add_source(char list[LIST_BYTES], struct source s)
 
 static struct source other_server(struct bytes record)
 {
-    return (struct source){info_text_field(record, "other"), move_parse_note(record).process};
+    return (struct source){fields_text(record, "other"), move_parse_note(record).process};
 }
 
 static struct source source_of(const struct remote *redis)
@@ -107,12 +107,12 @@ static struct source source_of(const struct remote *redis)
 static struct bytes list_sources(struct bytes record, char list[LIST_BYTES])
 {
     struct source other = other_server(record);
-    bool has_come = info_text_is(record, "state", "switched");
-    bool has_left = info_text_is(record, "state", "left");
+    bool has_come = fields_is(record, "state", "switched");
+    bool has_left = fields_is(record, "state", "left");
     list[0] = '\0';
     if (has_come)
         add_source(list, other);
-    for (struct bytes saved = info_text_field(record, "sources"); saved.size > 0;) {
+    for (struct bytes saved = fields_text(record, "sources"); saved.size > 0;) {
         struct source s = take_source(&saved);
         if (!(has_come || has_left) || !is_same_server(s, other))
             add_source(list, s);
@@ -126,7 +126,7 @@ bool move_sources_is_other(struct bytes record, struct remote *redis)
         return true;
     /* A replica has only the fence in common with its primary. */
     uint64_t run = fence_run_if_any(redis);
-    return run != 0 && run == info_text_number(record, "run");
+    return run != 0 && run == fields_number(record, "run");
 }
 
 bool move_sources_have(struct bytes record, struct remote *redis)
@@ -136,7 +136,7 @@ bool move_sources_have(struct bytes record, struct remote *redis)
         if (is_same_server(take_source(&rest), source_of(redis)))
             return true;
     }
-    return info_text_is(record, "state", "switched") && move_sources_is_other(record, redis);
+    return fields_is(record, "state", "switched") && move_sources_is_other(record, redis);
 }
 
 bool move_sources_exist(struct bytes record)

@@ -52,7 +52,7 @@ bool move_state_is(const struct move *m, const char *state)
 struct move_note move_parse_note(struct bytes record)
 {
     struct move_note note = {.unfenced.lag = FENCE_DEFAULT_LAG_S};
-    struct bytes text = info_text_field(record, "note");
+    struct bytes text = fields_text(record, "note");
     uint64_t *fields[] = {&note.unfenced.replicas,
                           &note.unfenced.lag,
                           &note.process,
@@ -80,7 +80,7 @@ void move_find_sentinels(struct move *m)
 
 uint64_t move_process_of(const struct buffer *info)
 {
-    return hash_key(info_text_field(buffer_bytes(info), "run_id"));
+    return hash_key(fields_text(buffer_bytes(info), "run_id"));
 }
 
 void move_write_note(struct move *m, uint64_t changes)
@@ -101,7 +101,7 @@ static void check_redis(struct move *m)
     remote_query(r, "INFO");
     bool is_replica = remote_field_is(r, "role", "slave") || remote_field_is(r, "role", "replica");
     bool has_fewer = r->status == 0 && remote_number(r, "connected_slaves") <
-                                           info_text_number(before, "connected_slaves");
+                                           fields_number(before, "connected_slaves");
     m->may_have_failed_over |= is_replica || has_fewer;
     if (is_replica)
         remote_fail(r, STATUS_FAILED, "it has failed over. Use the address of the primary");
@@ -110,7 +110,7 @@ static void check_redis(struct move *m)
                     "it has lost a replica, so it may have failed over. Check which server is the "
                     "primary");
     if (!m->request.is_inward && before.size > 0 &&
-        remote_number(r, "evicted_keys") > info_text_number(before, "evicted_keys"))
+        remote_number(r, "evicted_keys") > fields_number(before, "evicted_keys"))
         remote_fail(r, STATUS_FAILED, "it has evicted copied keys. Raise its maxmemory");
     buffer_truncate(&m->redis_info, 0);
     buffer_append(&m->redis_info, buffer_bytes(&r->info));

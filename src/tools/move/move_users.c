@@ -1,7 +1,7 @@
 #include "move_users.h"
 
-#include "../shared/info_text.h"
 #include "../shared/node_users.h"
+#include "kv/base/fields.h"
 #include "user_comparison.h"
 
 #include "kv/base/glob.h"
@@ -129,7 +129,7 @@ static bool read_redis_users(struct user_lists *l)
 {
     struct remote *redis = l->m->redis;
     uint64_t major = 0, minor = 0;
-    struct bytes version = info_text_field(remote_try(redis, "INFO server").text, "redis_version");
+    struct bytes version = fields_text(remote_try(redis, "INFO server").text, "redis_version");
     bytes_parse_u64(bytes_take_until(&version, '.'), &major);
     bytes_parse_u64(bytes_take_until(&version, '.'), &minor);
     remote_ask(redis, "ACL LIST", 0, NULL);

@@ -23,12 +23,12 @@ static struct bytes listed_replica(struct bytes info, uint64_t index)
 {
     char field[32];
     snprintf(field, sizeof field, "slave%" PRIu64, index);
-    return info_text_field(info, field);
+    return fields_text(info, field);
 }
 
 uint64_t redis_replicas_in_sync(struct bytes info)
 {
-    uint64_t listed = info_text_number(info, "connected_slaves"), count = listed;
+    uint64_t listed = fields_number(info, "connected_slaves"), count = listed;
     for (uint64_t i = 0; i < listed; i++) {
         for (struct bytes pairs = listed_replica(info, i); pairs.size > 0;)
             count -= bytes_equal(bytes_take_until(&pairs, ','), bytes_text("offset=0"));
@@ -81,7 +81,7 @@ static bool read_address(struct bytes line, char address[ADDRESS_TEXT_BYTES])
 
 static void find_replicas(struct move *m, struct bytes info, char list[MOVE_ADDRESSES_BYTES])
 {
-    for (uint64_t i = 0; i < info_text_number(info, "connected_slaves"); i++) {
+    for (uint64_t i = 0; i < fields_number(info, "connected_slaves"); i++) {
         char address[ADDRESS_TEXT_BYTES];
         if (!read_address(listed_replica(info, i), address))
             continue;
@@ -96,7 +96,7 @@ uint64_t redis_replicas_silent(const struct move *m, char *address)
     struct bytes info = buffer_bytes(&m->redis_info);
     char own[ADDRESS_TEXT_BYTES];
     uint64_t count = 0;
-    for (uint64_t i = 0; i < info_text_number(info, "connected_slaves"); i++) {
+    for (uint64_t i = 0; i < fields_number(info, "connected_slaves"); i++) {
         struct bytes line = listed_replica(info, i);
         count += info_text_pair(line, "lag") >= SILENT_S &&
                  read_address(line, address != NULL ? address : own);
@@ -109,7 +109,7 @@ static bool add_listed(struct bytes info, char list[MOVE_NOTED_ADDRESSES_BYTES])
 {
     char address[ADDRESS_TEXT_BYTES];
     bool has_grown = false;
-    for (uint64_t i = 0; i < info_text_number(info, "connected_slaves"); i++)
+    for (uint64_t i = 0; i < fields_number(info, "connected_slaves"); i++)
         has_grown |= read_address(listed_replica(info, i), address) &&
                      add_address(list, MOVE_NOTED_ADDRESSES_BYTES, address);
     return has_grown;
@@ -161,8 +161,7 @@ bool redis_replicas_list(struct move *m)
 bool redis_replicas_have_fenced_primary(const struct move *m, struct bytes info)
 {
     char address[ADDRESS_TEXT_BYTES];
-    print_address(info_text_field(info, "master_host"), info_text_number(info, "master_port"),
-                  address);
+    print_address(fields_text(info, "master_host"), fields_number(info, "master_port"), address);
     return has_address(m->replicas_fenced, address);
 }
 
@@ -185,8 +184,8 @@ static void connect_to_replica(struct move *m, struct remote *r, struct bytes ad
 static bool has_same_history(struct remote *r, const struct walk *w)
 {
     remote_query(r, "INFO replication");
-    return w->primary.size > 0 && bytes_equal(remote_field(r, "master_replid"),
-                                              info_text_field(w->primary, "master_replid"));
+    return w->primary.size > 0 &&
+           bytes_equal(remote_field(r, "master_replid"), fields_text(w->primary, "master_replid"));
 }
 
 /* Notes the failures in m->steps. Returns false if there is one. */

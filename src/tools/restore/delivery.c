@@ -4,8 +4,8 @@
 
 #include "../shards/fanout.h"
 #include "../shared/current.h"
-#include "../shared/info_text.h"
 #include "copies.h"
+#include "kv/base/fields.h"
 #include "payload.h"
 #include "recipient.h"
 
@@ -233,14 +233,14 @@ static void tell_shard_trial(const struct delivery *d, const char *name, struct 
                              bool is_empty)
 {
     const struct source *oldest = d->payload->sources;
-    uint64_t overwritten = info_text_number(trial, "overwritten_keys");
+    uint64_t overwritten = fields_number(trial, "overwritten_keys");
     if (oldest->has_deletes)
         return;
     if (overwritten > 0)
         tool_say("%s: keys that are overwritten: %" PRIu64
                  "; written after the backup was made: %" PRIu64,
-                 name, overwritten, info_text_number(trial, "newer_keys"));
-    if (is_empty && oldest->slots.are_named && info_text_number(trial, "keys") == 0)
+                 name, overwritten, fields_number(trial, "newer_keys"));
+    if (is_empty && oldest->slots.are_named && fields_number(trial, "keys") == 0)
         tool_say("%s: warning: it is empty, and the backup has no keys for it. If it has lost its "
                  "data, restore an older backup",
                  name);
@@ -248,14 +248,14 @@ static void tell_shard_trial(const struct delivery *d, const char *name, struct 
 
 static void add_trial(struct delivery_facts *f, struct bytes trial)
 {
-    struct bytes example = info_text_field(trial, "example");
+    struct bytes example = fields_text(trial, "example");
     if (example.size > 0 && f->newer_keys == 0)
         snprintf(f->example, sizeof f->example, "%.*s", (int)example.size, example.data);
-    f->keys += info_text_number(trial, "keys");
-    f->overwritten_keys += info_text_number(trial, "overwritten_keys");
-    f->same_keys += info_text_number(trial, "same_keys");
-    f->newer_keys += info_text_number(trial, "newer_keys");
-    f->overwritten_libraries += info_text_number(trial, "overwritten_libraries");
+    f->keys += fields_number(trial, "keys");
+    f->overwritten_keys += fields_number(trial, "overwritten_keys");
+    f->same_keys += fields_number(trial, "same_keys");
+    f->newer_keys += fields_number(trial, "newer_keys");
+    f->overwritten_libraries += fields_number(trial, "overwritten_libraries");
 }
 
 /* The recipients go through their keys without writing them, and name what they would refuse or overwrite. */

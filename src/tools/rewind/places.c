@@ -2,8 +2,8 @@
 #include "places.h"
 
 #include "../shared/history_lock.h"
-#include "../shared/info_text.h"
 #include "../shared/observers.h"
+#include "kv/base/fields.h"
 #include "kv/disk/segment.h"
 #include "kv/options/options.h"
 #include "scratch.h"
@@ -106,7 +106,7 @@ static bool keeps_history(struct place *p, const struct remote *r)
 static uint64_t ask_origin(struct remote *r)
 {
     char digits[ORIGIN_DIGITS + 1];
-    struct bytes id = info_text_field(remote_try(r, "INFO server").text, "run_id");
+    struct bytes id = fields_text(remote_try(r, "INFO server").text, "run_id");
     snprintf(digits, sizeof digits, "%.*s", (int)id.size, id.size > 0 ? (const char *)id.data : "");
     return strtoull(digits, NULL, 16);
 }

@@ -65,7 +65,7 @@ static void find_door(const struct remote *looked, struct tool_node *door)
 /* True if `run` is the run_id of the node or of a peer. PEERS has only its first digits. */
 static bool is_in_cluster(struct remote *node, struct bytes run)
 {
-    if (bytes_equal(run, info_text_field(remote_try(node, "INFO server").text, "run_id")))
+    if (bytes_equal(run, fields_text(remote_try(node, "INFO server").text, "run_id")))
         return true;
     for (struct bytes peers = remote_try(node, "PEERS").text; peers.size > 0;) {
         struct bytes id = info_text_word(bytes_take_until(&peers, '\n'), "run_id");
@@ -81,7 +81,7 @@ static void try_door(struct tool *t, struct remote *node, struct returning_users
     struct remote door;
     find_door(node, &u->door);
     tool_connect(t, &u->door, &door);
-    struct bytes run = info_text_field(remote_try(&door, "INFO server").text, "run_id");
+    struct bytes run = fields_text(remote_try(&door, "INFO server").text, "run_id");
     if (!is_in_cluster(node, run))
         remote_fail(&door, STATUS_FAILED, "it is not the leader port of this node");
     node_users_replace(&door, 0, bytes_text(""));

@@ -12,27 +12,6 @@ static struct bytes before(struct bytes text, char end)
                                                                       : text;
 }
 
-struct bytes info_text_field(struct bytes info, const char *field)
-{
-    while (info.size > 0) {
-        struct bytes line = bytes_take_until(&info, '\n');
-        if (bytes_equal(bytes_take_until(&line, ':'), bytes_text(field)))
-            return before(line, '\r');
-    }
-    return bytes_text("");
-}
-
-uint64_t info_text_number(struct bytes info, const char *field)
-{
-    uint64_t number = 0;
-    return bytes_parse_u64(info_text_field(info, field), &number) ? number : 0;
-}
-
-bool info_text_is(struct bytes info, const char *field, const char *value)
-{
-    return bytes_equal(info_text_field(info, field), bytes_text(value));
-}
-
 static uint64_t first_number(struct bytes pairs)
 {
     uint64_t number = 0;
@@ -42,7 +21,7 @@ static uint64_t first_number(struct bytes pairs)
 
 uint64_t info_text_count(struct bytes info, const char *field)
 {
-    return first_number(info_text_field(info, field));
+    return first_number(fields_text(info, field));
 }
 
 uint64_t info_text_pair(struct bytes pairs, const char *name)
@@ -63,8 +42,8 @@ struct bytes info_text_word(struct bytes line, const char *name)
 
 bool info_text_has_mode(struct bytes info, const char *mode)
 {
-    return info_text_is(info, "redis_mode", mode) || info_text_is(info, "server_mode", mode) ||
-           (strcmp(mode, "cluster") == 0 && info_text_is(info, "cluster_enabled", "1"));
+    return fields_is(info, "redis_mode", mode) || fields_is(info, "server_mode", mode) ||
+           (strcmp(mode, "cluster") == 0 && fields_is(info, "cluster_enabled", "1"));
 }
 
 bool info_text_take_database(struct bytes *info, uint64_t *database, uint64_t *keys)
@@ -82,8 +61,8 @@ bool info_text_take_database(struct bytes *info, uint64_t *database, uint64_t *k
 
 uint64_t info_text_reply_room(struct bytes info)
 {
-    uint64_t limit = info_text_number(info, "maxmemory");
-    uint64_t used = info_text_number(info, "used_memory");
+    uint64_t limit = fields_number(info, "maxmemory");
+    uint64_t used = fields_number(info, "used_memory");
     uint64_t part = limit > used ? (limit - used) / ROOM_PART : 0;
     if (limit == 0 || part > ROOM_BYTES_MAX)
         return ROOM_BYTES_MAX;

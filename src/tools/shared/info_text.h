@@ -1,13 +1,8 @@
-/* Reads a reply of INFO, or another text with lines "field:value". */
+/* Reads the values in replies of INFO and PEERS that have a structure of their own. */
 #ifndef KV_TOOLS_SHARED_INFO_TEXT_H
 #define KV_TOOLS_SHARED_INFO_TEXT_H
 
-#include "kv/base/bytes.h"
-
-/* Return the value of a field; empty or 0 if there is none. */
-struct bytes info_text_field(struct bytes info, const char *field);
-uint64_t info_text_number(struct bytes info, const char *field);
-bool info_text_is(struct bytes info, const char *field, const char *value);
+#include "kv/base/fields.h"
 
 /* Returns the first number of a field such as "cmdstat_get:calls=12,usec=30"; 0 if there is none. */
 uint64_t info_text_count(struct bytes info, const char *field);

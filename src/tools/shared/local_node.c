@@ -1,7 +1,7 @@
 #define _GNU_SOURCE /* setgroups */
 #include "local_node.h"
 
-#include "info_text.h"
+#include "kv/base/fields.h"
 #include "kv/options/options.h"
 #include "kv/peer/members.h"
 #include "kv/server/contact.h"
@@ -67,16 +67,16 @@ static struct bytes read_contact(int process, char text[PROCESS_FILE_BYTES])
 
 static void copy_contact_field(struct bytes contact, const char *field, char *out, size_t out_bytes)
 {
-    struct bytes value = info_text_field(contact, field);
+    struct bytes value = fields_text(contact, field);
     snprintf(out, out_bytes, "%.*s", (int)value.size,
              value.size > 0 ? (const char *)value.data : "");
 }
 
 static void take_contact_address(struct local_node *n, struct bytes contact)
 {
-    n->port = (uint16_t)info_text_number(contact, "port");
-    n->leader_port = (uint16_t)info_text_number(contact, "leader_port");
-    n->plain_port = (uint16_t)info_text_number(contact, "plain_port");
+    n->port = (uint16_t)fields_number(contact, "port");
+    n->leader_port = (uint16_t)fields_number(contact, "leader_port");
+    n->plain_port = (uint16_t)fields_number(contact, "plain_port");
     copy_contact_field(contact, "bind", n->ip, sizeof n->ip);
     if (n->ip[strspn(n->ip, "0.:")] == '\0') /* all addresses */
         snprintf(n->ip, sizeof n->ip, "%s", strchr(n->ip, ':') != NULL ? "::1" : "127.0.0.1");
@@ -91,11 +91,11 @@ static void read_node_of_process(struct local_node *n, int process)
     char text[PROCESS_FILE_BYTES], path[PATH_MAX];
     struct stat file;
     struct bytes contact = read_contact(process, text);
-    n->is_found = info_text_number(contact, "port") != 0;
+    n->is_found = fields_number(contact, "port") != 0;
     if (!n->is_found)
         return;
     take_contact_address(n, contact);
-    n->needs_certificate = info_text_is(contact, "needs_certificate", "1");
+    n->needs_certificate = fields_is(contact, "needs_certificate", "1");
     copy_contact_field(contact, "name", n->name, sizeof n->name);
     copy_contact_field(contact, "socket", n->socket, sizeof n->socket);
     copy_contact_field(contact, "data_dir", n->data_dir, sizeof n->data_dir);
@@ -112,7 +112,7 @@ static void read_node_of_process(struct local_node *n, int process)
 static size_t read_process_groups(int process, gid_t groups[ACCOUNT_GROUPS_MAX])
 {
     char text[PROCESS_FILE_BYTES];
-    struct bytes line = info_text_field(read_process_file(process, "status", text), "Groups");
+    struct bytes line = fields_text(read_process_file(process, "status", text), "Groups");
     size_t count = 0;
     uint64_t group;
     bytes_take_until(&line, '\t');

@@ -58,7 +58,7 @@ static void look_at_source(struct mirror *m)
     uint64_t swaps = m->from_redis ? info_text_count(info, "cmdstat_swapdb") : 0;
     m->is_void |= swaps != m->swaps;
     m->swaps = swaps;
-    m->copier.has_libraries |= info_text_number(info, "number_of_libraries") > 0;
+    m->copier.has_libraries |= fields_number(info, "number_of_libraries") > 0;
     m->copier.room_bytes = info_text_reply_room(info);
     m->databases[0] = true; /* a proxy may list no databases */
     for (m->source_keys = 0; info_text_take_database(&info, &database, &keys);
@@ -108,7 +108,7 @@ void mirror_begin(struct mirror *m)
     c->streams = m->from_redis ? &m->streams : NULL;
     c->has_expiretime = remote_try(&m->source, "PEXPIRETIME key").kind == ':';
     c->to_valkey =
-        info_text_field(remote_try(&m->target, "INFO server").text, "valkey_version").size > 0;
+        fields_text(remote_try(&m->target, "INFO server").text, "valkey_version").size > 0;
     c->copied = 0;
     check_clocks(m);
     collect_invalidations(m);

@@ -1,6 +1,6 @@
 #include "remote.h"
 
-#include "info_text.h"
+#include "kv/base/fields.h"
 
 #include "kv/client/shard_text.h"
 
@@ -197,17 +197,17 @@ void remote_query(struct remote *r, const char *text)
 
 struct bytes remote_field(const struct remote *r, const char *field)
 {
-    return info_text_field(buffer_bytes(&r->info), field);
+    return fields_text(buffer_bytes(&r->info), field);
 }
 
 uint64_t remote_number(const struct remote *r, const char *field)
 {
-    return info_text_number(buffer_bytes(&r->info), field);
+    return fields_number(buffer_bytes(&r->info), field);
 }
 
 bool remote_field_is(const struct remote *r, const char *field, const char *value)
 {
-    return info_text_is(buffer_bytes(&r->info), field, value);
+    return fields_is(buffer_bytes(&r->info), field, value);
 }
 
 void remote_select(struct remote *r, uint64_t database)

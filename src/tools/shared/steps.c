@@ -1,6 +1,6 @@
 #include "steps.h"
 
-#include "info_text.h"
+#include "kv/base/fields.h"
 
 #include "kv/options/escape.h"
 
@@ -98,9 +98,9 @@ int steps_go_ahead_as(struct steps *s, FILE *messages, const char *speaker)
 uint64_t steps_undo_ms(struct remote *node)
 {
     uint64_t oldest_ms =
-        info_text_number(remote_try(node, "INFO simple-kv").text, "history_oldest_ms");
+        fields_number(remote_try(node, "INFO simple-kv").text, "history_oldest_ms");
     uint64_t now_ms =
-        info_text_number(remote_try(node, "INFO server").text, "server_time_usec") / 1000;
+        fields_number(remote_try(node, "INFO server").text, "server_time_usec") / 1000;
     return oldest_ms != 0 && oldest_ms <= now_ms ? now_ms : 0;
 }
 
