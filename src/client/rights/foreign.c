@@ -10,8 +10,8 @@ static const char FOREIGN_COMMANDS[] =
     "arcount ardel ardelrange arget argetrange argrep arinfo arinsert arlastitems arlen armget "
     "armset arnext arop arring arscan arseek arset clusterscan commandlog debug "
     "digest hotkeys increx migrate pfdebug pfselftest psync restore-asking trimslots vadd vcard "
-    "vdim vemb vgetattr vinfo vismember vlinks vrandmember vrange vrem vsetattr vsim xackdel "
-    "xcfgset xdelex xidmprecord xnack";
+    "vdim vemb vgetattr vinfo vismember vlinks vrandmember vrange vrem vsetattr vsim "
+    "xcfgset xidmprecord xnack";
 
 /* The commands of a module begin with its name and a dot. */
 static const char FOREIGN_MODULES[] = "bf cf cms ft json tdigest topk ts";

@@ -27,7 +27,7 @@ def test_clients_that_come_during_a_sync_share_the_next_one(kv, tmp_path):
         faults.set("fdatasync hang")
         for count, conn in enumerate(clients, 1):
             conn.value("SET", count, 1)
-            conn.send(encode(["WAITAOF", 1, 0, 0]))
+            conn.send(encode(["WAITAOF", 1, 0, 25000]))
             eventually(lambda: node.number("blocked_clients") == count, 20, "the client waits")
         faults.set()
         assert [conn.reply().plain() for conn in clients] == [[1, 0]] * 20
