@@ -88,7 +88,8 @@ class Containers:
         pod, log = self.pods[name], self.directory / f"{name}-offsite.log"
         spec = pod_of(pod.stateful_set)
         volumes = self._volumes(spec)
-        volumes.update({mount["name"]: pod.root / mount["mountPath"][1:] for mount in pod.container["volumeMounts"]})
+        volumes.update({mount["name"]: pod.root / mount["mountPath"][1:] for mount in pod.container["volumeMounts"]
+                        if "subPath" not in mount})
         with open(log, "w") as output:
             process = self._start(spec["containers"][1], volumes, name, output)
         try:

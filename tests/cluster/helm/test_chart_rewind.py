@@ -96,9 +96,12 @@ def test_each_shard_gets_a_job_beside_its_node():
     values = {**MANY_VALUES, **SHARDS, "image": {}}
     for job, name in zip(render_jobs(values, "--set rewind.node=2"), ("simple-kv", "simple-kv-b"), strict=True):
         pod = pod_of(job)
+        assert job["metadata"].pop("labels")["app.kubernetes.io/instance"] == "simple-kv"
         assert job["metadata"] == {"generateName": f"{name}-rewind-", "namespace": "shop"}
         assert (job["spec"]["backoffLimit"], pod["restartPolicy"]) == (0, "Never")
-        assert job["spec"]["template"]["metadata"]["labels"] == {"simple-kv-client": "true", "team": "shop"}
+        assert job["spec"]["template"]["metadata"]["labels"] == {
+            "simple-kv-client": "true", "team": "shop",
+            "app.kubernetes.io/name": "simple-kv", "app.kubernetes.io/instance": "simple-kv"}
         beside, = pod["affinity"]["podAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"]
         assert beside["labelSelector"]["matchLabels"] == {"statefulset.kubernetes.io/pod-name": f"{name}-2"}
         disk = {"claimName": f"data-{name}-2", "readOnly": True}
