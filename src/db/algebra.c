@@ -93,6 +93,53 @@ static void merge(struct db_algebra *a, struct merging *m)
     }
 }
 
+/* Puts a small result of merge() into the order in which the sources list its members. */
+static void order_like_sources(struct db_algebra *a)
+{
+    enum { SLOTS = 2 * LISTING_MAX };
+    struct bytes names[LISTING_MAX];
+    uint16_t slots[SLOTS] = {0}; /* a hash table: 1 + the index of a name */
+    bool is_placed[LISTING_MAX] = {false};
+    struct listing room;
+    struct part member;
+    size_t count = scored_count(&a->found), placed = 0;
+    for (size_t i = 0; i < count; i++) {
+        names[i] = scored_list(&a->found)[i].name;
+        size_t slot = hash_key(names[i]) % SLOTS;
+        while (slots[slot] != 0)
+            slot = (slot + 1) % SLOTS;
+        slots[slot] = (uint16_t)(i + 1);
+    }
+    for (struct source *source = a->sources; placed < count; source++) {
+        for (struct parts_walk w = listing_walk(&source->set.parts, 0, &room);
+             parts_next(&w, &member);) {
+            size_t slot = hash_key(member.name) % SLOTS;
+            while (slots[slot] != 0 && !bytes_equal(names[slots[slot] - 1], member.name))
+                slot = (slot + 1) % SLOTS;
+            if (slots[slot] == 0 || is_placed[slots[slot] - 1])
+                continue;
+            is_placed[slots[slot] - 1] = true;
+            scored_list(&a->found)[placed++].name = member.name;
+        }
+    }
+}
+
+/* Redis collects a union or a difference in a new set, which sorts its first integers. */
+static void order_like_new_set(struct db_algebra *a)
+{
+    struct listing set;
+    for (set.count = 0; set.count < scored_count(&a->found);)
+        listing_add(&set, (struct listed){.name = scored_list(&a->found)[set.count].name}, 0);
+    listing_sort_integers(&set);
+    for (size_t i = 0; i < set.count; i++)
+        scored_list(&a->found)[i].name = set.ranks[i].part->name;
+}
+
+static bool result_needs_order(const struct db_algebra *a)
+{
+    return a->is_listed && !buffer_failed(&a->found) && scored_count(&a->found) <= LISTING_MAX;
+}
+
 static bool merge_sources(struct command_call *call, struct db_algebra *a)
 {
     struct merging m;
@@ -100,6 +147,8 @@ static bool merge_sources(struct command_call *call, struct db_algebra *a)
     if (begun)
         merge(a, &m);
     merging_end(&m, call->replica->allocator);
+    if (result_needs_order(a) && a->sources[0].set.parts.count <= LISTING_MAX)
+        order_like_sources(a);
     return begun;
 }
 
@@ -108,7 +157,9 @@ static void look_up(struct db_algebra *a)
 {
     bool wanted = a->operation == DB_INTERSECTION;
     struct part member, other;
-    struct parts_walk w = parts_walk(&a->sources[0].set.parts, 0);
+    struct listing room;
+    struct parts *first = &a->sources[0].set.parts;
+    struct parts_walk w = a->is_listed ? listing_walk(first, 0, &room) : parts_walk(first, 0);
     while (parts_next(&w, &member) && !buffer_failed(&a->found)) {
         double score = number_or_zero(a->sources[0].weight * score_in(a->sources, &member));
         size_t i = 1;
@@ -153,12 +204,14 @@ static bool merging_is_faster(const struct db_algebra *a)
 bool db_algebra_operate(struct command_call *call, struct db_algebra *a)
 {
     bool done = true;
-    if (a->operation != DB_DIFFERENCE)
+    if (a->operation == DB_INTERSECTION || (a->operation == DB_UNION && !a->is_listed))
         sort_sources(a);
     if (a->operation == DB_UNION || (a->operation == DB_DIFFERENCE && merging_is_faster(a)))
         done = merge_sources(call, a);
     else
         look_up(a);
+    if (a->operation != DB_INTERSECTION && result_needs_order(a))
+        order_like_new_set(a);
     if (done && !buffer_failed(&a->found))
         return true;
     reply_error(call->reply, "out of memory");

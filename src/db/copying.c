@@ -2,6 +2,7 @@
 #include "key_record.h"
 #include "kv/base/check.h"
 #include "kv/client/large.h"
+#include "kv/data/listing.h"
 #include "kv/db/keyspace.h"
 
 #include <errno.h>
@@ -81,6 +82,7 @@ static bool add_parts(struct buffer *copy, struct copier *c, const struct record
 {
     struct parts all;
     struct part part;
+    struct listing room;
     if (c->next.kind == RECORD_KEY)
         add_beginning(copy, from, &c->to);
     copy->failed |= !parts_of(c->store, from, from->holds, &all);
@@ -90,7 +92,7 @@ static bool add_parts(struct buffer *copy, struct copier *c, const struct record
         if (!is_content(c->next.kind, from))
             continue;
         struct parts parts = parts_beside(&all, c->next.kind);
-        for (struct parts_walk w = parts_walk(&parts, c->next.rank); parts_next(&w, &part);
+        for (struct parts_walk w = listing_walk(&parts, c->next.rank, &room); parts_next(&w, &part);
              c->next.rank++) {
             /* With hidden fields, each further step would have to walk from the beginning. */
             if (buffer_size(copy) >= c->most_bytes && all.due_ms == 0)

@@ -194,6 +194,9 @@ int difference_write(struct difference *d)
                            .count = buffer_size(&d->copies) / sizeof *c.parts};
     if (!d->is_possible || c.count == 0 || buffer_failed(&d->copies) || buffer_failed(&d->texts))
         return 0;
+    /* The order of a small hash or set follows from the stamps, so all of them must be new. */
+    if ((d->old.type == DB_HASH || d->old.type == DB_SET) && c.count <= LISTING_MAX)
+        return 0;
     struct bytes rest = buffer_bytes(&d->texts);
     for (struct new_part *p = c.parts; p < c.parts + c.count; p++) {
         p->name.data = rest.data;

@@ -27,6 +27,7 @@ static bool dump_elements(struct command_call *call, const struct db_key *key, s
 {
     struct parts all;
     struct part part;
+    struct listing room;
     if (!parts_of(call->replica->store, &key->inside, key->inside.holds, &all)) {
         reply_error(call->reply, "out of memory");
         return false;
@@ -37,7 +38,7 @@ static bool dump_elements(struct command_call *call, const struct db_key *key, s
         if (record_kinds[kind].holds != key->inside.holds)
             continue;
         struct parts parts = parts_beside(&all, kind);
-        for (struct parts_walk walk = parts_walk(&parts, 0); parts_next(&walk, &part);) {
+        for (struct parts_walk walk = listing_walk(&parts, 0, &room); parts_next(&walk, &part);) {
             rdb_writer_add(w, (uint8_t)kind, part.name, part.value);
             uint64_t deadline_ms = has_deadlines ? parts_deadline(&all, part.name) : 0;
             if (deadline_ms != 0)

@@ -159,6 +159,13 @@ struct db_walk db_elements_walk(struct db_elements *e, struct db_range range, en
     return elements_walk(&parts, range, order == DB_BACKWARD);
 }
 
+struct db_walk db_elements_list(struct db_elements *e, struct db_range range, struct listing *room)
+{
+    struct db_walk w = db_elements_walk(e, range, DB_FORWARD);
+    w.inside.walk = listing_walk(&w.inside.parts, w.inside.walk.rank, room);
+    return w;
+}
+
 bool db_elements_next(struct db_walk *w, struct db_element *element)
 {
     struct part part;

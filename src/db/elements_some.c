@@ -58,10 +58,14 @@ static void draw_ranks(struct random *r, uint64_t *ranks, uint64_t count, uint64
     }
 }
 
-bool db_drawing_begin(struct db_drawing *d, struct db_elements *e, uint64_t count)
+bool db_drawing_begin(struct db_drawing *d, struct db_elements *e, uint64_t count,
+                      struct listing *room)
 {
     uint64_t all = db_elements_count(e);
     *d = (struct db_drawing){count < all ? count : all, {e, walk_from_rank(e, 0), NULL}};
+    if (count >= all) /* Redis then lists the elements, and a sorted set from its end */
+        d->inside.walk = e->type == DB_ZSET ? db_elements_walk(e, DB_ALL, DB_BACKWARD)
+                                            : db_elements_list(e, DB_ALL, room);
     if (d->left == 0 || d->left >= all / SPARSE)
         return true;
     d->inside.ranks = allocator_alloc(db_allocator(e->call), (size_t)d->left * sizeof(uint64_t));
@@ -107,28 +111,64 @@ static bool name_matches(const struct glob *glob, struct bytes name)
     return glob_matches(glob, name);
 }
 
-/* Elements with the same position stay together, because the cursor is a position. */
-void db_elements_scan_begin(struct db_elements_scan *s, struct db_elements *e)
+_Static_assert(PARTS_POSITION_BITS == SCAN_POSITION_BITS + SCAN_OLD_EXTRA_BITS,
+               "an old cursor is a whole position");
+
+static uint64_t cursor_of_name(const struct parts *parts, struct bytes name)
+{
+    return parts_position(parts->kind, name) >> SCAN_OLD_EXTRA_BITS;
+}
+
+/* An old cursor is the position of an element. For one element in 4 million, it is as short as a new cursor. */
+static bool is_old_cursor(struct parts *parts, uint64_t cursor)
+{
+    return cursor >= SCAN_POSITIONS || parts_rank(parts, cursor) != parts_rank(parts, cursor + 1);
+}
+
+static uint64_t position_of_cursor(struct parts *parts, uint64_t cursor)
+{
+    /* Like Redis, begins anew with a cursor that is none of ours. */
+    if (cursor == 0 || cursor >> PARTS_POSITION_BITS != 0)
+        return 0;
+    return is_old_cursor(parts, cursor) ? cursor : cursor << SCAN_OLD_EXTRA_BITS;
+}
+
+/* Returns the cursor with which a step can end between two elements, or 0 if there is none. */
+static uint64_t cursor_between(struct parts *parts, struct bytes last, struct bytes next)
+{
+    uint64_t cursor = cursor_of_name(parts, next);
+    return cursor == cursor_of_name(parts, last) || is_old_cursor(parts, cursor) ? 0 : cursor;
+}
+
+static void scan_whole_walk(struct db_elements_scan *s, struct db_walk walk)
+{
+    struct db_element element;
+    for (s->walk = walk; db_elements_scan_next(s, &element);)
+        s->matches++;
+    s->walk = walk;
+}
+
+void db_elements_scan_begin(struct db_elements_scan *s, struct db_elements *e, struct listing *room)
 {
     struct parts *parts = elements_counted(e);
-    /* Like Redis, begins anew with a cursor that is none of ours. */
-    bool known = s->cursor >> PARTS_POSITION_BITS == 0;
-    struct parts_walk w = parts_walk_from(parts, known ? s->cursor : 0);
+    uint64_t from = position_of_cursor(parts, s->cursor);
+    s->cursor = s->matches = s->least_position = 0;
+    /* Redis replies with all of a compact collection, whatever COUNT is. Some clients rely on it. */
+    if (elements_compact_encoding(parts) != NULL) {
+        s->least_position = from; /* the collection may have shrunk during the scan */
+        scan_whole_walk(s, db_elements_list(e, DB_ALL, room));
+        return;
+    }
+    struct parts_walk w = parts_walk_from(parts, from);
     struct part element;
     s->walk = (struct db_walk){0, {*parts, w}};
     struct bytes last = {0};
-    uint64_t bytes = 0, count = s->count;
-    /* Redis replies with all of a compact collection, whatever COUNT is. Some clients rely on it. */
-    if (count < parts->count && elements_compact_encoding(parts) != NULL)
-        count = parts->count;
-    count = count < SCAN_LOOKS_MAX ? count : SCAN_LOOKS_MAX;
-    s->cursor = s->matches = 0;
+    uint64_t bytes = 0, count = s->count < SCAN_LOOKS_MAX ? s->count : SCAN_LOOKS_MAX;
     for (; parts_next(&w, &element); s->walk.left++) {
-        if ((s->walk.left >= count || bytes > STEP_BYTES) &&
-            parts_position(parts->kind, element.name) != parts_position(parts->kind, last)) {
-            s->cursor = parts_position(parts->kind, element.name);
+        if (s->walk.left >= count || bytes > STEP_BYTES)
+            s->cursor = cursor_between(parts, last, element.name);
+        if (s->cursor != 0)
             break;
-        }
         last = element.name;
         if (name_matches(s->glob, element.name)) {
             s->matches++;
@@ -140,7 +180,9 @@ void db_elements_scan_begin(struct db_elements_scan *s, struct db_elements *e)
 bool db_elements_scan_next(struct db_elements_scan *s, struct db_element *element)
 {
     while (db_elements_next(&s->walk, element)) {
-        if (name_matches(s->glob, element->name))
+        if (name_matches(s->glob, element->name) &&
+            (s->least_position == 0 ||
+             parts_position(RECORD_MEMBER, element->name) >= s->least_position))
             return true;
     }
     return false;

@@ -4,7 +4,8 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-#define ELEMENTS 200u
+/* A hash or set of up to 512 is written whole, to keep its order. */
+#define ELEMENTS 600u
 
 static struct pair *start_filling(void **state)
 {
@@ -77,7 +78,7 @@ static const char *const CHANGES[][10] = {
     {"HSET from %u %u", "HDEL from %u %u", "HINCRBY from %u %u"},
     {"SADD from %u %u", "SREM from %u %u"},
     {"ZADD from %u %u", "ZREM from %u %u", "ZINCRBY from %u %u"},
-    {"XADD from * %u %u", "XTRIM from MAXLEN 1%u%u", "XGROUP CREATE from g%u %u",
+    {"XADD from * %u %u", "XTRIM from MAXLEN 5%u%u", "XGROUP CREATE from g%u %u",
      "XREADGROUP GROUP g%u c%u COUNT 2 STREAMS from >", "XGROUP DELCONSUMER from g%u c%u",
      "XAUTOCLAIM from g%u c%u 0 0 COUNT 1"}};
 #define TYPES (sizeof CHANGES / sizeof *CHANGES)
@@ -177,5 +178,5 @@ PAIR_TEST(2, difference_is_not_for_clients_which_may_race_with_a_peer)
     copy_key(p, "0", 0);
     pair_heal(p, 0, 1);
     pair_run(p, 1000);
-    assert_resp(p, "SCARD to", ":200");
+    assert_resp(p, "SCARD to", ":600");
 }

@@ -199,10 +199,16 @@ TEST(sample_calls_refuse_a_key_of_another_type)
     "EVAL \"for _, k in ipairs(redis.call('KEYS', '*')) do redis.call('RESTORE', k, "              \
     "math.max(redis.call('PTTL', k), 0), redis.call('DUMP', k), 'REPLACE') end\" 0"
 
-/* Replies with a line for each key: its name, its time to live, and a hash of its content. */
+/* Replies with a line for each key: its name, its time to live, and a hash of its content. The order of fields and members
+ * does not count: whether a write moves one depends on the peers. */
 #define SHOW_ALL                                                                                   \
-    "EVAL \"local all = '' for _, k in ipairs(redis.call('KEYS', '*')) do all = all .. k .. ' ' "  \
-    ".. redis.call('PTTL', k) .. ' ' .. redis.sha1hex(redis.call('DUMP', k)) .. ';' end "          \
+    "EVAL \"local function content(k) local type = redis.call('TYPE', k).ok "                      \
+    "if type ~= 'hash' and type ~= 'set' then return redis.call('DUMP', k) end "                   \
+    "local names = redis.call(type == 'set' and 'SMEMBERS' or 'HKEYS', k) table.sort(names) "      \
+    "return cjson.encode({names, type == 'hash' and {redis.call('HMGET', k, unpack(names)), "      \
+    "redis.call('HPTTL', k, 'FIELDS', #names, unpack(names))}}) end "                              \
+    "local all = '' for _, k in ipairs(redis.call('KEYS', '*')) do all = all .. k .. ' ' "         \
+    ".. redis.call('PTTL', k) .. ' ' .. redis.sha1hex(content(k)) .. ';' end "                     \
     "return all\" 0"
 
 /* The ways in which a node with peers stores the keys of samples_fill(). The value that was last set is never the one
@@ -267,6 +273,7 @@ TEST(sample_calls_do_the_same_on_every_form_of_a_type)
             plain.nodes[0].node->replica.random = p.nodes[0].node->replica.random;
             expect_same(&p, &plain, s->call, s, f);
             expect_same(&p, &plain, SHOW_ALL, s, f);
+            assert_int_equal(buffer_bytes(&p.reply).data[0], '$');
             pair_close(&p);
             pair_close(&plain);
         }

@@ -11,6 +11,7 @@
 #include "kv/data/kind.h"
 #include "kv/data/xstream.h"
 
+struct listing;
 struct record;
 struct store;
 struct tree_node;
@@ -75,7 +76,7 @@ void parts_last(const struct parts *parts, struct part *part);
 /* Memory that a part takes, besides its name and value. */
 #define PARTS_HEAD_BYTES 17u
 
-/* Clients keep positions as cursors, some of them in a double. */
+/* A cursor has only the first bits of a position, except in 0.6.0 and before: see scan.h. */
 #define PARTS_POSITION_BITS 53u
 
 static inline uint64_t parts_position(enum record_kind kind, struct bytes name)
@@ -118,6 +119,7 @@ bool parts_delete_splits(const struct parts *parts, uint64_t since);
  * O(log n), and each further one O(1). If fields are hidden, the walk must pass all parts before the rank. */
 struct parts_walk {
     const struct parts *parts;
+    const struct listing *listing; /* of listing_walk(), which only goes forward; or NULL */
     uint64_t rank; /* of the next part; when it goes back, how many are left */
     uint64_t skipped; /* parts before the next one that `rank` does not count */
     bool back;

@@ -12,9 +12,13 @@
 
 struct store;
 
-/* Positions are cursors of clients, and some clients keep cursors in a double. */
-#define SCAN_POSITION_BITS 53u
+/* Positions are cursors of clients, and some clients keep cursors in an int. */
+#define SCAN_POSITION_BITS 31u
 #define SCAN_POSITIONS     (UINT64_C(1) << SCAN_POSITION_BITS)
+
+/* The cursors of 0.6.0 and before have this many more bits of the same hash, and a scan goes on from such a cursor. An old
+ * node takes a short cursor for an earlier position, so it repeats keys, but misses none. */
+#define SCAN_OLD_EXTRA_BITS 22u
 
 /* Maximum entries that a step visits. It can exceed this by one partition. */
 #define SCAN_LOOKS_MAX 10000u

@@ -34,6 +34,7 @@ struct db_algebra {
     enum db_operation operation;
     enum db_aggregate aggregate;
     bool takes_sorted; /* false = a sorted set has the wrong type */
+    bool is_listed; /* a small result has the order of Redis. Only for plain sets */
     int64_t limit; /* an intersection stops at this number of members; 0 = none */
     struct source *sources; /* only for src/db */
     size_t count;
@@ -48,7 +49,7 @@ void db_algebra_end(struct command_call *call, struct db_algebra *a);
 /* Multiplies the scores of one of the sets. */
 void db_algebra_weigh(struct db_algebra *a, size_t set, double weight);
 
-/* Fills a->found, in the order of a plain set. Replies with an error if out of memory. */
+/* Fills a->found, in the order of a plain set unless is_listed. Replies with an error if out of memory. */
 bool db_algebra_operate(struct command_call *call, struct db_algebra *a);
 
 #endif

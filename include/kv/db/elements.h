@@ -13,7 +13,7 @@
 #ifndef KV_DB_ELEMENTS_H
 #define KV_DB_ELEMENTS_H
 
-#include "kv/data/parts.h"
+#include "kv/data/listing.h"
 #include "kv/db/key.h"
 
 struct db_elements {
@@ -90,6 +90,10 @@ uint64_t db_zset_up_to(struct db_elements *e, double score);
 /* Walks over the elements that exist in a range. The first one takes O(log n), and each further one O(1). */
 struct db_walk db_elements_walk(struct db_elements *e, struct db_range range, enum db_order order);
 
+/* Like a forward walk, but a small hash or set has the order of Redis. Use it to show the elements to a client.
+ * room: need not be initialized; borrowed as long as the walk is used. */
+struct db_walk db_elements_list(struct db_elements *e, struct db_range range, struct listing *room);
+
 /* False at the end. */
 bool db_elements_next(struct db_walk *w, struct db_element *element);
 
@@ -121,8 +125,9 @@ struct db_drawing {
 };
 
 /* Begins to draw `count` elements, or all if there are fewer. Replies with an error if out of memory. Call
- * db_drawing_end() even then. */
-bool db_drawing_begin(struct db_drawing *d, struct db_elements *e, uint64_t count);
+ * db_drawing_end() even then. room: as for db_elements_list(). */
+bool db_drawing_begin(struct db_drawing *d, struct db_elements *e, uint64_t count,
+                      struct listing *room);
 bool db_drawing_next(struct db_drawing *d, struct db_element *element);
 void db_drawing_end(struct db_drawing *d);
 
@@ -134,10 +139,13 @@ struct db_elements_scan {
     uint64_t count; /* about how many elements the step looks at */
     const struct glob *glob; /* for the names; NULL = all */
     uint64_t matches; /* out: how many elements db_elements_scan_next() will return */
-    struct db_walk walk; /* only for src/db */
+    struct db_walk walk; /* only for src/db, like the next field */
+    uint64_t least_position; /* the walk skips the elements before it */
 };
 
-void db_elements_scan_begin(struct db_elements_scan *s, struct db_elements *e);
+/* room: as for db_elements_list(). */
+void db_elements_scan_begin(struct db_elements_scan *s, struct db_elements *e,
+                            struct listing *room);
 bool db_elements_scan_next(struct db_elements_scan *s, struct db_element *element);
 
 /* --- put and add ------------------------------------------------------------------------------- */

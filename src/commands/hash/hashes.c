@@ -93,11 +93,12 @@ static void reply_nested_pair(struct reply *r, const struct db_element *field)
 static void reply_all(struct command_call *call, void (*begin)(struct reply *r, uint64_t count),
                       enum db_texts which)
 {
+    struct listing room;
     struct db_elements hash;
     if (!read_hash(call, &hash))
         return;
     begin(call->reply, db_elements_count(&hash));
-    command_reply_texts(&hash, db_elements_walk(&hash, DB_ALL, DB_FORWARD), which);
+    command_reply_texts(&hash, db_elements_list(&hash, DB_ALL, &room), which);
 }
 
 static void cmd_hgetall(struct command_call *call)

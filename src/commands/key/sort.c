@@ -229,7 +229,9 @@ static bool read_items(struct sorting *s, struct db_elements *e, struct db_range
                        enum db_order order)
 {
     struct db_element element;
-    struct db_walk w = db_elements_walk(e, range, order);
+    struct listing room;
+    struct db_walk w =
+        e->type == DB_SET ? db_elements_list(e, range, &room) : db_elements_walk(e, range, order);
     uint64_t count = w.left;
     if (count == 0)
         return true;
@@ -249,10 +251,11 @@ static bool read_items(struct sorting *s, struct db_elements *e, struct db_range
 /* Reads only the items of the reply, in their own order. */
 static bool read_in_order(struct sorting *s, struct db_elements *e)
 {
-    uint64_t first = s->descending ? db_elements_count(e) - s->first - s->count : s->first;
+    bool back = s->descending && e->type != DB_SET; /* as in Redis */
+    uint64_t first = back ? db_elements_count(e) - s->first - s->count : s->first;
     s->first = 0;
     return read_items(s, e, (struct db_range){first, first + s->count},
-                      s->descending ? DB_BACKWARD : DB_FORWARD);
+                      back ? DB_BACKWARD : DB_FORWARD);
 }
 
 /* --- sorting ----------------------------------------------------------------------------------- */

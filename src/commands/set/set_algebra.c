@@ -28,7 +28,8 @@ struct combination {
 
 static void combine(struct command_call *call, const struct combination *c)
 {
-    struct db_algebra a = {.operation = c->operation, .limit = c->limit};
+    struct db_algebra a = {
+        .operation = c->operation, .is_listed = c->finish != reply_count, .limit = c->limit};
     if (db_algebra_begin(call, &a, c->first, c->count) && db_algebra_operate(call, &a))
         c->finish(call, &a);
     db_algebra_end(call, &a);

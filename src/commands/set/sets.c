@@ -39,11 +39,12 @@ static void cmd_scard(struct command_call *call)
 
 static void cmd_smembers(struct command_call *call)
 {
+    struct listing room;
     struct db_elements set;
     if (!read_set(call, &set))
         return;
     reply_set(call->reply, db_elements_count(&set));
-    command_reply_texts(&set, db_elements_walk(&set, DB_ALL, DB_FORWARD), DB_NAMES);
+    command_reply_texts(&set, db_elements_list(&set, DB_ALL, &room), DB_NAMES);
 }
 
 static void cmd_sscan(struct command_call *call)

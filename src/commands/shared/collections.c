@@ -65,7 +65,8 @@ bool command_reply_drawn(struct db_elements *e, uint64_t count, const struct ele
 {
     struct db_element element;
     struct db_drawing d;
-    bool fits = db_drawing_begin(&d, e, count);
+    struct listing room;
+    bool fits = db_drawing_begin(&d, e, count, &room);
     if (fits)
         (copies != NULL ? reply_set : reply_list)(e->call->reply, d.left * form->width);
     while (fits && db_drawing_next(&d, &element)) {
@@ -123,7 +124,8 @@ static void reply_step(struct db_elements *e, struct db_elements_scan s,
     struct reply *r = e->call->reply;
     struct db_element element;
     uint8_t cursor[BYTES_DIGITS_MAX];
-    db_elements_scan_begin(&s, e);
+    struct listing room;
+    db_elements_scan_begin(&s, e, &room);
     reply_list(r, 2);
     reply_value(r, bytes_of(cursor, bytes_print_u64(s.cursor, cursor)));
     reply_list(r, s.matches * form->width);

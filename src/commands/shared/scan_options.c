@@ -53,7 +53,8 @@ bool command_scan_cursor(struct command_call *call, size_t index, struct scan_op
 {
     struct bytes word = call->words[index];
     bool has_plus = word.size > 0 && word.data[0] == '+'; /* Redis accepts it */
-    bool valid = bytes_parse_u64(bytes_after(word, has_plus), &o->cursor);
+    o->cursor = 0; /* PHP programs begin with null, which arrives as an empty word */
+    bool valid = word.size == 0 || bytes_parse_u64(bytes_after(word, has_plus), &o->cursor);
     if (!valid)
         reply_error(call->reply, "invalid cursor");
     return valid;

@@ -5,6 +5,7 @@
 #include "store_deadlines.h"
 
 #include "kv/base/check.h"
+#include "kv/data/listing.h"
 #include "kv/data/piece.h"
 #include "kv/data/score.h"
 
@@ -373,9 +374,40 @@ static size_t next_field_texts(struct parts_walk *w, enum parts_texts which, str
     return count;
 }
 
+static bool next_listed(struct parts_walk *w, struct part *part)
+{
+    if (w->rank >= w->listing->count)
+        return false;
+    const struct listed *next = w->listing->ranks[w->rank++].part;
+    *part = (struct part){.name = next->name, .value = next->value};
+    return true;
+}
+
+static size_t next_listed_texts(struct parts_walk *w, uint64_t end, enum parts_texts which,
+                                struct bytes *texts)
+{
+    const struct listed_rank *ranks = w->listing->ranks + w->rank;
+    uint64_t most = end - w->rank < PARTS_TEXTS_MAX / 2 ? end - w->rank : PARTS_TEXTS_MAX / 2;
+    struct bytes *text = texts;
+    size_t count = 0;
+    for (size_t bytes = 0; count < most && bytes < PAGE_BYTES; count++) {
+        const struct listed *next = ranks[count].part;
+        if ((which & PARTS_NAMES) != 0)
+            *text++ = next->name;
+        if ((which & PARTS_VALUES) != 0)
+            *text++ = next->value;
+        bytes += next->name.size + next->value.size;
+    }
+    w->parts->store->steps += count;
+    w->rank += count;
+    return (size_t)(text - texts);
+}
+
 bool parts_next(struct parts_walk *w, struct part *part)
 {
     w->parts->store->steps++;
+    if (w->listing != NULL)
+        return next_listed(w, part);
     if (w->parts->first == NO_RANKS)
         return next_sorted(w, part);
     if (w->parts->due_ms != 0)
@@ -416,6 +448,8 @@ size_t parts_next_texts(struct parts_walk *w, uint64_t end, enum parts_texts whi
 {
     if (w->rank >= end)
         return 0;
+    if (w->listing != NULL)
+        return next_listed_texts(w, end, which, texts);
     if (w->parts->first == NO_RANKS)
         return next_sorted_names(w, end, texts);
     if (w->parts->due_ms != 0)

@@ -7,8 +7,8 @@
  *     | state | hash of the DUMP | expiry | unused | the name of the old shard … */
 #include "../shared/key_names.h"
 #include "reshard_state.h"
+#include "value_hash.h"
 
-#include "kv/base/hash.h"
 #include "kv/options/escape.h"
 #include "kv/rdb/functions.h"
 
@@ -87,7 +87,7 @@ static struct fingerprint read_copy(struct remote *n, const struct remote *other
     *value = dump.text;
     if (dump.number > 0)
         copy =
-            (struct fingerprint){hash_key(*value) | 1, expires_ms > 0 ? (uint64_t)expires_ms : 0};
+            (struct fingerprint){value_hash(*value) | 1, expires_ms > 0 ? (uint64_t)expires_ms : 0};
     if (state == 2 || (state == 1 && is_same(noted, copy)))
         key->noted = noted;
     return copy;

@@ -178,6 +178,16 @@ TYPES = {"sets": list(redissets.forms(Some)), "sorted sets": list(redissortedset
          "streams": [*redisstreams.forms(Some), "xadd", "xadd", "xgroup", "xreadgroup"]}
 
 
+def compare_sorted_keys(redis, node):
+    """If Redis keeps a key sorted by value or score, the order must be equal after any commands."""
+    scans = {(b"set", b"intset"): ("SSCAN", 1), (b"zset", b"listpack"): ("ZSCAN", 2)}
+    with redis.connect() as theirs, Resp(node.host, node.port) as ours:
+        for key in theirs.value("KEYS", "*"):
+            scan, width = scans.get((theirs.value("TYPE", key), theirs.value("OBJECT", "ENCODING", key)), (None, 0))
+            if scan and ours.value("OBJECT", "ENCODING", key) != b"skiplist":
+                assert ours.value(scan, key, 0)[1][::width] == theirs.value(scan, key, 0)[1][::width], key
+
+
 @pytest.mark.parametrize("protocol, pipelined", KINDS)
 @pytest.mark.parametrize("kind", TYPES)
 def test_random_commands_on_keys_of_one_type(kv, redis, kind, protocol, pipelined):
@@ -186,6 +196,8 @@ def test_random_commands_on_keys_of_one_type(kv, redis, kind, protocol, pipeline
     print("seeds:", *seeds)
     for seed in seeds:
         play_and_tell(Story(seed, protocol, pipelined, names=TYPES[kind] * 3 + ANY_TYPE), redis, node)
+        if kind in ("sets", "sorted sets"):
+            compare_sorted_keys(redis, node)
 
 
 @pytest.mark.parametrize("protocol", (2, 3))
@@ -437,6 +449,7 @@ def test_the_forms_cover_every_command_that_redis_has_too(kv, redis):
     own = commandtable.own_commands(DOCUMENT)
     have -= {"shutdown", "monitor", "save", "sync", "replconf"}  # they would end a story, or take long
     have -= {"failover"}  # it needs other nodes: test_failover.py
+    have -= {"bgrewriteaof"}  # it would change the replies to BGSAVE: test_administration.py
     have -= commandtable.FIELD_EXPIRY  # test_field_expiry.py compares them with Redis 8.8
     assert have - own == set(FORMS) and set(FORMS) <= known and not own & known
 
@@ -712,7 +725,7 @@ def test_client_list_has_the_fields_of_redis(kv, redis):
                 lines.append((info.value[-1:], listed.value[-1:], row))
         assert lines[0][:2] == lines[1][:2]
         theirs, ours = lines[0][2], lines[1][2]
-        assert set(theirs) - set(ours) == {"fd", "watch", "multi-mem", "rbs", "rbp"}
+        assert set(theirs) - set(ours) == {"rbs", "rbp"}
         assert set(ours) - set(theirs) == set()
         order = [field for field in theirs if field in ours]
         assert [field for field in ours if field in theirs] == order

@@ -491,7 +491,8 @@ def pairs_of(reply):
 
 
 def same_parts(words, theirs, ours):
-    """Whether replies in an order of the server's own, or at random, have the same contents."""
+    """Whether replies in an order of the server's own, or at random, have the same contents.
+    test_order.py compares the order, with writes that keep it."""
     name = name_of(words)
     if name in ("sort", "sort_ro"):
         return redissets.same_sorted(words, theirs, ours)
@@ -528,6 +529,8 @@ def same(words, theirs, ours):
     if theirs.raw == ours.raw:
         return True
     name = name_of(words)
+    if theirs.raw == b"-ERR invalid cursor\r\n":  # docs/reference/differences.md
+        return words[1 if name == "scan" else 2] == b""
     if name == "bgsave":
         return {theirs.raw, ours.raw} <= SAVES
     if theirs.is_error or ours.is_error or theirs.kind != ours.kind:

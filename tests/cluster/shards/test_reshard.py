@@ -91,9 +91,14 @@ def old_shards(kv):
 
 @pytest.mark.parametrize("copier", ["0.4.0", "none"])
 def test_a_third_shard_gets_keys_of_all_types(kv, copier):
+    def show(shard, look):
+        """0.4.0 lists fields and members in another order."""
+        reply = shards.run(shard, look)
+        return dict(zip(reply[::2], reply[1::2])) if "HGETALL" in look else set(reply) if "SMEMBERS" in look else reply
+
     shards = Move(kv, max_value="100KiB", binary=released_program("0.4.0"))
     looks = {name: fill_with_all_types(shards, name, tag) for name, tag in (("a", FROM_A), ("b", FROM_B))}
-    before = {name: [shards.run(name, look) for look in looks[name]] for name in looks}
+    before = {name: [show(name, look) for look in looks[name]] for name in looks}
     shards.run("a", f"SET {STAYS} v", ["MSET", *(f"{FROM_A}{i // 2}" for i in range(2400))],
                *(["SETRANGE", f"{FROM_A}wide{i}", 100_000, "x"] for i in range(100)))
     shards.run("a", ["FUNCTION", "LOAD", "#!lua name=a\nredis.register_function('f', function() return 1 end)"])
@@ -103,7 +108,7 @@ def test_a_third_shard_gets_keys_of_all_types(kv, copier):
     shards.install(NEW)
     shards.upgrade()
     shards.must("finish")
-    assert {name: [shards.run("c", look) for look in looks[name]] for name in looks} == before
+    assert {name: [show("c", look) for look in looks[name]] for name in looks} == before
     assert [node.number("keys") for node in shards.nodes] == [1, 0, moving] and shards.run("c", "FCALL f 0") == 1
     assert shards.must("finish") == "Every key is on its shard. Start the applications.\n"
 
@@ -188,6 +193,14 @@ def test_finish_moves_the_strays_of_the_local_port_and_overwrites_nothing(shards
     said = shards.must("finish", "--keep-new", slots=OLD)
     assert f"deleted on b, differs from its owner a: {FROM_A}differs\n" in said
     assert (shards.numbers("a"), shards.numbers("b")) == (wanted, {})
+
+
+def test_a_stray_with_the_same_elements_in_another_order_is_equal(shards):
+    shards.run("a", f"HSET {FROM_A}hash f 1 g 2", f"SADD {FROM_A}set x y")
+    for line in f"HSET {FROM_A}hash g 2 f 1", f"SADD {FROM_A}set y x":
+        assert shards["b"][0].cmd(*line.split()) == "2"
+    shards.must("finish", slots=OLD)
+    assert shards.numbers("b") == {}
 
 
 @pytest.mark.parametrize("option", ["--drop-strays", "--keep-new"])
