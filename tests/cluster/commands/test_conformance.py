@@ -882,7 +882,7 @@ def test_command_tells_what_a_call_does_with_its_keys(kv, redis):
 def test_command_list_names_subcommands(kv, redis):
     node = kv.node()
     with redis.connect() as theirs, Resp(node.host, node.port) as ours:
-        for words in ("PATTERN", "config*"), ("PATTERN", "*|freq"), ("ACLCAT", "stream"):
+        for words in ("PATTERN", "config*"), ("PATTERN", "*|freq"), ("ACLCAT", "pubsub"):
             assert sorted(ours.value("COMMAND", "LIST", "FILTERBY", *words)) == \
                 sorted(theirs.value("COMMAND", "LIST", "FILTERBY", *words))
         assert sorted(ours.value("COMMAND", "LIST")) == \
