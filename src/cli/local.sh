@@ -473,7 +473,8 @@ down() {
     return "$status"
 }
 
-stop_nodes() { # NODE…: false if a simple-kv that this script did not start keeps running in the place of one
+# Scripts clean up with a plain `down`, which therefore succeeds beside containers.
+stop_nodes() { # NODE…: false if the user has named one, and a simple-kv that this script did not start runs in its place
     local node status=0
     local -a asked=()
     for node in "$@"; do
@@ -482,7 +483,7 @@ stop_nodes() { # NODE…: false if a simple-kv that this script did not start ke
                 die 1 "may not stop $node (process $PID) of user $(stat -c %U "/proc/$PID")"
             asked+=("$node")
         else
-            report_absence "$node" || status=1
+            report_absence "$node" || ((${#CHOSEN[@]} == 0)) || status=1
         fi
     done
     for node in "${asked[@]}"; do await_end "$node"; done

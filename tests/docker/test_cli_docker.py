@@ -46,7 +46,8 @@ def message(command, expect):
 
 
 def test_down_without_docker_names_the_containers():
-    lines = message("down", 1).splitlines()
+    assert "the container simple-kv-node3" in message("down node3", 1)
+    lines = message("down", 0).splitlines()
     assert lines[0] == ("node1 is not running; the container simple-kv-node1 uses port 8081; "
                         "for containers, use ./kv-cli.sh down --docker")
     assert len(lines) == 3 and kv.linked()

@@ -135,8 +135,9 @@ static void find_own_address(const struct node *n, char text[ADDRESS_TEXT_BYTES]
     const struct members *members = &n->mesh.members;
     const char *host = config->advertise_host;
     for (uint32_t i = 0; i < members->address_count && host[0] == '\0'; i++) {
-        if (members->addresses[i]->own)
-            host = members->addresses[i]->host;
+        const struct address *a = members->addresses[i];
+        if (a->own && a->list == 0) /* otherwise the name can stand for all nodes */
+            host = a->host;
     }
     if (host[0] != '\0')
         address_text(host, config->advertise_port, text);

@@ -26,6 +26,10 @@ OUTDATED = {
     # a rewind refuses although the disk has room
     "test_cli_rewind_safety.py::test_a_preview_leaves_the_node_the_room_for_its_history",
     "test_cli_rewind_safety.py::test_a_packed_backup_is_not_unpacked_into_the_room_of_a_node",
+    # failover refuses the addresses of leader ports
+    "test_cli_voters.py::test_failover_moves_the_lead",
+    # a mock changes some fields of a real INFO, and keeps the node's verdict may_stop, which contradicts them
+    "test_cli_up.py::test_a_node_that_was_cut_off_a_moment_ago_may_be_needed",
 }
 
 

@@ -77,7 +77,7 @@ def tree(kv, tmp_path):
     tree = Tree(tmp_path)
     yield tree
     down = tree("down")
-    assert (down.returncode, tree.pids()) == (b"for containers" in down.stderr, {}), down
+    assert (down.returncode, tree.pids()) == (0, {}), down
     for log in (tree.root / ".run").glob("*.log"):
         assert "Sanitizer" not in log.read_text("utf-8", "replace")
 
@@ -492,7 +492,9 @@ def test_a_node_starts_while_another_program_uses_the_port_of_a_peer(tree):
 def test_down_says_what_runs_instead(kv, tree):
     kv.node(port=tree.ports[0])
     assert tree("down", "node2").returncode == 0
-    done = fails(tree("down"), 1)
+    fails(tree("down", "node1"), 1, "down --docker")
+    done = tree("down")
+    assert done.returncode == 0
     first, second, _ = done.stderr.decode().splitlines()
     assert first.startswith("node1 is not running; a simple-kv that this script did not start uses port")
     assert first.endswith("; for containers, use ./kv-cli.sh down --docker")
