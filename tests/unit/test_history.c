@@ -29,7 +29,7 @@ static void tick(struct fixture *f, uint64_t ms, uint64_t commands)
     f->mono_ms += ms;
     f->commands += commands;
     history_tick(&f->history, f->mono_ms,
-                 (struct history_totals){f->commands, 20 * f->commands, 3 * f->commands},
+                 (struct history_totals){f->commands, 0, 20 * f->commands, 3 * f->commands},
                  &f->requests);
 }
 
