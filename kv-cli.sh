@@ -208,8 +208,8 @@ Exit status:
 
 Environment:
   KV_NODES          the cluster, node1=host:port,node2=host:port… or just host:port,host:port…
-                    (default: the nodes of this machine). One host:port is enough for status and
-                    top to show all members of its shard; the exit status is that of the one node
+                    (default: the nodes of this machine). With one host:port, status and top show
+                    that node, and on a terminal also the other members of its shard
   KV_PASSWORD_FILE  file with the password
   KV_USER           user to log in as (default: default)
   KV_CA             certificate of the authority that has signed the nodes' certificates; if set,
@@ -332,7 +332,9 @@ select_nodes() { # [NODE…]: sets SELECTED to these, each once, or to the one o
         [[ " ${SELECTED[*]} " == *" $node "* ]] || SELECTED+=("$node")
     done
     ((${#SELECTED[@]} > 0)) || SELECTED=(${NODE:+"$NODE"})
-    ((${#SELECTED[@]} > 0)) || SELECTED=("${NAMES[@]}" "${UNLISTED[@]}")
+    ((${#SELECTED[@]} == 0)) || return 0
+    SELECTED=("${NAMES[@]}")
+    [[ ! -t 1 ]] || SELECTED+=("${UNLISTED[@]}") # scripts expect one row for each address
 }
 
 # --- temporary files ------------------------------------------------------------------------------
@@ -889,10 +891,10 @@ find_leader_port() { # NODE, whose fields are in INFO: sets LEADER_PORT; false i
 # Scripts search the status for the name of a node. So if all nodes vote, the line names none.
 describe_voters() { # prints the voters as INFO has them
     local node voters=${INFO[voters]//,/, } listed=0 spare="${INFO[voters_may_fail]} more may fail"
-    for node in "${NAMES[@]}" "${UNLISTED[@]}"; do
+    for node in "${NAMES[@]}"; do
         [[ ,${INFO[voters]}, != *",$node,"* ]] || ((listed += 1))
     done
-    if ((listed == ${#NAMES[@]} + ${#UNLISTED[@]} && listed == INFO[voters_count])); then
+    if ((listed == ${#NAMES[@]} && listed == INFO[voters_count])); then
         voters="all $listed nodes"
         ((listed > 1)) || voters='this node'
     fi
