@@ -215,7 +215,7 @@ static void tell_journal(const struct facts *f)
     fact_text(f, "aof_last_rewrite_time_sec", "%" PRId64, times.last_s);
     fact_text(f, "aof_current_rewrite_time_sec", "%" PRId64, times.current_s);
     fact_text(f, "aof_last_bgrewrite_status", "%s",
-              s == NULL || s->snapshot.retry_mono_ms == 0 ? "ok" : "err");
+              s == NULL || !storage_snapshot_has_failed(s) ? "ok" : "err");
     fact_info(f, "aof_rewrites", s == NULL ? 0 : s->snapshots);
     fact_text(f, "aof_last_write_status", "%s",
               clients_disk_error(f->clients) == NULL ? "ok" : "err");

@@ -2,7 +2,7 @@
 
 import os
 
-from disktest import ready
+from disktest import Faults, ready
 from kvtest import eventually
 from resp import Resp
 
@@ -16,6 +16,15 @@ def test_bgrewriteaof_writes_a_snapshot(kv, tmp_path):
                                         b"-ERR Background append only file rewriting already in progress\r\n")
     eventually(lambda: node.number("aof_rewrites") == 1, 20, "the snapshot is complete")
     assert "no --data-dir" in kv.node("in-memory").cmd("BGREWRITEAOF")
+
+
+def test_bgrewriteaof_reports_a_full_disk(kv, tmp_path):
+    faults = Faults(tmp_path / "faults")
+    node = ready(kv.node(data_dir=tmp_path / "data", env=faults.environment()))
+    faults.set("fallocate ENOSPC")
+    assert node.cmd("BGREWRITEAOF") == "OK"
+    eventually(lambda: node.info()["aof_last_bgrewrite_status"] == "err", 10, "INFO shows the failure")
+    faults.set()
 
 
 def test_memory_purge_keeps_the_data(kv):
