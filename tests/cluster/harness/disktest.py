@@ -77,6 +77,13 @@ def file_number(name):
     return int(re.search(r"-([0-9a-f]{16})", name).group(1), 16)
 
 
+def make_snapshot(node):
+    """A node that has started from old files also makes one by itself, as a base for its history."""
+    kvtest.eventually(lambda: node.cmd("SNAPSHOT") == "OK", 60, "no other snapshot is running")
+    kvtest.eventually(lambda: node.info()["snapshot_running"] == "no", 60, "the snapshot is made")
+    assert node.number("snapshots") > 0 and node.number("snapshots_failed") == 0
+
+
 def fill(path):
     """Takes all the room that there is."""
     with open(path, "wb", buffering=0) as file:

@@ -5,6 +5,7 @@ import random
 
 import pytest
 
+from disktest import make_snapshot
 from kvtest import BINARY, Cluster, eventually
 from leadertest import SPIN, ask, connect, leader_port, prepare_nodes, wait_leader, wait_voters
 from olddata import IN_2100_MS, everything_of
@@ -88,8 +89,7 @@ def test_a_data_directory_moves_to_the_other_architecture(kv, tmp_path, writer, 
     node = kv.node(binary=writer, data_dir=tmp_path / "data")
     with Resp(node.host, node.port) as conn:
         write_all_types(conn, "snapshot")
-        assert node.cmd("SNAPSHOT") == "OK"
-        eventually(lambda: node.number("snapshots") == 1, 60, "the snapshot is made")
+        make_snapshot(node)
         write_all_types(conn, "journal")
     written = everything_of(node)
     node.kill().binary = reader

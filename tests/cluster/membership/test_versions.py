@@ -14,7 +14,7 @@ import pytest
 import olddata
 from applications import Application, content, wait_for_visits
 from clitest import Cli, fails
-from disktest import TINY, Ledger, Writer, check
+from disktest import Ledger, TINY, Writer, check, make_snapshot
 from documentpeer import checksum
 from histories import Histories
 from kvtest import BINARY, MIB, Clock, Cluster, eventually, free_ports
@@ -85,8 +85,7 @@ def test_the_data_directory_of_0_1_0_opens_whole(kv, tmp_path):
     node = kv.node(data_dir=data)
     assert content_of(node) == expected
     assert content_of(node.stop().start().wait_ready()) == expected  # from files of both formats
-    assert node.cmd("SNAPSHOT") == "OK"
-    eventually(lambda: node.number("snapshots") == 1, 10, "the snapshot is made")
+    make_snapshot(node)
     assert content_of(node.stop().start().wait_ready()) == expected
     assert content_of(kv.node(peers=node.address)) == expected
     assert "damaged" not in node.log() and "torn" not in node.log()
@@ -127,8 +126,7 @@ def test_the_data_directory_of_a_cluster_node_opens_whole(kv, tmp_path, files, r
     expected = json.loads((files / "expected.json").read_text())
     node = kv.node(data_dir=data)
     assert read(node) == expected
-    assert node.cmd("SNAPSHOT") == "OK"
-    eventually(lambda: node.number("snapshots") == 1, 10, "the snapshot is made")
+    make_snapshot(node)
     assert read(node.stop().start().wait_ready()) == expected
     assert read(kv.node(peers=node.address)) == expected
     assert "damaged" not in node.log() and "torn" not in node.log()
