@@ -105,12 +105,14 @@ static void print_history_ages(const struct overview *s)
     putchar('\n');
 }
 
-/* The leader knows the voters best, then a node that hears it. 0 = the member knows none. */
+/* A node that hears a leader knows the voters best. Its own answer beats a report, which may predate a failure.
+ * 0 = the member knows none. */
 static int knowledge_of_voters(struct bytes m)
 {
     if (fields_is(m, "voters", "") || fields_is(m, "voters", "-"))
         return 0;
-    return 1 + !fields_is(m, "leader", "-") + fields_is(m, "is_leader", "1");
+    return 1 + 4 * !fields_is(m, "leader", "-") + 2 * fields_is(m, "is_self", "1") +
+           fields_is(m, "is_leader", "1");
 }
 
 static void print_voters_of(struct bytes m)
