@@ -1,7 +1,7 @@
 """A Kubernetes cluster of one machine. kubernetes.sh runs it in namespaces of its own.
 
     with Kubernetes(directory) as cluster:
-        cluster.load("simple-kv", "localhost/kv:1")   an image of the Docker engine, and its names in the cluster
+        cluster.load("kv:latest", "localhost/kv:1")   an image of the Docker engine, and its names in the cluster
         cluster.kubectl("get", "pods")
         cluster.shell("helm list")                    in the directory, where pods and services can be reached
 """

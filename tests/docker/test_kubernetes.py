@@ -38,7 +38,7 @@ def kubernetes(image, tmp_path):
         (tmp_path / name).symlink_to(kv.REPOSITORY / name)
     (tmp_path / "values.yaml").write_text(example("repository:"))
     with Kubernetes(tmp_path) as cluster:
-        cluster.load(kv.PROGRAM_IMAGE, IMAGE, f"registry.example.com/{IMAGE}")
+        cluster.load(f"{kv.PROGRAM_IMAGE}:latest", IMAGE, f"registry.example.com/{IMAGE}")
         cluster.kubectl("label", "namespace", "default", "pod-security.kubernetes.io/enforce=restricted")
         yield cluster
         assert {path: path.read_text() for path in settings} == settings
