@@ -4,6 +4,7 @@
 #include "key_record.h"
 #include "kv/base/check.h"
 #include "kv/client/session.h"
+#include "kv/data/item_search.h"
 #include "kv/data/score.h"
 
 /* Returns false if the key holds something else, or if out of memory. */
@@ -176,6 +177,17 @@ bool db_elements_next(struct db_walk *w, struct db_element *element)
     CHECK(parts_next(&w->inside.walk, &part));
     show(w->inside.parts.kind, &part, element);
     return true;
+}
+
+/* In a queue, the first item often matches, and needs no search. */
+bool db_list_next_equal(struct db_walk *w, struct bytes value, struct db_element *item)
+{
+    while (db_elements_next(w, item)) {
+        if (bytes_equal(item->value, value))
+            return true;
+        w->left -= item_search(&w->inside.walk, value, w->left);
+    }
+    return false;
 }
 
 size_t db_elements_next_texts(struct db_walk *w, enum db_texts which,

@@ -97,6 +97,9 @@ struct db_walk db_elements_list(struct db_elements *e, struct db_range range, st
 /* False at the end. */
 bool db_elements_next(struct db_walk *w, struct db_element *element);
 
+/* Like db_elements_next() until an item of a list has this value, but several times as fast. */
+bool db_list_next_equal(struct db_walk *w, struct bytes value, struct db_element *item);
+
 /* What db_elements_next_texts() reads of each element. Items have only values, and members only names. */
 enum db_texts { DB_NAMES = PARTS_NAMES, DB_VALUES = PARTS_VALUES, DB_PAIRS = PARTS_PAIRS };
 #define DB_TEXTS_MAX PARTS_TEXTS_MAX

@@ -37,9 +37,7 @@ static void cmd_lrem(struct command_call *call)
     enum db_order order = count < 0 ? DB_BACKWARD : DB_FORWARD;
     uint64_t removed = 0, most = (uint64_t)(count < 0 ? -count : count);
     struct db_walk w = db_elements_walk(&list, DB_ALL, order);
-    while ((most == 0 || removed < most) && db_elements_next(&w, &item)) {
-        if (!bytes_equal(item.value, call->words[3]))
-            continue;
+    while ((most == 0 || removed < most) && db_list_next_equal(&w, call->words[3], &item)) {
         if (!db_elements_remove(&list, &item))
             return;
         removed++;

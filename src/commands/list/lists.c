@@ -1,4 +1,5 @@
 /* Commands on lists, except those that take items away: list_ends.c. */
+#include "../shared/arguments.h"
 #include "../shared/collections.h"
 #include "kv/commands/table.h"
 
@@ -109,10 +110,10 @@ static bool read_positive(struct command_call *call, size_t index, const char *n
 static bool read_rank(struct command_call *call, size_t index, struct search *s)
 {
     int64_t rank;
-    if (!command_integer(call, index, &rank))
+    if (!command_signed_count(call, index, &rank))
         return false;
     s->back = rank < 0;
-    s->skip = (rank < 0 ? 0 - (uint64_t)rank : (uint64_t)rank) - 1;
+    s->skip = (uint64_t)(rank < 0 ? -rank : rank) - 1;
     if (rank != 0)
         return true;
     reply_error(call->reply, "RANK can't be zero: use 1 to start from the first match, 2 from the "
@@ -147,12 +148,12 @@ static void search_list(struct db_elements *list, struct search s, struct buffer
 {
     struct db_element item;
     uint64_t count = db_elements_count(list), left = s.count > 0 ? (uint64_t)s.count : UINT64_MAX;
-    struct db_walk w = db_elements_walk(list, DB_ALL, s.back ? DB_BACKWARD : DB_FORWARD);
+    uint64_t looks = s.looks < count ? s.looks : count;
+    struct db_range range = {s.back ? count - looks : 0, s.back ? count : looks};
+    struct db_walk w = db_elements_walk(list, range, s.back ? DB_BACKWARD : DB_FORWARD);
     left = s.count < 0 ? 1 : left;
-    for (uint64_t i = 0; i < s.looks && left > 0 && db_elements_next(&w, &item); i++) {
-        uint64_t rank = s.back ? count - 1 - i : i;
-        if (!bytes_equal(item.value, s.value))
-            continue;
+    while (left > 0 && db_list_next_equal(&w, s.value, &item)) {
+        uint64_t rank = s.back ? range.first + w.left : range.end - w.left - 1;
         if (s.skip > 0) {
             s.skip--;
             continue;
@@ -218,10 +219,8 @@ static uint64_t find_value(struct db_elements *list, struct bytes value)
 {
     struct db_element item;
     struct db_walk w = db_elements_walk(list, DB_ALL, DB_FORWARD);
-    uint64_t rank = 0;
-    while (db_elements_next(&w, &item) && !bytes_equal(item.value, value))
-        rank++;
-    return rank;
+    uint64_t count = w.left;
+    return db_list_next_equal(&w, value, &item) ? count - w.left - 1 : count;
 }
 
 static void cmd_linsert(struct command_call *call)

@@ -539,6 +539,22 @@ bool tree_next_page(struct tree_place *at)
     return false;
 }
 
+bool tree_previous_page(struct tree_place *at)
+{
+    while (at->height > 0 && at->above[at->height - 1].index == 0)
+        at->height--;
+    if (at->height == 0)
+        return false;
+    unsigned i = --at->above[at->height - 1].index;
+    struct tree_node *n = at->above[at->height - 1].node->children[i].node;
+    while (n->level > 0)
+        n = descend(at, n, n->count - 1U);
+    at->page = as_page(n);
+    at->slot = n->count - 1U;
+    at->offset = at->page->last;
+    return true;
+}
+
 bool tree_at(const struct tree *t, uint64_t rank, struct tree_place *at)
 {
     struct tree_node *n = t->root;

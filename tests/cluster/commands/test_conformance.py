@@ -423,6 +423,24 @@ def test_ranges_of_bits_and_common_subsequences_of_random_values(kv, redis):
     pair.close()
 
 
+@pytest.mark.parametrize("prefix_bytes", (0, 400))
+def test_searches_in_a_list_of_many_pages(kv, redis, prefix_bytes):
+    """Long items give the tree three levels. The expiry is a cell in the same pages."""
+    seed = one_seed()
+    print("seed:", seed)
+    rng, pair = random.Random(seed), Pair(redis, large(kv), 2)
+    items = [b"", *(b"x" * prefix_bytes + b"%d" % i for i in range(200))]
+    batch = [[name, b"l", *rng.choices(items, k=400)] for name in (b"LPUSH", b"RPUSH")] + [[b"EXPIRE", b"l", b"9999"]]
+    for item in rng.choices(items, k=150):
+        batch += [[b"LPOS", b"l", item, b"COUNT", b"0", b"RANK", rank, b"MAXLEN", b"%d" % rng.randrange(1000)]
+                  for rank in (b"1", b"-1")]
+        batch += [[b"LINSERT", b"l", b"AFTER", item, rng.choice(items)],
+                  [b"LREM", b"l", b"%d" % rng.randint(-2, 2), item]]
+    compared = pair.run([*batch, [b"LRANGE", b"l", b"0", b"-1"]])
+    assert all(one[-1] for one in compared), told([one for one in compared if not one[-1]])
+    pair.close()
+
+
 def test_operations_on_sets_of_every_size(kv, redis):
     seed = one_seed()
     print("seed:", seed)
