@@ -50,6 +50,7 @@ bool clients_init(struct clients *clients, struct replica *r, struct mesh *mesh,
     list_init(&clients->ready);
     list_init(&clients->guests_ready);
     list_init(&clients->carriers);
+    list_init(&clients->guests);
     list_init(&clients->routes);
     list_init(&clients->routes_waiting);
     list_init(&clients->routes_uninformed);

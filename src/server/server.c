@@ -281,6 +281,17 @@ static void warn_of_merging(struct server *s)
               (unsigned)s->host.port, (unsigned)s->host.port);
 }
 
+/* The timer also fires for each step of a sweep, which must not visit thousands of connections. A node that loads its
+ * files has no ticks of its own. */
+static void tick_conns(struct server *s, struct moment now)
+{
+    if (now.mono_ms != s->loop.node->tick_mono_ms && !s->loop.node->replica.loading)
+        return;
+    list_for_each (item, &s->loop.conns) {
+        conn_tick(container_of(item, struct conn, all), now);
+    }
+}
+
 static void on_tick(uv_timer_t *timer)
 {
     struct server *s = container_of(timer, struct server, tick);
@@ -295,9 +306,7 @@ static void on_tick(uv_timer_t *timer)
         if (s->loop.listeners[i].accept_waits)
             conn_accept(&s->loop, &s->loop.listeners[i]);
     }
-    list_for_each (item, &s->loop.conns) {
-        conn_tick(container_of(item, struct conn, all), now);
-    }
+    tick_conns(s, now);
     credentials_tick(&s->credentials, false);
     systemd_tick(&s->systemd, &s->loop.node->clients, now.mono_ms);
     daemon_tick(&s->daemon);

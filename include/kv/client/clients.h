@@ -75,6 +75,7 @@ struct clients {
     bool script_is_late; /* that of script_session runs for longer than --script-timeout */
     struct list ready; /* struct session: see session_wake; the server empties it every turn */
     struct list guests_ready; /* the same for guests; the node empties it */
+    struct list guests; /* all of them: see guests.h */
     struct list routes, routes_waiting; /* struct route: all; those that wait for the election */
     struct list carriers; /* the connections of gateways: carriers.c */
     uint64_t routes_began; /* election.began, when routes_turn() last looked */

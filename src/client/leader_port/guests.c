@@ -10,6 +10,7 @@
 #include "kv/peer/link.h"
 
 struct guest {
+    struct list all; /* in clients.guests */
     struct session session;
     size_t sending_bytes; /* the part of session.unsent that is in the tunnel */
     uint64_t input,
@@ -37,6 +38,7 @@ static void guest_free(struct session *s)
     struct allocator *allocator = s->clients->replica->allocator;
     pubsub_end(s); /* while the route still shows whether the client may resume */
     session_close(s);
+    list_remove(&guest_of(s)->all);
     allocator_free(allocator, guest_of(s));
 }
 
@@ -78,6 +80,7 @@ static struct session *guest_open(struct clients *clients, struct tunnel *t, str
     guest->output = ticket.output;
     struct session *s = &guest->session;
     session_init(s, clients);
+    list_push_back(&clients->guests, &guest->all);
     s->is_guest = true;
     s->may_ask = false; /* the client's own node has chosen: passed_begin() */
     s->form = REPLY_LINE;
@@ -221,10 +224,8 @@ static void guest_tick(struct session *s, struct moment now)
 void guests_tick(struct clients *clients, struct moment now)
 {
     const struct oplog *log = &clients->replica->log;
-    list_for_each (item, &clients->routes) {
-        struct session *s = container_of(item, struct route, all)->session;
-        if (s->is_guest)
-            guest_tick(s, now);
+    list_for_each (item, &clients->guests) {
+        guest_tick(&container_of(item, struct guest, all)->session, now);
     }
     list_for_each (item, &clients->mesh->links) {
         struct link *l = container_of(item, struct link, all);
@@ -247,9 +248,7 @@ bool guests_have_tunnels(const struct clients *clients)
 
 void guests_close_all(struct clients *clients)
 {
-    list_for_each (item, &clients->routes) {
-        struct session *s = container_of(item, struct route, all)->session;
-        if (s->is_guest)
-            guest_free(s);
+    list_for_each (item, &clients->guests) {
+        guest_free(&container_of(item, struct guest, all)->session);
     }
 }

@@ -341,6 +341,8 @@ static size_t conn_identify(struct conn *c, struct bytes bytes)
 static bool has_given_up(struct conn *c, struct moment now)
 {
     const struct session *s = &c->session;
+    if (c->socket.reading && !s->input_ended)
+        return false; /* the socket will report the end, so a tick need not read the route */
     if (!(route_is_remote(s) || s->waits_for_leader) || session_wants_input(s) || s->unsent > 0)
         return false;
     uint64_t patience_ms = s->route->state == ROUTE_PASSED
