@@ -82,6 +82,14 @@ static size_t within(size_t least, size_t size, size_t most)
     return size < least ? least : size > most ? most : size;
 }
 
+/* True if the link brings the commands of clients, their replies or the log. Small reads would cut these into
+ * many turns, each with its own write to the journal and its own round. */
+static bool clients_wait_for(const struct link *l)
+{
+    return (l->tunnels.all != NULL || l == l->mesh->election.leader_link) &&
+           l != l->mesh->delta_source;
+}
+
 /* Returns how much to read in one turn. The limit is small, so that other connections get their
  * turn; the rest of a long value is read in larger pieces. A peer may send as much as all clients
  * have sent: otherwise this node would fall behind it under load. */
@@ -90,6 +98,8 @@ static size_t read_size(const struct conn *c)
     const struct input *in = &c->loop->input;
     size_t incomplete = c->kind == CONN_PEER ? buffer_size(&c->link->in) : c->session.in_searched;
     if (incomplete >= READ_BYTES || (c->kind == CONN_CLIENT && session_is_carrier(&c->session)))
+        return INPUT_READ_BYTES;
+    if (c->kind == CONN_PEER && clients_wait_for(c->link))
         return INPUT_READ_BYTES;
     if (c->kind == CONN_PEER)
         return within(READ_PEER_BYTES, in->bytes_before, INPUT_READ_BYTES);
