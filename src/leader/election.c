@@ -297,14 +297,28 @@ bool election_may_run(const struct mesh *mesh, struct moment now)
            (log->is_open && buffer_size(&log->entries) - log->tail_at < OPLOG_TAIL_BYTES);
 }
 
-void election_claim(struct mesh *mesh, struct election_claim *claim, bool is_beside)
+void election_extend_claim(const struct mesh *mesh, struct election_claim *claim, bool is_beside)
 {
-    struct election *e = &mesh->election;
+    const struct election *e = &mesh->election;
     const struct replica *r = mesh->replica;
-    claim->round = requests_next_round(e, false);
+    claim->round = e->round + 1;
     if (!is_beside && !e->hides_tail)
         claim->written = r->request.paused && r->request.logged ? PAUSED_REQUEST : r->log.last;
+}
+
+void election_ask_voters(struct mesh *mesh, const struct election_claim *claim)
+{
+    struct election *e = &mesh->election;
+    if (claim->round <= e->round)
+        return; /* its round has begun */
+    requests_next_round(e, false);
     e->due = e->due || e->decides_alone; /* no answer will come */
+}
+
+void election_claim(struct mesh *mesh, struct election_claim *claim, bool is_beside)
+{
+    election_extend_claim(mesh, claim, is_beside);
+    election_ask_voters(mesh, claim);
 }
 
 uint64_t election_unlogged(const struct mesh *mesh)

@@ -196,12 +196,11 @@ static void tell_full_tunnel(struct sim *s, struct sim_node *leader)
     callers_pass(s, REPLY_MS);
 }
 
-/* The leader's clock leaps ahead. Only a reply tells of it, because the round of that read goes to the other follower. */
+/* The leader's clock leaps ahead. Only a reply tells of it, because that read needs no round. */
 static void tell_last_clock(struct sim *s, struct sim_node *leader)
 {
+    struct sim_node *follower = after(s, leader, 1);
     begin(s);
-    const struct tunnel *t = tunnel_from(leader, after(s, leader, 1));
-    struct sim_node *follower = after(s, leader, t != NULL && tunnel_link(t)->vote.is_near ? 2 : 1);
     leader_cut_off(s, leader, follower);
     leader->clock.offset_ms += (int64_t)leader->config.max_clock_drift_ms * 3 / 4;
     ask_and_wait(s, follower, "GET value");

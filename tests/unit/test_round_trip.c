@@ -103,6 +103,43 @@ PAIR_TEST(3, round_trip_of_a_long_value_is_one_and_never_none)
     session_close(&v.session);
 }
 
+PAIR_TEST(3, round_trip_of_a_follower_replaces_the_round_of_a_read)
+{
+    struct pair *p = *state;
+    struct visitor v;
+    pair_start_with_leader(p);
+    assert_true(visitor_open(&v, p, 1));
+    set_long_value(&v);
+    assert_string_equal(visitor_ask(&v, "SET k v\n"), "OK\n");
+    uint64_t round = p->nodes[0].node->mesh.election.round;
+    assert_string_equal(visitor_ask(&v, "GET k\n"), "v\n");
+    assert_int_equal(p->nodes[0].node->mesh.election.round, round);
+    v.got_bytes = 0;
+    visitor_ask(&v, "GET long\n");
+    assert_int_equal(v.got_bytes, VISITOR_VALUE_BYTES + 1);
+    session_close(&v.session);
+}
+
+/* The follower becomes unfit after the first piece of a long reply. No tick helps out with a beat. */
+PAIR_TEST(3, round_trip_of_a_read_follows_if_it_cannot_be_delegated_after_all)
+{
+    struct pair *p = *state;
+    struct visitor v;
+    pair_start_with_leader(p);
+    const struct election *leader = &p->nodes[0].node->mesh.election;
+    assert_true(visitor_open(&v, p, 1));
+    set_long_value(&v);
+    uint64_t round = leader->round;
+    session_read(&v.session, pair_now(p, 1), bytes_text("GET long\n"));
+    pair_turn(p);
+    assert_int_equal(leader->round, round);
+    pair_link(p, 0, 1, LINK_SENDER)->vote.fit_mono_ms = 0;
+    visitor_wait(&v);
+    assert_int_equal(v.got_bytes, VISITOR_VALUE_BYTES + 1);
+    assert_int_equal(leader->round, round + 1);
+    session_close(&v.session);
+}
+
 PAIR_TEST(3, round_trips_of_an_idle_cluster_are_few)
 {
     struct pair *p = *state;

@@ -74,6 +74,10 @@ bool election_may_run(const struct mesh *mesh, struct moment now);
  * is_beside: the replies are not about the request that has paused, such as BUSY. */
 void election_claim(struct mesh *mesh, struct election_claim *claim, bool is_beside);
 
+/* The two halves of election_claim(). Replies that are delegated need only the first. */
+void election_extend_claim(const struct mesh *mesh, struct election_claim *claim, bool is_beside);
+void election_ask_voters(struct mesh *mesh, const struct election_claim *claim);
+
 /* True if the replies of a claim may leave. This node must have led since it made the claim. */
 bool election_confirms(const struct mesh *mesh, struct election_claim *claim);
 

@@ -2,6 +2,7 @@
 #include "route_internal.h"
 
 #include "kv/base/check.h"
+#include "kv/client/guests.h"
 #include "kv/client/held_messages.h"
 #include "kv/client/pubsub.h"
 #include "kv/data/replica_log.h"
@@ -175,13 +176,30 @@ void route_note_blocked(struct session *s, struct moment now, struct bytes comma
 
 /* --- a session that this node runs ------------------------------------------------------------ */
 
+static bool is_settled(const struct route_batch *b)
+{
+    return b->bytes == 0 || b->confirmed;
+}
+
+/* If the requests may have published messages, these must reach their subscribers before the client can go on. */
+static bool may_delegate(const struct route *r, const struct route_batch *b)
+{
+    const struct clients *clients = r->session->clients;
+    return r->session->is_guest && r->state == ROUTE_LED && !is_settled(b) &&
+           r->began == clients->mesh->election.began && b->claim.round > r->published_round &&
+           election_may_delegate(tunnel_link(r->tunnel), &b->claim);
+}
+
+/* Replies that can be delegated at once need no round. */
 static void claim_replies(struct route *r)
 {
     struct session *s = r->session;
     r->newer.bytes = buffer_size(&s->out);
     r->newer.confirmed = false;
     r->newer.claim.unlogged = r->unlogged;
-    election_claim(s->clients->mesh, &r->newer.claim, r->is_beside);
+    election_extend_claim(s->clients->mesh, &r->newer.claim, r->is_beside);
+    if (!may_delegate(r, &r->newer) || !guest_has_room(s))
+        election_ask_voters(s->clients->mesh, &r->newer.claim);
     if (!r->is_beside) {
         r->was_silent = false;
         r->silent.bytes = 0;
@@ -252,11 +270,6 @@ void route_extend_reply(struct session *s, size_t before, size_t piece)
     route_wait(r);
 }
 
-static bool is_settled(const struct route_batch *b)
-{
-    return b->bytes == 0 || b->confirmed;
-}
-
 static bool is_all_settled(const struct route *r)
 {
     return is_settled(&r->older) && is_settled(&r->newer) && is_settled(&r->newest) &&
@@ -304,15 +317,6 @@ static void route_yield(struct route *r, struct moment now)
         route_note_refusal(s, obstacle);
     }
     route_abandon(r);
-}
-
-/* If the requests may have published messages, these must reach their subscribers before the client can go on. */
-static bool may_delegate(const struct route *r, const struct route_batch *b)
-{
-    const struct clients *clients = r->session->clients;
-    return r->session->is_guest && r->state == ROUTE_LED && !is_settled(b) &&
-           r->began == clients->mesh->election.began && b->claim.round > r->published_round &&
-           election_may_delegate(tunnel_link(r->tunnel), &b->claim);
 }
 
 static void settle_newest_ids(struct route *r)
@@ -378,10 +382,13 @@ struct buffer *route_output(struct session *s, struct moment now)
         route_claim(r);
         route_hold(r);
     }
-    if (may_delegate(r, &r->older))
+    if (may_delegate(r, &r->older)) {
         r->tunnel->condition = election_delegate(tunnel_link(r->tunnel), &r->older.claim);
-    else if (!r->older.confirmed)
+    } else if (!r->older.confirmed) {
+        if (r->older.bytes > 0) /* claim_replies() may have counted on a delegation */
+            election_ask_voters(s->clients->mesh, &r->older.claim);
         return none;
+    }
     if (r->checkpoint.is_set && !r->checkpoint.point.is_final)
         checkpoints_hand_over(r);
     CHECK(r->older.bytes == buffer_size(&r->held));
