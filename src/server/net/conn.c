@@ -87,7 +87,7 @@ static size_t within(size_t least, size_t size, size_t most)
 static bool clients_wait_for(const struct link *l)
 {
     return (l->tunnels.all != NULL || l == l->mesh->election.leader_link) &&
-           l != l->mesh->delta_source;
+           (l != l->mesh->delta_source || l->delta_in.scrub);
 }
 
 /* Returns how much to read in one turn. The limit is small, so that other connections get their
