@@ -65,7 +65,7 @@ function(join_folders list_name)
     foreach(source IN LISTS ${list_name})
         # Settings of uthash would hold for the other files, too, and "flatten" would inline all of them.
         file(STRINGS ${source} stays_alone REGEX "^#define uthash_|__attribute__..flatten")
-        if(stays_alone)
+        if(stays_alone OR source MATCHES "_avx2.c$")
             list(APPEND units ${source})
         else()
             cmake_path(GET source PARENT_PATH folder)
@@ -102,6 +102,9 @@ endfunction()
 
 kv_library(kv_base base)
 target_include_directories(kv_base PUBLIC include)
+if(CMAKE_SYSTEM_PROCESSOR STREQUAL x86_64)
+    set_property(SOURCE src/base/hash_avx2.c PROPERTY COMPILE_OPTIONS -mavx2)
+endif()
 
 # Lua and its libraries are linked statically: a node needs no further packages to run.
 add_library(kv_lua INTERFACE)

@@ -1,8 +1,13 @@
 /* Hashes and checksums, calculated by the xxhash library. */
 #include "kv/base/hash.h"
 
+#include "hash_avx2.h"
+
 #define XXH_INLINE_ALL
 #include <xxhash.h>
+
+/* Up to this size, XXH3 uses no vector instructions. */
+#define HASH_SHORT_BYTES 240u
 
 uint64_t hash_key(struct bytes key)
 {
@@ -23,6 +28,10 @@ uint64_t hash_seeded(struct bytes key, uint64_t seed)
 
 uint32_t hash_checksum(struct bytes bytes)
 {
+#ifdef __x86_64__
+    if (bytes.size > HASH_SHORT_BYTES && __builtin_cpu_supports("avx2"))
+        return hash_avx2_checksum(bytes);
+#endif
     return (uint32_t)XXH3_64bits(bytes.data, bytes.size);
 }
 

@@ -16,6 +16,17 @@ TEST(hash_checksum_is_the_low_half_of_xxh3)
     assert_int_equal(hash_checksum(bytes_text("abc")), 0x892f3950);
 }
 
+TEST(hash_checksum_is_the_same_with_any_instructions)
+{
+    uint8_t data[3000];
+    for (size_t i = 0; i < sizeof data; i++)
+        data[i] = (uint8_t)hash_mix(1, i);
+    for (size_t start = 0; start < sizeof data; start += 7) {
+        struct bytes rest = bytes_of(data + start, sizeof data - start);
+        assert_int_equal(hash_checksum(rest), (uint32_t)hash_key(rest));
+    }
+}
+
 TEST(hash_seeded_differs_by_its_seed)
 {
     struct bytes key = bytes_text("key");

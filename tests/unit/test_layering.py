@@ -22,7 +22,7 @@ PURE_SYMBOLS = {"memchr", "memcmp", "memcpy", "memmove", "memset", "snprintf", "
                 "strlen", "strncmp", "vsnprintf", "bcmp", "__stack_chk_fail", "_GLOBAL_OFFSET_TABLE_"}
 SYMBOLS_OF = {  # … but for these files
     "base/allocator": {"calloc", "free", "malloc", "realloc"}, "base/check": {"abort", "fprintf", "fwrite", "stderr"},
-    "base/decimal": {"strtod", "strtol"},
+    "base/decimal": {"strtod", "strtol"}, "base/hash": {"__cpu_model"},
     "client/rights/access": {"strrchr"}, "client/rights/user": {"CRYPTO_memcmp"},
     "client/rights/rules": {"SHA256"}, "client/rights/users": {"SHA256"},
     "data/replica/acl_pages": {"qsort"},
