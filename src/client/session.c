@@ -17,6 +17,12 @@
 /* Of input that has waited, about this much runs per turn, so that other clients get their turn. */
 #define TURN_INPUT_BYTES (16u << 10)
 
+/* session_input_room() needs so many missing bytes, and adds room for the short words after a value. It reserves at most so
+ * many times what has arrived, because a client may announce a length, and then send nothing. */
+#define ROOM_MISSING_BYTES (16u << 10)
+#define ROOM_TAIL_BYTES    (4u << 10)
+#define ROOM_ARRIVED_TIMES 16u
+
 void session_init(struct session *s, struct clients *clients)
 {
     *s = (struct session){.clients = clients, .id = ++clients->last_session_id};
@@ -144,10 +150,40 @@ static void refuse_large_input(struct session *s, struct moment now)
     s->closing = true;
 }
 
+static void count_input(struct session *s, struct moment now, size_t size)
+{
+    s->active_mono_ms = size > 0 ? now.mono_ms : s->active_mono_ms;
+    s->clients->replica->counters.client_bytes_received += size;
+}
+
+/* Above LARGE_VALUE_BYTES, each read must pass has_room_for_input(). */
+uint8_t *session_input_room(struct session *s, size_t *size)
+{
+    size_t has = buffer_size(&s->in), needed = s->reader != NULL ? s->reader->needed : 0;
+    if (needed < has + ROOM_MISSING_BYTES || needed > LARGE_VALUE_BYTES ||
+        needed / ROOM_ARRIVED_TIMES > has || !session_may_run(s) || buffer_failed(&s->in) ||
+        (s->route != NULL && s->route->state != ROUTE_LED))
+        return NULL;
+    *size = needed - has + ROOM_TAIL_BYTES;
+    uint8_t *room = buffer_reserve(&s->in, *size);
+    s->in.failed = false; /* the input is intact */
+    return room;
+}
+
+bool session_input_filled(struct session *s, struct moment now, struct bytes bytes)
+{
+    if (s->in.end == s->in.capacity || bytes.data != s->in.data + s->in.end)
+        return false;
+    buffer_added(&s->in, bytes.size);
+    count_input(s, now, bytes.size);
+    if (s->route != NULL)
+        s->route->input += bytes.size;
+    return true;
+}
+
 static void take_bytes(struct session *s, struct moment now, struct bytes bytes)
 {
-    s->active_mono_ms = bytes.size > 0 ? now.mono_ms : s->active_mono_ms;
-    s->clients->replica->counters.client_bytes_received += bytes.size;
+    count_input(s, now, bytes.size);
     session_wake(s);
     if (s->closing || s->failed || (s->route != NULL && !route_read(s, now, bytes)))
         return;

@@ -16,6 +16,9 @@
 /* Larger batches free their memory after the write. */
 #define BATCH_BYTES_KEPT (1u << 20)
 
+/* A batch of this size does not wait for the end of the turn. */
+#define BATCH_BYTES_EARLY (256u << 10)
+
 /* Room for the header and the key of a record that is lent to the outbox. */
 #define LOAN_HEAD_BYTES 64u
 
@@ -479,6 +482,12 @@ int storage_write(struct storage *s, struct moment now)
     if (due && storage_may_try(s, now))
         storage_note_outcome(s, write_batch(s, now), now);
     return s->write_error;
+}
+
+void storage_write_early(struct storage *s, struct moment now)
+{
+    if (ready_bytes(s) >= BATCH_BYTES_EARLY && !s->replica->loading)
+        storage_write(s, now);
 }
 
 /* The next storage_write() meets an error again, and reports it. The time only paces the marks without records. */

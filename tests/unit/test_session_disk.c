@@ -107,3 +107,62 @@ FIXTURE_TEST(a_disk_that_fails_after_queueing_stops_the_whole_transaction)
     ask(f, "GET old\nEXISTS new\n");
     assert_replies(f, "data\n0\n");
 }
+
+/* --- long values --------------------------------------------------------------------------- */
+
+#define LONG_BYTES  300000u
+#define FIRST_BYTES 20000u
+
+static const uint8_t LONG_VALUE[LONG_BYTES];
+
+static void begin_long_set(struct fixture *f, size_t arrived)
+{
+    ask(f, "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$300000\r\n");
+    session_read(&f->session, f->stored.now, bytes_of(LONG_VALUE, arrived));
+}
+
+FIXTURE_TEST(session_takes_the_rest_of_a_long_value_without_a_copy)
+{
+    struct fixture *f = start(state, STORAGE_SYNC_EVERYSEC);
+    size_t size = 0, half = (LONG_BYTES - FIRST_BYTES) / 2;
+    begin_long_set(f, FIRST_BYTES);
+    uint8_t *room = session_input_room(&f->session, &size);
+    assert_non_null(room);
+    assert_false(session_input_filled(&f->session, f->stored.now, bytes_text("elsewhere")));
+    for (int i = 0; i < 2; i++, room += half) {
+        assert_ptr_equal(session_input_room(&f->session, &size), room);
+        assert_true(size > half);
+        memset(room, 'a' + i, half);
+        assert_true(session_input_filled(&f->session, f->stored.now, bytes_of(room, half)));
+        ask(f, "");
+    }
+    assert_true(f->stored.node->replica.counters.client_bytes_received > LONG_BYTES);
+    ask(f, "\r\n");
+    ask(f, "GETRANGE k 159999 160000\r\n");
+    assert_replies(f, "+OK\r\n$2\r\nab\r\n");
+}
+
+FIXTURE_TEST(session_reserves_nothing_for_a_value_that_is_only_announced)
+{
+    struct fixture *f = start(state, STORAGE_SYNC_EVERYSEC);
+    size_t size = 0;
+    begin_long_set(f, 100);
+    assert_null(session_input_room(&f->session, &size));
+    assert_true(f->session.in.capacity < 1000);
+}
+
+FIXTURE_TEST(storage_writes_only_long_values_before_the_end_of_the_turn)
+{
+    struct fixture *f = start(state, STORAGE_SYNC_EVERYSEC);
+    struct storage *s = f->stored.storage;
+    ask(f, "SET short 1\n");
+    storage_write_early(s, f->stored.now);
+    assert_false(storage_has_written(s, f->session.last_write));
+    for (int i = 0; i < 3; i++) {
+        begin_long_set(f, LONG_BYTES);
+        ask(f, "\r\n");
+        storage_write_early(s, f->stored.now);
+        assert_true(storage_has_written(s, f->session.last_write));
+    }
+    assert_in_range(s->outbox->batch.capacity, LONG_BYTES, LONG_BYTES + 1000);
+}

@@ -116,6 +116,13 @@ static inline bool session_begins_in_resp(const struct session *s, uint8_t first
 /* Runs the complete commands, and keeps the rest. bytes: what has arrived; borrowed. */
 void session_read(struct session *s, struct moment now, struct bytes bytes);
 
+/* If much of a long word is still missing, returns where the caller can put the next *size bytes, which saves a copy.
+ * Otherwise NULL. The room is borrowed until any other call for the node. */
+uint8_t *session_input_room(struct session *s, size_t *size);
+
+/* Adds bytes that the caller has put into that room; the next session_read() runs them. False if they are elsewhere. */
+bool session_input_filled(struct session *s, struct moment now, struct bytes bytes);
+
 /* Finds the key that session_read would look up first, so that the server can prefetch the keys of
  * several sessions together. *key points into the bytes. False if there is none, after an
  * incomplete command, and in a long pipeline, which prefetches its own keys. */

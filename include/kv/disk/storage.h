@@ -81,6 +81,7 @@ struct storage_config {
     uint64_t snapshot_bytes;
     uint32_t snapshot_percent;
     uint32_t snapshot_step_bytes; /* approximate bytes per snapshot step; 0 = automatic */
+    bool may_defer_snapshots; /* a due snapshot may wait until the history needs a base */
     bool expects_peers; /* there are --peers, which can send what damage has destroyed */
     bool salvage; /* --salvage: serve the intact data, even if some is missing */
     bool read_only; /* --check: change nothing */
@@ -386,6 +387,10 @@ unsigned storage_recover_percent(const struct storage *s);
 /* Appends the outbox and a mark to the journal. Returns 0, or an error: then the records stay in
  * the outbox, and later calls try again. */
 int storage_write(struct storage *s, struct moment now);
+
+/* Call between the inputs of a turn. Writes the outbox if it is large: its bytes are still in the processor's cache, and it
+ * need not grow, which would copy them again. */
+void storage_write_early(struct storage *s, struct moment now);
 
 /* True if stamps can be moved now: the disk accepts writes, and no snapshot is being written, which
  * could already contain old stamps. */

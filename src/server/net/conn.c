@@ -4,6 +4,7 @@
 #include "bus_links.h"
 #include "kv/base/check.h"
 #include "kv/client/carriers.h"
+#include "kv/disk/storage.h"
 #include "kv/server/healthcheck.h"
 #include "kv/server/probe.h"
 
@@ -112,7 +113,12 @@ static size_t read_size(const struct conn *c)
 static uv_buf_t conn_on_room(struct socket *s)
 {
     struct conn *c = conn_of_socket(s);
+    size_t size = 0;
     loop_begin_turn(c->loop);
+    bool is_next = c->kind == CONN_CLIENT && !c->has_input; /* no earlier input waits */
+    uint8_t *room = is_next ? session_input_room(&c->session, &size) : NULL;
+    if (room != NULL)
+        return uv_buf_init((char *)room, (unsigned)within(0, size, TURN_READ_BYTES));
     return uv_buf_init(input_room(&c->loop->input), (unsigned)read_size(c));
 }
 
@@ -456,6 +462,8 @@ void conn_run_input(struct loop *l)
     }
     in->running = false;
     in->count = in->used = 0;
+    if (l->node->storage != NULL)
+        storage_write_early(l->node->storage, loop_now(l));
 }
 
 static void conn_on_received(struct socket *s, struct bytes bytes, bool has_more)
@@ -463,7 +471,9 @@ static void conn_on_received(struct socket *s, struct bytes bytes, bool has_more
     struct conn *c = conn_of_socket(s);
     if (!c->has_input && c->kind == CONN_CLIENT && c->identified) {
         c->has_input = true;
-        if (input_add(&c->loop->input, c, bytes.size, has_more))
+        bool is_in_place = session_input_filled(&c->session, loop_now(c->loop), bytes);
+        c->loop->input.bytes += is_in_place ? bytes.size : 0;
+        if (input_add(&c->loop->input, c, is_in_place ? 0 : bytes.size, has_more) || is_in_place)
             conn_run_input(c->loop);
         return;
     }

@@ -6,6 +6,8 @@ from pathlib import Path
 import pytest
 import redis
 
+from kvtest import eventually
+
 KIB = 1024
 REQUESTS = 200
 
@@ -34,3 +36,17 @@ def test_a_pipeline_of_long_values_arrives_whole(kv, threads):
     for value in values:
         pipeline.getset("k", value)
     assert pipeline.get("k").execute() == [None, *values]
+
+
+@pytest.mark.parametrize("threads", [0, 2])
+def test_the_rest_of_a_long_value_is_read_into_its_place(kv, threads):
+    node = kv.node(io_threads=threads)
+    conn, observer = redis.Connection(port=node.port), redis.Redis(port=node.port)
+    value = random.Random(0).randbytes(1024 * KIB)
+    request = b"".join(conn.pack_command("SET", "k", value))
+    conn.send_packed_command([request[:300 * KIB]])
+    eventually(lambda: any(int(c["qbuf"]) + int(c["qbuf-free"]) >= len(request) for c in observer.client_list()),
+               20, "the connection has room for the whole request")
+    conn.send_packed_command([request[300 * KIB:]])
+    assert conn.read_response() == b"OK"
+    assert observer.get("k") == value
