@@ -33,6 +33,8 @@ struct history_state {
     uint64_t next; /* number of the next segment to link */
     uint64_t based; /* number of the last snapshot that this chain has linked */
     bool wants_base;
+    /* By the last review: the bytes that can give way at once, and those of the segments between the last base and `snapshot`. */
+    uint64_t yielding_bytes, unbased_bytes;
     bool is_trusted; /* the files of the data directory can begin a chain */
     uint64_t retry_mono_ms; /* no chain begins before this time */
     uint64_t ended_ms; /* Unix ms at which the last chain with files has ended */

@@ -29,6 +29,10 @@
 /* More segments than this make a snapshot due: the node looks at each of them every second. */
 #define LIVE_FILES_MAX 256u
 
+/* A start must read the journal. So a snapshot is deferred only up to this size, and for records of this average size. */
+#define DEFERRED_JOURNAL_BYTES_MAX (512u << 20)
+#define DEFERRED_RECORD_BYTES_MIN  1024u
+
 struct history_sums {
     uint64_t own_bytes; /* of the files that only the history has */
     uint64_t pinned_bytes; /* of these */
@@ -218,6 +222,7 @@ bool history_give_way(struct storage *s)
     if (s->lost.stage == STORAGE_WHOLE && history_must_stay(s))
         return false;
     history_pin(s);
+    s->history.state->yielding_bytes = 0;
     return history_shorten(s, true) || (is_vital && history_shorten(s, false));
 }
 
@@ -318,16 +323,55 @@ static bool first_span_is_needless(const struct storage *s, struct moment now)
     return files[0].name.chain != h->chain && is_a_period_ago(s, h->ended_ms, now);
 }
 
-/* A snapshot that only the history needs must not fill the disk. Meanwhile, the journal grows by a third of the data. */
+/* --- snapshots ----------------------------------------------------------------------------- */
+
+/* During a snapshot, the journal grows by a third of the data. */
+static uint64_t history_snapshot_room(const struct storage *s)
+{
+    uint64_t live = store_live_bytes(s->replica->store);
+    return live + live / 2 + 2 * (uint64_t)STORAGE_SEGMENT_BYTES_FIRST;
+}
+
+/* A long journal cannot give way on a full disk. So older files must hold the room for the snapshot that replaces it.
+ * Free space alone would not do: another program can take it, and a quota can hide that it is missing. */
+static bool history_holds_snapshot_room(const struct storage *s)
+{
+    const struct history_state *h = s->history.state;
+    return h != NULL && h->chain != 0 && h->lock == HISTORY_UNLOCKED && !h->awaits_retry &&
+           h->disk_bytes != 0 && h->free_bytes > history_reserve(s) &&
+           h->yielding_bytes > history_snapshot_room(s);
+}
+
+/* Defers only a snapshot that history_plan_base() would not make a base, so the spans keep their sizes. */
+bool storage_history_defers_snapshot(const struct storage *s)
+{
+    if (!s->config.may_defer_snapshots || !history_holds_snapshot_room(s))
+        return false;
+    uint64_t journal = storage_journal_bytes(s);
+    /* A snapshot can begin with the current segment, and then does not cover it. */
+    uint64_t span = s->history.state->unbased_bytes + journal - s->current.bytes;
+    uint64_t records = s->replica->changed_records - s->snapshot.saved_records +
+                       (s->snapshots == 0 ? s->recovery.records : 0);
+    return journal < DEFERRED_JOURNAL_BYTES_MAX && journal / DEFERRED_RECORD_BYTES_MIN >= records &&
+           span / BASE_JOURNAL_TIMES < store_live_bytes(s->replica->store) &&
+           span + storage_snapshot_bytes(s) < history_allowance(s, 0) / SPAN_PART;
+}
+
+/* Returns the bytes of the journal that count against the limit of the history, because a snapshot would have moved them there. */
+static uint64_t history_deferred_bytes(const struct storage *s)
+{
+    uint64_t journal = storage_journal_bytes(s), usual = s->config.snapshot_bytes;
+    return journal > usual && storage_history_defers_snapshot(s) ? journal - usual : 0;
+}
+
+/* A snapshot that only the history needs must not fill the disk. */
 static bool history_may_request_snapshot(const struct storage *s)
 {
     const struct history_state *h = s->history.state;
-    uint64_t live = store_live_bytes(s->replica->store);
-    uint64_t segments = 2 * STORAGE_SEGMENT_BYTES_FIRST;
     return s->snapshot.dump.stage == DUMP_FILE_NONE && !s->snapshot.cleaning && !s->stopping &&
            s->error == 0 &&
            (h->disk_bytes == 0 ||
-            h->free_bytes + history_unpinned_bytes(s) > live + live / 2 + segments);
+            h->free_bytes + history_unpinned_bytes(s) > history_snapshot_room(s));
 }
 
 /* Deleted data leaves the disk only with its span. So a node with changes needs a new base in each period. The snapshot of
@@ -375,9 +419,12 @@ void history_review(struct storage *s, struct moment now)
     s->history.pinned_bytes = t.pinned_bytes;
     if (h->chain != 0) /* first, because doomed files move */
         history_plan_base(s, &t, now);
+    h->yielding_bytes = history_unpinned_bytes(s);
+    h->unbased_bytes = h->wants_base ? 0 : t.newest_bytes;
     if (buffer_size(&h->files) > 0 && first_span_is_needless(s, now))
         doom_span(h, 0, false);
-    else if (history_unpinned_bytes(s) > history_allowance(s, LIMIT_SPANS * t.largest_bytes))
+    else if (history_unpinned_bytes(s) + history_deferred_bytes(s) >
+             history_allowance(s, LIMIT_SPANS * t.largest_bytes))
         (void)history_shorten(s, true);
     history_note_oldest(s);
     history_note_shortness(s, now);

@@ -323,7 +323,7 @@ void storage_snapshot_tick(struct storage *s, struct moment now)
     uint64_t live = store_live_bytes(s->replica->store);
     if (p->dump.stage == DUMP_FILE_NONE && !p->cleaning && !p->wanted && !s->stopping &&
         s->error == 0 && now.mono_ms >= p->retry_mono_ms && journal > s->config.snapshot_bytes &&
-        all > live / 100 * s->config.snapshot_percent)
+        all > live / 100 * s->config.snapshot_percent && !storage_history_defers_snapshot(s))
         p->wanted = true;
 }
 

@@ -130,6 +130,8 @@ void storage_history_walked(struct storage *s, struct moment now);
 void storage_history_published(struct storage *s, struct moment now);
 void storage_history_tick(struct storage *s, struct moment now);
 void storage_history_step(struct storage *s, struct moment now);
+/* True if a due snapshot can wait, because it would free no space: the history would keep the segments that it covers. */
+bool storage_history_defers_snapshot(const struct storage *s);
 /* True if finished files wait for their links. */
 bool storage_history_has_links(const struct storage *s);
 /* Call it after a write of the journal. True if data waits for the full disk, and files have gone for it: then try again. */

@@ -400,6 +400,8 @@ static int read_redis_settings(struct parser *p)
     for (size_t i = 0; i < OPTION_COUNT; i++)
         given[i] = p->sources[i].kind == SOURCE_COMMAND_LINE;
     p->o->expect_is_given = p->sources[OPTION_BOOTSTRAP_EXPECT_ID].kind != SOURCE_DEFAULT;
+    p->o->snapshot_rule_is_given = p->sources[OPTION_SNAPSHOT_SIZE_ID].kind != SOURCE_DEFAULT ||
+                                   p->sources[OPTION_SNAPSHOT_PERCENT_ID].kind != SOURCE_DEFAULT;
     p->o->policy_is_given = p->sources[OPTION_MAX_MEMORY_POLICY_ID].kind != SOURCE_DEFAULT;
     if (p->redis.is_server && p->sources[OPTION_PORT_ID].kind == SOURCE_DEFAULT &&
         p->o->leader_port == 0)

@@ -20,6 +20,7 @@ FIXTURE_TEST(options_parse_gives_every_option_its_default)
     assert_int_equal(o->fsync, STORAGE_SYNC_EVERYSEC);
     assert_int_equal(o->segment_bytes, 64 * MIB);
     assert_int_equal(o->snapshot_bytes, 64 * MIB);
+    assert_false(o->snapshot_rule_is_given);
     assert_int_equal(o->snapshot_percent, 150);
     assert_string_equal(o->check, "");
     assert_false(o->salvage || o->repair_tail);
@@ -108,6 +109,7 @@ FIXTURE_TEST(options_parse_takes_every_option_from_the_environment)
     assert_int_equal(o->fsync, STORAGE_SYNC_ALWAYS);
     assert_int_equal(o->segment_bytes, 64 * KIB);
     assert_int_equal(o->snapshot_bytes, 65 * KIB);
+    assert_true(o->snapshot_rule_is_given);
     assert_int_equal(o->snapshot_percent, 300);
     assert_int_equal(o->min_acks, 3);
     assert_int_equal(o->ack_timeout_ms, 4);

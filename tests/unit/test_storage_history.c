@@ -871,3 +871,77 @@ TEST(storage_history_has_a_maximum_only_for_its_automatic_limit)
         stored_close(&t);
     }
 }
+
+/* --- deferred snapshots -------------------------------------------------------------------- */
+
+#define CACHE_KEYS  4u
+#define CACHE_BYTES UINT64_C(200000)
+
+/* Returns the number of snapshots meanwhile. */
+static uint64_t rewrite_cache(struct stored *t, unsigned times)
+{
+    static const uint8_t value[CACHE_BYTES / CACHE_KEYS];
+    uint64_t before = t->storage->snapshots;
+    for (unsigned i = 0; i < times * CACHE_KEYS; i++) {
+        char key[] = {(char)('a' + i % CACHE_KEYS), 0};
+        put_value(t, key, bytes_of(value, sizeof value));
+        live_for(t, 1000);
+    }
+    return t->storage->snapshots - before;
+}
+
+/* Ends with a journal of twice the data, which only a deferred snapshot allows. */
+static void open_deferring(struct stored *t)
+{
+    open_with_history(t, 6 * PERIOD_MS);
+    t->disk.dials.capacity_bytes = 1000 * CACHE_BYTES;
+    t->storage->config.history_bytes = 24 * CACHE_BYTES;
+    t->storage->config.snapshot_bytes = CACHE_BYTES;
+    t->storage->config.may_defer_snapshots = true;
+    assert_true(rewrite_cache(t, 8) >= 5); /* the history holds no room yet */
+    for (unsigned i = 0; storage_journal_bytes(t->storage) < 2 * CACHE_BYTES; i++) {
+        assert_true(i < 20);
+        rewrite_cache(t, 1);
+    }
+}
+
+TEST(storage_history_defers_snapshots_within_its_limit)
+{
+    struct stored t;
+    uint64_t snapshots = 0;
+    open_deferring(&t);
+    for (int i = 0; i < 20; i++) {
+        snapshots += rewrite_cache(&t, 1);
+        uint64_t bytes = memory_disk_history_bytes(&t.disk) + storage_journal_bytes(t.storage);
+        assert_true(bytes <= (24 + 1) * CACHE_BYTES);
+    }
+    assert_in_range(snapshots, 4, 6);
+    assert_true(covered_ms(&t) >= UINT64_C(15000) * CACHE_KEYS);
+    t.storage->config.may_defer_snapshots = false;
+    assert_true(rewrite_cache(&t, 4) >= 3);
+    stored_close(&t);
+}
+
+TEST(storage_history_defers_no_snapshot_of_small_records)
+{
+    struct stored t;
+    open_deferring(&t);
+    for (int i = 0; i < 1000; i++) {
+        struct record rec = {.key = bytes_text("small"), .value = bytes_text("1")};
+        assert_int_equal(replica_write(&t.node->replica, t.now, &rec), 0);
+    }
+    live_for(&t, 2000);
+    assert_true(storage_journal_bytes(t.storage) < CACHE_BYTES);
+    stored_close(&t);
+}
+
+TEST(storage_history_has_room_for_a_deferred_snapshot_if_the_disk_runs_full)
+{
+    struct stored t;
+    open_deferring(&t);
+    t.disk.dials.capacity_bytes = memory_disk_used(&t.disk);
+    t.disk.dials.other_bytes = 1000 * CACHE_BYTES;
+    assert_true(rewrite_cache(&t, 4) >= 3);
+    assert_int_equal(t.storage->snapshots_failed + t.storage->write_errors, 0);
+    stored_close(&t);
+}

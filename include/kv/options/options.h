@@ -202,6 +202,7 @@ struct options {
     bool refuses_peers; /* only the certificates of clients protect it, and peers need none */
     bool has_arguments; /* the command line is not empty */
     bool expect_is_given; /* bootstrap_expect is not just the default */
+    bool snapshot_rule_is_given; /* snapshot_bytes or snapshot_percent is not just the default */
     bool policy_is_given; /* max_memory_policy is not just the default */
     char ignored
         [OPTIONS_ERROR_BYTES]; /* sentences on values that the node does not follow; "" = none */

@@ -106,6 +106,7 @@ bool persistence_begin(struct persistence *p)
         .segment_bytes = o->segment_bytes,
         .snapshot_bytes = o->snapshot_bytes,
         .snapshot_percent = o->snapshot_percent,
+        .may_defer_snapshots = !o->snapshot_rule_is_given,
         .expects_peers = o->peer_count > 0 || o->discover[0] != '\0',
         .salvage = o->salvage,
         .look_ms = PERSISTENCE_LOOK_MS,
