@@ -244,7 +244,7 @@ void node_turn(struct node *n, struct moment now)
         pause_turn(&n->clients, now);
     if (eviction_is_on(&n->replica.config))
         hazards_follow_policy(&n->mesh);
-    if (evict_some(&n->clients, now, NULL, 0) && n->sweep_mono_ms == 0)
+    if (evict_some(&n->clients, now) && n->sweep_mono_ms == 0)
         n->sweep_mono_ms = now.mono_ms + NODE_SWEEP_MS;
     limit_memory(n, now);
     if (buffer_size(&n->clients.expired) > 0) /* before a peer's event about the key's next life */
@@ -366,7 +366,7 @@ static void sweep(struct node *n, struct moment now)
     more = tombstone_gc(&n->mesh, now) || more;
     r->outbox.swept_records += r->outbox.records - records;
     more = node_free_some(n) || more;
-    more = evict_some(&n->clients, now, NULL, 0) || more;
+    more = evict_some(&n->clients, now) || more;
     if (more)
         n->sweep_mono_ms = now.mono_ms + NODE_SWEEP_MS;
 }

@@ -114,7 +114,7 @@ static inline uint64_t commit(const struct command_call *call)
 {
     uint64_t bytes = call->replica->request.bytes, written = replica_commit(call->replica);
     if (written != 0 && call->replica->eviction.owed_bytes != 0)
-        evict_some(call->clients, call->now, call->session, bytes);
+        evict_for_request(call->clients, call->now, call->session, bytes);
     return written;
 }
 

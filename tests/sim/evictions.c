@@ -33,7 +33,7 @@ static void evict_one(struct sim *s, struct sim_node *n)
     struct replica *r = &n->node->replica;
     r->config.max_memory_bytes = store_data_bytes(r->store) - 1;
     r->eviction.owed_bytes = 0;
-    evict_some(&n->node->clients, sim_now(s, n), NULL, 0);
+    evict_some(&n->node->clients, sim_now(s, n));
     r->config.max_memory_bytes = UINT32_MAX;
 }
 

@@ -12,12 +12,16 @@
  * all nodes. So it only makes room for the writes of its own clients, until all its peers are linked and none has a
  * higher limit.
  *
- * running        the session whose request has just ended. NULL in each turn: the peers then get the new
- *                frequencies of keys
- * written_bytes  by this request: a large write may take longer to make room
- * Returns        true if there is more to evict, or to send. */
-bool evict_some(struct clients *clients, struct moment now, struct session *running,
-                uint64_t written_bytes);
+ * Call it in each turn. It also sends the new frequencies of keys to the peers. Returns true if there is more to evict, or to send. */
+bool evict_some(struct clients *clients, struct moment now);
+
+/* Makes room for new data after a request, by the same rules. It leaves a long search, and the evictions for a lowered limit,
+ * to evict_some().
+ *
+ * running        the session whose request has just ended
+ * written_bytes  by this request: a large write may take longer to make room */
+void evict_for_request(struct clients *clients, struct moment now, struct session *running,
+                       uint64_t written_bytes);
 
 /* Sets the policy for the whole cluster. One node that evicted would delete the keys of all. */
 void evict_set_policy(struct clients *clients, struct moment now, enum eviction_policy policy);

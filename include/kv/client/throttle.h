@@ -7,6 +7,7 @@
  *   have sent most of it, but they keep a minimum rate, and do not wait for a silent peer.
  * - If the records of peers fill the headroom, the node says in its heartbeats that it is crowded. The writers on all
  *   other nodes then get only the minimum rate. If that is still too much, it says that it is overfull, and they get less.
+ * - The evictions for a lowered limit wait before writers have to, and do not use up what the writers may write.
  *
  * Each wait ends by itself, so the node stays writable whatever its peers do. */
 #ifndef KV_CLIENT_THROTTLE_H
@@ -28,6 +29,7 @@ struct throttle {
     uint64_t period_written_bytes; /* replica.written_bytes at that time */
     uint64_t waiting_bytes_max; /* of tombstones and changes, in this period */
     uint64_t written_bytes_max; /* of replica.written_bytes, in this turn */
+    uint64_t shrunk_mono_ms; /* when throttle_lets_shrink() last returned true */
     uint64_t waits; /* how often a command had to wait; for INFO */
 };
 
@@ -39,5 +41,14 @@ bool throttle_holds(const struct command_call *call);
 
 /* True if the next throttle_turn() will wake a session. Otherwise it can wait for the next tick. */
 bool throttle_has_turn(const struct clients *clients);
+
+/* True if the node may now evict some keys that no write has displaced. This is so at least once in each period. */
+bool throttle_lets_shrink(struct clients *clients, struct moment now);
+
+/* Notes that data above the limit has gone. Tombstones may take its place in this period, because the memory does not grow. */
+void throttle_note_shrunk(struct throttle *t, uint64_t bytes);
+
+/* Notes that a part of replica.written_bytes is not from clients. */
+void throttle_note_background(struct throttle *t, uint64_t written_bytes);
 
 #endif

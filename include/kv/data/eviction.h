@@ -34,6 +34,9 @@ struct eviction {
     uint64_t lowest; /* the worth of the key that a sample has chosen last */
     uint64_t owed_bytes; /* that this node's clients have added since it last had room */
     uint64_t unshared_bytes; /* … and since a peer last had all their writes */
+    uint64_t level_bytes; /* see eviction_follow_level() */
+    uint64_t visits; /* of the hand, since the start */
+    uint64_t turn_visits; /* that the requests of this turn have made beyond their own budgets */
     uint64_t arriving; /* record_hash() of the key of which a delta has last brought a record */
     uint64_t settles_until; /* a stamp: see eviction_join_life() */
     uint32_t watchers; /* restores that must know whether their keys are evicted */
@@ -98,6 +101,13 @@ void eviction_note_loss(struct replica *r, const struct record *tombstone);
 
 /* True if the node has too much data, and a key that the policy may evict. */
 bool eviction_is_due(struct replica *r);
+
+/* Updates level_bytes, and returns by how much it has fallen. The level is the amount of data above which a write must make room.
+ * Normally it follows from the limit. After the limit was lowered, it is the least amount that the node has had since. */
+uint64_t eviction_follow_level(struct replica *r);
+
+/* True if the clients of this node have taken the data more than 1/64 of the limit above the level. */
+bool eviction_is_behind(const struct replica *r);
 
 /* Chooses a key to evict. Call it only between requests. Returns false if no eviction is due, if the budget is used up,
  * or if out of memory. *tombstone: for replica_write(); its key is borrowed until the next call. */

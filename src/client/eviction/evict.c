@@ -9,8 +9,17 @@
 #include "kv/peer/link.h"
 #include "kv/peer/mesh.h"
 
-/* Entries that a call may visit. In a store with few keys, this must allow some rounds over the empty partitions. */
+/* Entries that a step in the background may visit, and that the requests of a turn share. In a store with few keys, this must allow
+ * some rounds over the empty partitions. */
 #define EVICT_ENTRIES (5u * STORE_PARTITIONS)
+
+/* Entries that each request may visit besides, plus one for each byte. If all keys are in use, the hand goes round three times
+ * before it finds one. These rounds should be over before eviction_is_behind(). */
+#define REQUEST_ENTRIES 160u
+
+/* Tombstones that a step writes for a lowered limit. If a turn wrote more than a turn of a peer reads, the messages
+ * for which clients wait would queue up after them. */
+#define SHRINK_BYTES 3072u
 
 /* An eviction counts as so many visits. */
 #define EVICT_COST 8u
@@ -124,37 +133,98 @@ static bool may_write(const struct clients *clients)
            !clients->mesh->clock_disagrees && !clients->pause.is_on;
 }
 
-bool evict_some(struct clients *clients, struct moment now, struct session *running,
-                uint64_t written_bytes)
+static void follow_limit(struct clients *clients, struct moment now)
+{
+    judge_limit(clients->mesh, now);
+    throttle_note_shrunk(&clients->throttle, eviction_follow_level(clients->replica));
+}
+
+static bool is_above_level(const struct replica *r)
+{
+    return store_data_bytes(r->store) > r->eviction.level_bytes;
+}
+
+static uint64_t rest_of(uint64_t budget, uint64_t spent)
+{
+    return budget > spent ? budget - spent : 0;
+}
+
+static struct eviction_run begin_evictions(const struct mesh *mesh, struct moment now)
+{
+    return (struct eviction_run){.now = now,
+                                 .heard = heard_from_all(mesh),
+                                 .marks = mesh->replica->has_peers,
+                                 .receives_delta = mesh->delta_source != NULL,
+                                 .catches_up = !mesh->settings.limit_is_trusted ||
+                                               catch_up_is_under_way(mesh),
+                                 .budget = (uint64_t)EVICT_ENTRIES};
+}
+
+/* Evicts down to the level, and further until it has written shrink_bytes. */
+static void evict_keys(struct clients *clients, struct eviction_run *run, struct session *running,
+                       uint64_t shrink_bytes)
 {
     struct replica *r = clients->replica;
     struct record gone;
-    bool more = running == NULL && frequencies_send(clients->mesh, now);
-    judge_limit(clients->mesh, now);
-    bool is_trusted = clients->mesh->settings.limit_is_trusted;
-    if (running == NULL && r->eviction.unshared_bytes != 0 && is_trusted &&
+    uint64_t written_bytes = r->written_bytes;
+    while ((is_above_level(r) || r->written_bytes - written_bytes < shrink_bytes) &&
+           eviction_next(r, run, &gone) && replica_write(r, run->now, &gone) == 0) {
+        r->counters.evicted++;
+        run->budget = rest_of(run->budget, EVICT_COST);
+        if ((clients->events & EVENT_EVICTED) != 0)
+            events_send_evicted(clients, run->now, running, &gone);
+    }
+    replica_commit(r);
+    throttle_note_shrunk(&clients->throttle, eviction_follow_level(r));
+}
+
+/* A turn can have thousands of requests. If each had the budget of a step, one turn could visit all keys. */
+void evict_for_request(struct clients *clients, struct moment now, struct session *running,
+                       uint64_t written_bytes)
+{
+    struct replica *r = clients->replica;
+    struct eviction *e = &r->eviction;
+    follow_limit(clients, now);
+    if (!eviction_is_due(r) || !is_above_level(r) || expiry_make_room(clients->mesh, now) ||
+        !may_write(clients))
+        return;
+    if (running->route != NULL)
+        replica_use_log(r, 0); /* the request of the leader port and its evictions count together */
+    else if (!replica_take_store(r))
+        return;
+    struct eviction_run run = begin_evictions(clients->mesh, now);
+    uint64_t own = REQUEST_ENTRIES + written_bytes, visits = e->visits;
+    uint64_t taken = eviction_is_behind(r) ? 0 : e->turn_visits;
+    uint64_t budget = rest_of(run.budget + own, taken);
+    run.budget = budget;
+    evict_keys(clients, &run, running, 0);
+    visits = e->visits - visits; /* the last sample can exceed the budget */
+    e->turn_visits = rest_of(taken + (visits > budget ? visits : budget - run.budget), own);
+    (void)eviction_is_due(r); /* if there is room now, the clients owe nothing */
+}
+
+bool evict_some(struct clients *clients, struct moment now)
+{
+    struct replica *r = clients->replica;
+    bool more = frequencies_send(clients->mesh, now);
+    follow_limit(clients, now);
+    r->eviction.turn_visits = 0;
+    if (r->eviction.unshared_bytes != 0 && clients->mesh->settings.limit_is_trusted &&
         has_level_peer(clients->mesh, now))
         r->eviction.unshared_bytes = 0;
-    if ((running == NULL || eviction_is_due(r)) && expiry_make_room(clients->mesh, now))
+    if (expiry_make_room(clients->mesh, now))
         return true;
     if (!eviction_is_due(r) || !may_write(clients))
         return more;
-    if (running != NULL && running->route != NULL)
-        replica_use_log(r, 0); /* the request of the leader port and its evictions count together */
-    else if (!replica_take_store(r))
+    bool shrinks = throttle_lets_shrink(clients, now);
+    if (!shrinks && !is_above_level(r))
+        return true;
+    if (!replica_take_store(r))
         return more;
-    struct eviction_run run = {.now = now,
-                               .heard = heard_from_all(clients->mesh),
-                               .marks = r->has_peers,
-                               .receives_delta = clients->mesh->delta_source != NULL,
-                               .catches_up = !is_trusted || catch_up_is_under_way(clients->mesh),
-                               .budget = EVICT_ENTRIES + written_bytes};
-    while (eviction_next(r, &run, &gone) && replica_write(r, now, &gone) == 0) {
-        r->counters.evicted++;
-        run.budget -= run.budget < EVICT_COST ? run.budget : EVICT_COST;
-        if ((clients->events & EVENT_EVICTED) != 0)
-            events_send_evicted(clients, now, running, &gone);
-    }
-    replica_commit(r);
+    struct eviction_run run = begin_evictions(clients->mesh, now);
+    uint64_t written_bytes = r->written_bytes;
+    uint64_t step_bytes = mesh_linked_count(clients->mesh) > 0 ? SHRINK_BYTES : UINT64_MAX;
+    evict_keys(clients, &run, NULL, shrinks ? step_bytes : 0);
+    throttle_note_background(&clients->throttle, r->written_bytes - written_bytes);
     return (eviction_is_due(r) && !run.catches_up) || more;
 }

@@ -87,6 +87,12 @@ static unsigned crowding_of_peers(const struct mesh *mesh)
     return all;
 }
 
+static bool has_small_backlog(const struct replica *r)
+{
+    return r->has_peers && r->config.backlog_bytes == HEADROOM_AUTO &&
+           r->backlog.capacity < HEADROOM_SHARE_BYTES_MAX;
+}
+
 /* Returns the value of replica.written_bytes from which writers wait for peers. */
 static uint64_t written_bytes_max(const struct clients *clients)
 {
@@ -96,8 +102,7 @@ static uint64_t written_bytes_max(const struct clients *clients)
                      ((crowding & MEMBER_IS_OVERFULL) != 0 ? OVERFULL_BYTES : PERIOD_WRITTEN_BYTES);
     if (crowding != 0)
         return least;
-    if (!r->has_peers || r->config.backlog_bytes != HEADROOM_AUTO ||
-        r->backlog.capacity >= HEADROOM_SHARE_BYTES_MAX)
+    if (!has_small_backlog(r))
         return UINT64_MAX;
     uint64_t unsent = link_streams_unsent_bytes(clients->mesh, PATIENCE_MS);
     uint64_t most = r->backlog.capacity / UNSENT_PART;
@@ -182,4 +187,50 @@ bool throttle_holds(const struct command_call *call)
     call->session->is_throttled = t->holds = true;
     t->waits++;
     return true;
+}
+
+/* --- evictions in the background ----------------------------------------------------------- */
+
+/* The buffers of the kernel can hold seconds of work for a peer, and a commit would wait for all of it. A peer that is far
+ * behind has another problem, so waiting for it does not help. */
+static bool peer_falls_behind(const struct mesh *mesh, struct moment now)
+{
+    for (uint32_t i = 0; i < mesh->members.count; i++) {
+        const struct member *m = mesh->members.list[i];
+        uint64_t lag_ms = mesh_is_linked(m) ? mesh_lag_ms(mesh, m, now) : 0;
+        if (lag_ms > LINK_ASK_MS && lag_ms <= LINK_AHEAD_MS)
+            return true;
+    }
+    return false;
+}
+
+/* Young tombstones go only above their share. So the evictions must exceed it, but stop before the node is crowded. */
+static bool has_room_to_shrink(const struct clients *clients)
+{
+    const struct replica *r = clients->replica;
+    uint64_t free_bytes = headroom_waiting_bytes(&r->config);
+    if (waiting_bytes(r) > free_bytes + free_bytes / 8 || crowding_of_peers(clients->mesh) != 0)
+        return false;
+    return !has_small_backlog(r) || link_streams_unsent_bytes(clients->mesh, PATIENCE_MS) <
+                                        r->backlog.capacity / UNSENT_PART / 2;
+}
+
+bool throttle_lets_shrink(struct clients *clients, struct moment now)
+{
+    struct throttle *t = &clients->throttle;
+    if (now.mono_ms - t->shrunk_mono_ms < NODE_TICK_MS &&
+        (!has_room_to_shrink(clients) || peer_falls_behind(clients->mesh, now)))
+        return false;
+    t->shrunk_mono_ms = now.mono_ms;
+    return true;
+}
+
+void throttle_note_shrunk(struct throttle *t, uint64_t bytes)
+{
+    t->waiting_bytes_max += bytes;
+}
+
+void throttle_note_background(struct throttle *t, uint64_t written_bytes)
+{
+    t->period_written_bytes += written_bytes;
 }

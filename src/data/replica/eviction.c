@@ -9,6 +9,9 @@
  * their way do not take the other nodes over the limit, which would then free the same room again. */
 #define RESERVE_PART 64u
 
+/* Clients may add this part of the limit while the search for keys to evict lags. */
+#define LAG_PART 64u
+
 /* A writer may hold so many times its share before other nodes evict its keys. */
 #define SHARE_TOLERANCE 2
 
@@ -127,11 +130,35 @@ bool eviction_can_hold(const struct replica *r, uint64_t limit_bytes, uint64_t b
            store_expiring_take(r->store, data - limit);
 }
 
-bool eviction_is_due(struct replica *r)
+static uint64_t limit_for_clients(const struct replica *r)
 {
     uint64_t limit = r->config.max_memory_bytes;
-    if (r->eviction.owed_bytes != 0 && r->has_peers)
-        limit -= limit / RESERVE_PART;
+    return r->has_peers ? limit - limit / RESERVE_PART : limit;
+}
+
+uint64_t eviction_follow_level(struct replica *r)
+{
+    uint64_t before = r->eviction.level_bytes;
+    uint64_t level = eviction_is_on(&r->config) ? limit_for_clients(r) : UINT64_MAX;
+    if (level < before) {
+        uint64_t data = store_data_bytes(r->store), least = data < before ? data : before;
+        level = least > level ? least : level;
+    }
+    r->eviction.level_bytes = level;
+    return level < before && before != UINT64_MAX ? before - level : 0;
+}
+
+bool eviction_is_behind(const struct replica *r)
+{
+    uint64_t lag = r->config.max_memory_bytes / LAG_PART;
+    return r->eviction.owed_bytes > lag &&
+           store_data_bytes(r->store) > r->eviction.level_bytes + lag;
+}
+
+bool eviction_is_due(struct replica *r)
+{
+    uint64_t limit =
+        r->eviction.owed_bytes != 0 ? limit_for_clients(r) : r->config.max_memory_bytes;
     if (eviction_is_on(&r->config) && store_data_bytes(r->store) > limit &&
         eviction_can_make_room(r, 0))
         return true;
@@ -242,13 +269,13 @@ static bool passes_guarded(struct replica *r, const struct record *key)
 
 static bool next_candidate(struct replica *r, struct eviction_run *run, struct store_candidate *c)
 {
-    while (store_hand_next(r->store, eviction_needs_expiry(r), &run->budget, c)) {
-        if (passes_guarded(r, &c->key))
-            continue;
-        if (!record_expired(&c->key, run->now.wall_ms) && !may_be_incomplete(r, run, &c->key))
-            return true;
-    }
-    return false;
+    uint64_t budget = run->budget;
+    bool found = false;
+    while (!found && store_hand_next(r->store, eviction_needs_expiry(r), &run->budget, c))
+        found = !passes_guarded(r, &c->key) && !record_expired(&c->key, run->now.wall_ms) &&
+                !may_be_incomplete(r, run, &c->key);
+    r->eviction.visits += budget - run->budget;
+    return found;
 }
 
 /* The hand can come round before clients have had the time to use a new key: on a node that writes little, or that
