@@ -16,6 +16,9 @@
 #define VECTOR_BYTES_MAX  (4u + 16u * VECTOR_ORIGINS_MAX)
 #define RECORDS_BYTES_MAX (FRAME_RECORDS_PREFIX_BYTES + LINK_FRAME_BYTES + RECORD_BYTES_MAX)
 
+/* Further steps of a comparison in one turn, if clients wait for the link. */
+#define SCRUB_HURRY_STEPS 15u
+
 /* The frames that change the store, or ask for what is in it. They wait while a request is paused. */
 #define NEED_STORE                                                                                 \
     (IN(FRAME_RECORDS) | IN(FRAME_DELTA_REQUEST) | IN(FRAME_DELTA_RECORDS) |                       \
@@ -461,6 +464,16 @@ static void link_resume(struct link *l)
         read_frames(l, bytes_of(NULL, 0));
 }
 
+/* A comparison holds back all later frames. If each turn also sweeps or writes a snapshot, one step a turn would delay the log and
+ * the commands of guests for a second. */
+static void hurry_scrub(struct link *l)
+{
+    if (!l->delta_in.scrub || (l != l->mesh->election.leader_link && l->tunnels.all == NULL))
+        return;
+    for (unsigned i = 0; i < SCRUB_HURRY_STEPS && delta_in_has_work(l); i++)
+        link_resume(l);
+}
+
 /* --- heartbeats ---------------------------------------------------------------------------- */
 
 /* A delay can only make the other end's clock look behind. So only a clock that is ahead is
@@ -582,6 +595,7 @@ struct buffer *link_output(struct link *l, struct moment now)
 {
     l->now = now;
     link_resume(l);
+    hurry_scrub(l);
     if ((IN(l->state) & LINKED) != 0 &&
         (sync_request_take_synced(l) || l->stop_told != planned_stop_flags(l)))
         link_send_heartbeat(l, now);

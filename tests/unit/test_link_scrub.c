@@ -2,6 +2,7 @@
  * repaired and counted, and what merely expired is neither. */
 #include "comparing.h"
 #include "unit.h"
+#include "visitor.h"
 
 #define GROUP_OF(partition) ((partition) / STORE_GROUP_PARTITIONS)
 
@@ -426,4 +427,26 @@ TEST(nodes_of_different_clocks_see_no_divergence_in_what_expires)
     assert_true(pair_is_equal(&p));
     assert_int_equal(pair_info(&p, 0, "keys"), 0);
     pair_close(&p);
+}
+
+/* --- beside the log ------------------------------------------------------------------------ */
+
+PAIR_TEST(3, link_scrub_holds_back_the_log_for_few_turns)
+{
+    struct pair *p = *state;
+    pair_start_with_leader(p);
+    pair_command(p, 0, "EVAL \"for i = 1, 1900 do redis.call('HSET', 'h', i, i) end\" 0");
+    pair_run(p, 200);
+    struct link *l = p->nodes[1].node->mesh.election.leader_link;
+    l->scrub = (struct link_scrub){.under_way = true, .left = STORE_GROUPS, .budget = 1};
+    p->stalled[1][0] = true;
+    pair_settle(p);
+    assert_string_equal(pair_command(p, 0, "HSET h differs 1"), "1");
+    p->stalled[1][0] = false;
+    unsigned held = 0;
+    for (unsigned turn = 0; turn < 100; turn++) {
+        pair_turn(p);
+        held += l->delta_in.compare_cursor_open;
+    }
+    assert_int_equal(held, 1);
 }
