@@ -51,13 +51,15 @@ class Clients:
                 raise Failed(f"{self.store.setup.title} has closed a connection")
 
 
+def connect(port: int) -> socket.socket:
+    conn = socket.create_connection(("127.0.0.1", port), DEADLINE_S)
+    conn.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    return conn
+
+
 @contextlib.contextmanager
 def connected(stores: list[Store], count: int) -> Iterator[dict[Store, Clients]]:
     """Opens `count` connections to each server."""
     with contextlib.ExitStack() as stack:
-        def connect(store: Store) -> socket.socket:
-            conn = stack.enter_context(socket.create_connection(("127.0.0.1", store.clients_port), DEADLINE_S))
-            conn.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            return conn
-
-        yield {store: Clients(store, [connect(store) for _ in range(count)]) for store in stores}
+        yield {store: Clients(store, [stack.enter_context(connect(store.clients_port)) for _ in range(count)])
+               for store in stores}

@@ -24,9 +24,11 @@ import kvtest  # noqa: E402
 import leadertest  # noqa: E402
 import netns  # noqa: E402
 import nodepackages  # noqa: E402
+import pages  # noqa: E402
 from outages import HOSTS, Outages  # noqa: E402
 from sentinels import Sentinels  # noqa: E402
-from unchanged import Applications, Nodes, suffer  # noqa: E402
+from store import find, version  # noqa: E402
+from unchanged import APPLICATIONS, Applications, Nodes, suffer  # noqa: E402
 
 Counts = Mapping[str, Mapping[str, float]]  # by application and row
 
@@ -44,7 +46,7 @@ def with_sentinel(directory: Path, options: argparse.Namespace) -> Counts:
     with contextlib.closing(Sentinels(directory)) as store:
         store.start_all()
         with Applications(directory, nodepackages.install(), [node.port for node in store.nodes],
-                          [sentinel.port for sentinel in store.sentinels]) as applications:
+                          [sentinel.port for sentinel in store.sentinels], names=options.only) as applications:
             return run(store, applications, options, lambda: store.leader().port)
 
 
@@ -60,7 +62,7 @@ def with_gateway(directory: Path, options: argparse.Namespace) -> Counts:
         lab = stack.enter_context(contextlib.closing(kvtest.Lab(directory)))
         store = Nodes(leadertest.start_cluster(lab, nets=nets, binary=options.program))
         entrance = gateway.start_gateway(lab, store.cluster, binary=options.program)
-        applications = stack.enter_context(Applications(directory, packages, [entrance.port]))
+        applications = stack.enter_context(Applications(directory, packages, [entrance.port], names=options.only))
         suffer(store, applications.start(), options.kills, options.restarts, log)
         print(f"In kills and restarts, the gateway has resumed {entrance.resumed():,} connections, and closed these: "
               f"{entrance.not_resumed() or 'none'}\n")
@@ -79,23 +81,19 @@ def with_follower(directory: Path, options: argparse.Namespace) -> Counts:
     with contextlib.closing(kvtest.Lab(directory)) as lab:
         cluster = leadertest.start_cluster(lab, binary=options.program)
         port = int(leadertest.leader_port(cluster[2]))
-        with Applications(directory, nodepackages.install(), [port]) as applications:
+        with Applications(directory, nodepackages.install(), [port], names=options.only) as applications:
             return run(Nodes(cluster, cluster[2]), applications, options, lambda: port)
 
 
 STORES = {"gateway": with_gateway, "follower": with_follower, "sentinel": with_sentinel}
 
 
-def table(results: list[Counts]) -> str:
-    """A cell has a figure for each store."""
+def table(title: str, counts: Counts) -> str:
     def cell(name: str, row: str) -> str:
-        return " / ".join(f"{counts[name][row]:.1f} s" if row == "longest pause" else f"{counts[name][row]:,}"
-                          for counts in results)
+        return f"{counts[name][row]:.1f} s" if row == "longest pause" else f"{counts[name][row]:,}"
 
-    names = list(results[0])
-    lines = [["", *names], ["---", *["--:"] * len(names)],
-             *([row, *(cell(name, row) for name in names)] for row in results[0][names[0]])]
-    return "".join(f"| {' | '.join(cells)} |\n" for cells in lines)
+    names = list(counts)
+    return pages.markdown([title, *names], [[row, *(cell(name, row) for name in names)] for row in counts[names[0]]])
 
 
 def read_options() -> argparse.Namespace:
@@ -108,7 +106,11 @@ def read_options() -> argparse.Namespace:
     parser.add_argument("--cuts", type=int, default=0, help="rounds of two kinds; they need root [%(default)s]")
     parser.add_argument("--wait", type=float, default=70, help="seconds for missing jobs, at the end [%(default)s]")
     parser.add_argument("--keep", type=Path, help="a new directory for the logs and the applications' reports")
+    parser.add_argument("--only", nargs="+", choices=APPLICATIONS, default=APPLICATIONS, help="applications [all]")
+    parser.add_argument("--write", action="store_true", help="also replace the tables in README.md")
     options = parser.parse_args()
+    if options.write and "follower" in options.stores:
+        parser.error("--write: README.md has tables only for the stores gateway and sentinel")
     if (options.freezes or options.cuts) and options.stores != ["gateway"]:
         parser.error("--freezes and --cuts need --stores gateway")
     if options.cuts and (reason := netns.why_not()):
@@ -119,12 +121,14 @@ def read_options() -> argparse.Namespace:
 def main() -> None:
     options = read_options()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # so that the servers are ended, too
-    results = []
     with tempfile.TemporaryDirectory(prefix="simple-kv-bench-") as scratch:
         for name in options.stores:
             (directory := (options.keep or Path(scratch)).resolve() / name).mkdir(parents=True)
-            results.append(STORES[name](directory, options))
-    print(f"{' / '.join(options.stores)}:\n\n{table(results)}")
+            program = find("redis-server") if name == "sentinel" else options.program
+            text = table(version(program), STORES[name](directory, options))
+            print(f"{name}:\n\n{text}", flush=True)
+            if options.write:
+                pages.write("jobs-outages" if options.freezes or options.cuts else f"jobs-{name}", text)
 
 
 if __name__ == "__main__":

@@ -1,27 +1,21 @@
-"""What takes long with much data: a snapshot, BGSAVE, a start and a join."""
+"""What takes long with much data: BGSAVE, a start and a join."""
 
 from __future__ import annotations
 
 import contextlib
-import itertools
 import random
-import socket
 import time
 from collections.abc import Callable, Iterator
-from concurrent.futures import ThreadPoolExecutor
 
 import redis
 
-import latency
 from batches import connected
 from cpu import finish_work
 from rounds import Plan, Series
-from store import DEADLINE_S, Failed, Store, until
+from store import Failed, Store, until
 
 KEYS = 500_000
 AT_ONCE = 1_000  # keys in a batch
-STEADY_S = 0.5
-LEAD_IN_S = 0.01  # the client already sends when a snapshot begins
 POLL_S = 0.005
 RUNNING = ["snapshot_running", "rdb_bgsave_in_progress", "aof_rewrite_in_progress"]
 DRAW = random.Random(1)
@@ -58,26 +52,9 @@ def bgsave(store: Store) -> None:
     run_to_end(store, "BGSAVE", "rdb_saves")
 
 
-def snapshot(store: Store) -> None:
-    time.sleep(LEAD_IN_S)
-    run_to_end(store, *(("SNAPSHOT", "snapshots") if store.is_ours else ("BGSAVE", "rdb_saves")))
-
-
 def compact(store: Store) -> None:
     """Afterwards, the server has no log to replay at its start."""
     run_to_end(store, *(("SNAPSHOT", "snapshots") if store.is_ours else ("BGREWRITEAOF", "aof_rewrites")))
-
-
-def tail_ms(store: Store, requests: Iterator[bytes], meanwhile: Callable[[], object]) -> float:
-    """Returns the 99.9th percentile of the latency until meanwhile() returns."""
-    with socket.create_connection(("127.0.0.1", store.port)) as conn, ThreadPoolExecutor(1) as pool:
-        conn.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        conn.setblocking(False)
-        task = pool.submit(meanwhile)
-        waits = latency.waits_s(conn, requests, lambda: not task.done(), DEADLINE_S)
-        task.result()
-    store.settle()
-    return max(latency.percentile(waits, 0.999) * 1000, 0.001)  # the client cannot tell shorter waits apart
 
 
 def cpu_ms(store: Store, work: Callable[[Store], object]) -> float:
@@ -92,7 +69,7 @@ def cpu_ms(store: Store, work: Callable[[Store], object]) -> float:
 def await_keys(store: Store, keys: int) -> None:
     def has_all() -> bool:
         with contextlib.suppress(redis.BusyLoadingError):  # a replica answers before it begins to load
-            return store.is_ready() and bool(store.client.dbsize() == keys)
+            return store.is_ready() and bool(store.client.dbsize() >= keys)
         return False
 
     until(has_all, f"{store.setup.title} has all keys", POLL_S)
@@ -121,22 +98,21 @@ def join_ms(store: Store, keys: int) -> float:
         took_s = time.monotonic() - begin
     if store.is_ours:  # otherwise the next new node would wait for this one
         until(lambda: forgets(store, f"b{peer.port}"), "the node forgets its peer")
-    store.settle()
     return took_s * 1000
+
+
+def settled_join_ms(store: Store, keys: int) -> float:
+    took_ms = join_ms(store, keys)
+    store.settle()
+    return took_ms
 
 
 def many_keys(stores: list[Store], plan: Plan) -> Iterator[Series]:
     keys = KEYS // plan.scale
     fill(stores, keys)
-    requests = itertools.cycle([set_key(DRAW.randrange(keys)) for _ in range(keys // 5)])
-    finish_work(stores)
-    yield Series("latency of `SET`, 99.9th percentile", plan.each(
-        stores, lambda store: tail_ms(store, requests, lambda: time.sleep(STEADY_S / plan.scale))), "ms")
-    yield Series("the same, during a snapshot", plan.each(
-        stores, lambda store: tail_ms(store, requests, lambda: snapshot(store))), "ms")
     finish_work(stores)
     yield Series("`BGSAVE`, CPU time", plan.each(stores, lambda store: cpu_ms(store, bgsave)), "ms")
     for store in stores:
         compact(store)
     yield Series("a start", plan.each(stores, lambda store: start_ms(store, keys)), "ms")
-    yield Series("a new node or replica joins", plan.each(stores, lambda store: join_ms(store, keys)), "ms")
+    yield Series("a new node or replica joins", plan.each(stores, lambda store: settled_join_ms(store, keys)), "ms")

@@ -42,17 +42,17 @@ def column(rounds: Sequence[Figures], index: int) -> list[float]:
 
 
 def ratio(rounds: Sequence[Figures], index: int) -> tuple[float, float]:
-    """Returns the ratio of a column to the first one, and the factor from there to either end of its interval.
+    """Returns the ratio of the first column to another one, and the factor to either end of its interval.
 
     It is the ratio of the sums, because a median would hide work that falls into few rounds, such as a sync. The
     interval comes from the differences within each round, so noise that hits a whole round does not widen it."""
     base, other = column(rounds, 0), column(rounds, index)
     base_mean, other_mean = statistics.fmean(base), statistics.fmean(other)
     if len(rounds) < FEWEST:
-        return other_mean / base_mean, math.inf
+        return base_mean / other_mean, math.inf
     squares = sum((theirs / other_mean - ours / base_mean) ** 2 for ours, theirs in zip(base, other))
     error = math.sqrt(squares / (len(rounds) - 1) / len(rounds))
-    return other_mean / base_mean, math.exp(student(len(rounds) - 1) * error)
+    return base_mean / other_mean, math.exp(student(len(rounds) - 1) * error)
 
 
 def is_precise(rounds: Sequence[Figures]) -> bool:
@@ -77,6 +77,11 @@ class Plan:
     exact_rounds: int | None = None
     clock: Callable[[], float] = time.monotonic
 
+    @property
+    def quick(self) -> bool:
+        """True if the figures do not matter."""
+        return self.scale > 1
+
     def repeat(self, one_round: Callable[[int], Figures]) -> list[Figures]:
         """Measures one row: until all its ratios are precise, or its time is up. one_round() gets a number from 0."""
         if self.exact_rounds:
@@ -98,6 +103,10 @@ class Plan:
         return self.repeat(one_round)
 
 
+def percentile(values: Sequence[float], part: float) -> float:
+    return sorted(values)[math.ceil(len(values) * part) - 1]
+
+
 def digits(value: float) -> str:
     """Three significant digits, without an exponent."""
     return f"{value:.{0 if value >= 99.95 else 1 if value >= 9.995 else 2}f}"
@@ -111,14 +120,14 @@ def quotient(ours: float, theirs: float) -> str:
     return f"{value:,.{0 if value >= 10 else 1 if value >= 1 else 2}f}"
 
 
+def ratio_text(rounds: Sequence[Figures], index: int) -> str:
+    if not any(column(rounds, index)):
+        return "–"
+    middle, factor = ratio(rounds, index)
+    return f"{middle:.2f}" + (f" ({middle / factor:.2f}–{middle * factor:.2f})" if math.isfinite(factor) else "")
+
+
 def cells(series: Series) -> list[str]:
-    """The row of a table: its title, the mean of the first server, the ratios of the others, and the rounds."""
-    texts = [series.title, f"{digits(statistics.fmean(column(series.rounds, 0)))} {series.unit}"]
-    for index in range(1, len(series.rounds[0])):
-        if series.rounds[0][index] is None:
-            texts.append("–")
-            continue
-        middle, factor = ratio(series.rounds, index)
-        interval = f" ({middle / factor:.2f}–{middle * factor:.2f})" if math.isfinite(factor) else ""
-        texts.append(f"× {middle:.2f}{interval}")
-    return [*texts, str(len(series.rounds))]
+    """The row of a table: its title, the mean of the first server, and its ratio to each of the others."""
+    return [series.title, f"{digits(statistics.fmean(column(series.rounds, 0)))} {series.unit}",
+            *(ratio_text(series.rounds, index) for index in range(1, len(series.rounds[0])))]

@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import itertools
 import os
+import re
+import secrets
 import shutil
 import signal
 import socket
@@ -19,7 +22,7 @@ from pathlib import Path
 import redis
 
 PROGRAMS = Path(__file__).parents[2] / "build-test"  # tests/run.sh installs Redis and Valkey there
-SEARCHED = f"{PROGRAMS}/redis/bin:{os.environ['PATH']}:{PROGRAMS}/valkey/bin"
+SEARCHED = f"{PROGRAMS}/redis/bin:{os.environ['PATH']}:{PROGRAMS}/valkey/bin:/usr/sbin"
 CORES = sorted(os.sched_getaffinity(0))
 SERVER_CORE, CLIENT_CORE = CORES[0], CORES[1 % len(CORES)]
 DEADLINE_S = 120
@@ -28,6 +31,7 @@ PORTS = itertools.cycle(range(31000, 32700))  # above those of the cluster tests
 IDLE_PART = 0.03
 IDLE_WINDOW_S = 0.01
 TIMER_S = 0.1  # an idle Redis wakes up once in this time
+PASSWORD = secrets.token_hex(24)
 
 # The options of simple-kv, and those of Redis and Valkey.
 FEATURES = {
@@ -46,6 +50,12 @@ FEATURES = {
     # The node drops tombstones soon after a load, so that their cost counts for that load.
     "short drift": ("--max-clock-drift {short_drift}", ""),
     "small backlog": ("--replication-backlog 1MiB", ""),
+    "password": ("--password-file {dir}.secret", f"--requirepass {PASSWORD} --masterauth {PASSWORD}"),
+    # Store itself handles these.
+    "as Redis": ("", ""),  # the node starts as in the Redis image
+    "saves": ("", ""),  # without --save ""
+    "one core": ("", ""),  # the peers leave the client's core alone
+    "turns": ("", ""),  # with turns.c
 }
 
 
@@ -80,6 +90,21 @@ def find(program: str) -> str:
     return found
 
 
+def version(program: str) -> str:
+    """Such as "Redis 8.8.0"."""
+    text = subprocess.run([program, "--version"], capture_output=True, text=True, check=True).stdout
+    number = re.search(r"\d+\.\d+\.\d+", text)
+    return f"{text.split()[0]} {number[0] if number else ''}"
+
+
+@functools.cache
+def compiled(source: str, directory: Path) -> Path:
+    """Makes a shared library from a C file of this folder."""
+    library = directory / f"{source}.so"
+    subprocess.run(["cc", "-O2", "-shared", "-fPIC", "-o", library, Path(__file__).with_name(source)], check=True)
+    return library
+
+
 def free_ports(count: int) -> list[int]:
     """Returns no port twice, because its server may not listen yet."""
     ports: list[int] = []
@@ -107,62 +132,25 @@ def until(condition: Callable[[], bool], what: str, pause_s: float = 0.01) -> No
         time.sleep(pause_s)
 
 
-class Store:
-    """One server. `peer_of` is the server that a peer or replica copies. With `quick`, figures do not matter."""
+class Process:
+    """A program with a port and a directory, on one core. A subclass sets `command`, and calls start()."""
 
-    def __init__(self, setup: Setup, features: Sequence[str], directory: Path, quick: bool,
-                 peer_of: Store | None = None) -> None:
-        self.setup, self.quick = setup, quick
-        self.peers: list[Store] = []
-        self.features, self.syncs_later = features, "everysec" in features
-        self.idle_part = 0.0  # of a core, which the server uses without clients
-        self.directory = own = Path(tempfile.mkdtemp(dir=directory))
-        self.log_path = own.with_suffix(".log")
-        self.port, leader_port = free_ports(2)
-        self.clients_port = leader_port if setup.leads else self.port
-        self.tls = "TLS" in features
-        self.is_ours = is_ours = "simple-kv" in Path(setup.program).name
-        self.command = [setup.program, "--port", str(self.port)]
-        self.command += ["--max-memory", "4GiB"] if is_ours else ["--maxmemory", "4gb"]  # never reached
-        if not is_ours:
-            self.command += ["--bind", "127.0.0.1", "--save", "", "--dir", str(own), "--repl-diskless-sync-delay", "0"]
-        role = ["follower" if peer_of else "leader"] if setup.leads else ["peer"] if peer_of else []
-        for feature in [*features, *role]:
-            self.command += FEATURES[feature][0 if is_ours else 1].format(
-                dir=own, port=self.port, leader_port=leader_port, certificate=directory / "certificate",
-                short_drift="5s" if quick else "250ms").split()  # on a busy machine, a delay looks like a drift
-        if peer_of is not None:
-            self.command += ["--peers", f"127.0.0.1:{peer_of.port}"] if is_ours else \
-                ["--replicaof", "127.0.0.1", str(peer_of.port)]
-        self.core = CLIENT_CORE if peer_of else SERVER_CORE
-        self.start()
+    def __init__(self, directory: Path, core: int) -> None:
+        self.core, [self.port] = core, free_ports(1)
+        self.command: list[str] = []
+        self.directory = Path(tempfile.mkdtemp(dir=directory))
+        self.log_path = self.directory.with_suffix(".log")
+        self.idle_part = 0.0  # of a core, which the process uses without clients
 
     def start(self) -> None:
         with self.log_path.open("ab") as log:
             self.process = subprocess.Popen(["taskset", "-c", str(self.core), *self.command], process_group=0,
                                             stdin=subprocess.DEVNULL, stdout=log, stderr=log)
-        self.client = redis.Redis(port=self.port, ssl=self.tls, ssl_cert_reqs="none", socket_timeout=DEADLINE_S)
-
-    def new_peer(self) -> Store:
-        return Store(self.setup, self.features, self.directory.parent, self.quick, self)
 
     def fail_if_ended(self) -> None:
         if self.process.poll() is not None:
             raise Failed(f"{' '.join(self.command)} ended with status {self.process.returncode}: "
                          f"{self.log_path.read_text()[-1000:]}")
-
-    def is_ready(self) -> bool:
-        self.fail_if_ended()
-        with contextlib.suppress(redis.ConnectionError, redis.ResponseError):
-            return bool(self.client.get("no such key") is None)
-        return False
-
-    def is_copied(self) -> bool:
-        """True if all peers have all writes."""
-        for store in [self, *self.peers]:
-            store.fail_if_ended()
-        self.client.set("copied", "yes")  # WAIT counts only the writes of its own connection
-        return bool(self.client.wait(len(self.peers), 20) == len(self.peers))
 
     def stop(self) -> None:
         """Also ends the processes that the server has started."""
@@ -184,6 +172,75 @@ class Store:
         numbers it."""
         return time.clock_gettime_ns(~self.process.pid << 3 | 2)
 
+
+class Store(Process):
+    """One server. `peer_of` is the server that a peer or replica copies. With `quick`, figures do not matter."""
+
+    def __init__(self, setup: Setup, features: Sequence[str], directory: Path, quick: bool,
+                 peer_of: Store | None = None) -> None:
+        super().__init__(directory, CLIENT_CORE if peer_of and "one core" not in features else SERVER_CORE)
+        self.setup, self.quick = setup, quick
+        self.peers: list[Store] = []
+        self.features, self.syncs_later = features, "everysec" in features or "saves" in features
+        own, [leader_port] = self.directory, free_ports(1)
+        self.password, self.turns_path = PASSWORD if "password" in features else None, own.with_suffix(".turns")
+        if self.password:
+            own.with_suffix(".secret").touch(0o600)
+            own.with_suffix(".secret").write_text(self.password)
+        self.clients_port = leader_port if setup.leads else self.port
+        self.tls = "TLS" in features
+        self.is_ours = is_ours = "simple-kv" in Path(setup.program).name
+        as_redis = is_ours and "as Redis" in features
+        if "turns" in features:
+            self.command += ["env", f"LD_PRELOAD={compiled('turns.c', directory)}", f"TURNS_FILE={self.turns_path}"]
+        self.command += [setup.program, *["redis-server"] * as_redis, "--port", str(self.port)]
+        self.command += ["--max-memory", "4GiB"] if is_ours else ["--maxmemory", "4gb"]  # never reached
+        if as_redis or not is_ours:
+            self.command += ["--bind", "127.0.0.1", "--dir", str(own), "--repl-diskless-sync-delay", "0"]
+            self.command += [] if "saves" in features else ["--save", ""]
+        role = ["follower" if peer_of else "leader"] if setup.leads else ["peer"] if peer_of else []
+        for feature in [*features, *role]:
+            self.command += FEATURES[feature][0 if is_ours else 1].format(
+                dir=own, port=self.port, leader_port=leader_port, certificate=directory / "certificate",
+                short_drift="5s" if quick else "250ms").split()  # on a busy machine, a delay looks like a drift
+        if peer_of is not None:
+            self.command += ["--peers", f"127.0.0.1:{peer_of.port}"] if is_ours else \
+                ["--replicaof", "127.0.0.1", str(peer_of.port)]
+        self.start()
+
+    def start(self) -> None:
+        super().start()
+        self.client = redis.Redis(port=self.port, password=self.password, ssl=self.tls, ssl_cert_reqs="none",
+                                  socket_timeout=DEADLINE_S)
+
+    @property
+    def nodes(self) -> list[Store]:
+        return [self, *self.peers]
+
+    def new_peer(self) -> Store:
+        return Store(self.setup, self.features, self.directory.parent, self.quick, self)
+
+    def is_ready(self) -> bool:
+        self.fail_if_ended()
+        with contextlib.suppress(redis.ConnectionError, redis.ResponseError):
+            return bool(self.client.get("no such key") is None)
+        return False
+
+    def is_copied(self) -> bool:
+        """True if all peers have all writes."""
+        for store in self.nodes:
+            store.fail_if_ended()
+        self.client.set("copied", "yes")  # WAIT counts only the writes of its own connection
+        return bool(self.client.wait(len(self.peers), 20) == len(self.peers))
+
+    def await_voters(self) -> None:
+        """A new node has all data before it votes."""
+        def all_vote() -> bool:
+            infos = [node.client.info() for node in self.nodes]
+            return all(info["voters_state"] == "settled" and info["voters_may_fail"] == 1 for info in infos)
+
+        until(lambda: not self.setup.leads or all_vote(), "all three nodes vote", 0.05)
+
     def children_cpu_ns(self) -> int:
         """User and system time of the server's child processes. They count once it has reaped them."""
         children = Path(f"/proc/{self.process.pid}/task/{self.process.pid}/children")
@@ -193,7 +250,7 @@ class Store:
 
     def settle(self, windows: int = 4) -> None:
         """Waits until the server and its peers are idle: work for peers and the disk goes on after a load."""
-        nodes, idle_windows = [self, *self.peers], 0
+        nodes, idle_windows = self.nodes, 0
 
         def is_idle() -> bool:
             nonlocal idle_windows
@@ -210,12 +267,12 @@ class Store:
         until(lambda: self.quick or self.client.info().get("tombstones", 0) <= but, "the tombstones are dropped", 0.2)
 
 
-def measure_idle_parts(stores: list[Store]) -> None:
+def measure_idle_parts(stores: Sequence[Process], period_s: float = TIMER_S) -> None:
     """Takes the median of some periods, because a new server may still have work to do."""
-    parts: dict[Store, list[float]] = {store: [] for store in stores}
+    parts: dict[Process, list[float]] = {store: [] for store in stores}
     for _ in range(5):
         begin_ns, before = time.monotonic_ns(), [store.cpu_ns() for store in stores]
-        time.sleep(TIMER_S)
+        time.sleep(period_s)
         for store, used_ns in zip(stores, before):
             parts[store].append((store.cpu_ns() - used_ns) / (time.monotonic_ns() - begin_ns))
     for store in stores:

@@ -2,13 +2,9 @@
 
 from __future__ import annotations
 
-import socket
-import statistics
 import subprocess
-import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
-from batches import encode
 from cpu import cpu_us
 from rounds import Figures, Plan, Series
 from store import Failed, Store, find, until
@@ -17,10 +13,8 @@ from store import Failed, Store, find, until
 REQUESTS = {1: 6_400, 16: 80_000}
 TLS_REQUESTS = {1: 16_000, 16: 160_000}  # a new connection costs far more
 MANY_KEYS, FEW_KEYS = 1_000_000, 100_000
-LARGE_BYTES, LARGE_KEYS, LARGE_REQUESTS = 65536, 2_000, 3_200
-CONNECTIONS = 100
-SINGLE_REQUESTS = 400
-WORDS = {"SET": ["SET", "key:__rand_int__", "v" * 16], "GET": ["GET", "key:__rand_int__"]}
+VALUE_BYTES, CONNECTIONS = 16, 100
+WORDS = {"SET": ["SET", "key:__rand_int__", "v" * VALUE_BYTES], "GET": ["GET", "key:__rand_int__"]}
 
 
 def generate(store: Store, *arguments: str | int) -> float:
@@ -41,12 +35,11 @@ def generate(store: Store, *arguments: str | int) -> float:
     return float(output.splitlines()[-1].split('","')[1])
 
 
-def fill(stores: list[Store], keys: int, value_bytes: int = 16) -> None:
+def fill(stores: list[Store], keys: int) -> None:
     """Writes every key once."""
     for store in stores:
-        generate(store, "-t", "set", "-P", 50 if value_bytes < 1024 else 1, "-c", 5, "--sequential",
-                 "-r", keys, "-n", keys, "-d", value_bytes)
-        if store.client.strlen(f"key:{keys - 1:012}") != value_bytes:
+        generate(store, "-t", "set", "-P", 50, "-c", 5, "--sequential", "-r", keys, "-n", keys, "-d", VALUE_BYTES)
+        if store.client.strlen(f"key:{keys - 1:012}") != VALUE_BYTES:
             raise Failed(f"{store.setup.title} lacks the last key")
 
 
@@ -72,20 +65,11 @@ def small(stores: list[Store], plan: Plan) -> Iterator[Series]:
             yield Series(f"`{command}`, P={pipeline}", cpu(stores, plan, command, pipeline, keys))
 
 
-def large(stores: list[Store], plan: Plan) -> Iterator[Series]:
-    keys, count = LARGE_KEYS // plan.scale, LARGE_REQUESTS // plan.scale
-    fill(stores, keys, LARGE_BYTES)
-    for command in WORDS:
-        arguments = ["-t", command.lower(), "-r", str(keys), "-n", str(count), "-d", str(LARGE_BYTES)]
-        yield Series(f"`{command}` of 64 KiB, P=1",
-                     cpu_us(stores, plan, lambda store: generate(store, *arguments), count))
-
-
-def sets(title: str, stores: list[Store], plan: Plan) -> Iterator[Series]:
+def sets(title: str, stores: list[Store], plan: Plan, pipelines: Sequence[int] = (1, 16)) -> Iterator[Series]:
     """`title` says what is special about the servers."""
     keys = FEW_KEYS // plan.scale
     fill(stores, keys)
-    for pipeline in (1, 16):
+    for pipeline in pipelines:
         yield Series(f"{title}, P={pipeline}", cpu(stores, plan, "SET", pipeline, keys))
 
 
@@ -103,30 +87,3 @@ def encrypted_sets(stores: list[Store], plan: Plan) -> Iterator[Series]:
     arguments = ["-t", "ping_mbulk", "-k", "0", "-c", "2", "-n", str(count)]
     yield Series("TLS: a new connection with one `PING`",
                  cpu_us(stores, plan, lambda store: generate(store, *arguments), count))
-
-
-def wait_us(store: Store, commands: list[str], reply_lines: int, count: int) -> float:
-    """Returns the median time for which a client that is alone waits for the replies."""
-    request = encode(map(str.split, commands))
-    times = []
-    with socket.create_connection(("127.0.0.1", store.clients_port)) as conn, conn.makefile("rb") as replies:
-        for _ in range(count):
-            begin = time.perf_counter()
-            conn.sendall(request)
-            for _ in range(reply_lines):
-                if (line := replies.readline())[:1] in b"-":
-                    raise Failed(f"{commands}: {line!r}")
-            times.append(time.perf_counter() - begin)
-    return statistics.median(times) * 1e6
-
-
-def waits(stores: list[Store], plan: Plan) -> Iterator[Series]:
-    count = SINGLE_REQUESTS // plan.scale
-
-    def set_us(store: Store) -> float:
-        commands = ["SET k v", *(["WAIT 1 0"] if store.setup.waits else [])]
-        return wait_us(store, commands, len(commands), count)
-
-    yield Series("a single client waits for `SET`", plan.each(stores, set_us))
-    yield Series("a single client waits for `GET`",
-                 plan.each(stores, lambda store: wait_us(store, ["GET k"], 2, count)))

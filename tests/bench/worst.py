@@ -39,6 +39,10 @@ def fields(key: str, numbers: range) -> Commands:
     return [["HSET", key, *(word for number in numbers for word in (element(number), "v" * 16))]]
 
 
+def entries(key: str, numbers: range) -> Commands:
+    return [["XADD", key, f"{number + 1}-0", "job", element(number)] for number in numbers]
+
+
 def visitors(key: str, numbers: range) -> Commands:
     return [["PFADD", key, *map(element, numbers)]]
 
@@ -60,8 +64,8 @@ class Bulk:
 
 BULKS = [
     Bulk("`LTRIM` to the last 10 items", items, "LTRIM a -10 -1", needs_age=True),
+    Bulk("`XTRIM` to the last 10 entries", entries, "XTRIM a MAXLEN 10", needs_age=True),
     Bulk("`COPY` of a list", items, "COPY a new"),
-    Bulk("`RENAME` of a list", items, "RENAME a new"),
     Bulk("`RENAME` of a sorted set", members, "RENAME a new", shows_bytes=True),
     Bulk("`ZREMRANGEBYSCORE` of all members", members, "ZREMRANGEBYSCORE a -inf +inf", needs_age=True),
     Bulk("the same, of the older half", members, "ZREMRANGEBYSCORE a -inf {half}", needs_age=True),
@@ -70,7 +74,6 @@ BULKS = [
     Bulk("`HEXPIRE` of all fields", fields, "HEXPIRE a 86400 FIELDS {count} {all}"),
     Bulk("`BITCOUNT` of 1 MB", bits, "BITCOUNT a", calls=200),
     Bulk("`BITOP AND` of two", bits, "BITOP AND new a b", calls=20),
-    Bulk("`PFCOUNT` of two", visitors, "PFCOUNT a b", calls=1_000),
     Bulk("`PFMERGE` of two", visitors, "PFMERGE new:{call} a b", calls=200),
 ]
 

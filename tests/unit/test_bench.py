@@ -4,6 +4,7 @@ import itertools
 import math
 import pathlib
 import random
+import socket
 import sys
 
 import pytest
@@ -13,7 +14,9 @@ sys.path.append(str(ROOT / "tests" / "bench"))
 
 import chart  # noqa: E402
 import cpu  # noqa: E402
-import latency  # noqa: E402
+import etcd  # noqa: E402
+import load  # noqa: E402
+import pages  # noqa: E402
 import rounds  # noqa: E402
 
 TRUE_RATIO, RUNS = 1.5, 1000
@@ -28,7 +31,7 @@ def noisy_row(draw, noise, most):
     """The speed of the machine drifts from round to round, and each figure has noise of its own."""
     def one_round(number):
         speed = 2 + math.sin(number / 3)
-        return [cost * speed * noise(draw) for cost in (1, TRUE_RATIO)]
+        return [cost * speed * noise(draw) for cost in (TRUE_RATIO, 1)]
 
     return plan_for(most).repeat(one_round)
 
@@ -76,8 +79,17 @@ def test_each_server_gets_each_place_equally_often(count):
 
 def test_the_chart_shows_the_interval_of_a_row():
     cells = rounds.cells(rounds.Series("a", [[1, 2 + number % 2 / 5, None] for number in range(10)]))
-    assert cells == ["a", "1.00 µs", "× 2.10 (2.01–2.20)", "–", "10"]
-    assert chart.share(cells, 1, [2]) == [1 / 2.10, 1 / 2.01, 1 / 2.20]
+    assert cells == ["a", "1.00 µs", "0.48 (0.46–0.50)", "–"]
+    assert [chart.share(cell) for cell in (*cells[2:], "1,700")] == [[0.48, 0.46, 0.5], [], [1700]]
+
+
+def test_a_table_is_replaced_and_read_by_its_sections():
+    page = "<!-- a -->\n\n\ntext\n\n<!-- a-b -->\n\n\ntext\n"
+    for figure in "12":
+        rows = [["**SET**", ""], ["`x`", figure], ["**GET**", ""], ["`x`", "3"]]
+        page = pages.with_table(page, "a", pages.markdown(["", "ratio"], rows))
+    assert chart.read_table(page, "a") == {"SET x": ["x", "2"], "GET x": ["x", "3"]}
+    assert chart.read_table(page, "a-b") == {}
 
 
 def test_a_quotient_has_two_digits():
@@ -86,8 +98,7 @@ def test_a_quotient_has_two_digits():
 
 
 def test_the_chart_matches_the_tables():
-    pages = (ROOT / "docs/guide/performance.md").read_text() + (ROOT / "tests/bench/README.md").read_text()
-    assert chart.draw(pages) == (ROOT / "docs/performance.svg").read_text()
+    assert chart.draw(pages.read()) == (ROOT / "docs/performance.svg").read_text()
 
 
 class Machine:
@@ -132,47 +143,53 @@ def test_late_work_counts_and_idle_time_does_not(monkeypatch, count):
     monkeypatch.setattr(cpu, "time", machine)
     servers = [Server(machine), Server(machine, later_ns=5 * 10**6), Server(machine, idle_part=0.02)]
     row = cpu.cpu_us(servers, rounds.Plan(1, 0, 1, exact_rounds=count), Server.load, 1000)
-    assert [rounds.ratio(row, index)[0] for index in (1, 2)] == pytest.approx([1.5, 1])
+    assert [rounds.ratio(row, index)[0] for index in (1, 2)] == pytest.approx([1 / 1.5, 1])
 
 
-class Connection:
-    """The server replies after 50 µs. From 0.5 s on, either the server or the client pauses for 0.1 s."""
-
-    def __init__(self, pausing):
-        self.pausing, self.now, self.replies_at = pausing, 0, []
-
-    def clock(self):
-        self.now += 5e-6
-        if self.pausing == "client" and 0.5 <= self.now < 0.6 and self.replies_at and \
-                self.replies_at[0] - self.now < 25e-6:  # while it waits for a reply
-            self.now += 0.1
-        return self.now
-
-    def send(self, request):
-        stalls = self.pausing == "server" and 0.5 <= self.now < 0.6
-        self.replies_at.append(0.6 if stalls else self.now + 50e-6)
-        return len(request)
-
-    def recv(self, size):
-        if not self.replies_at or self.replies_at[0] > self.now:
-            raise BlockingIOError
-        count = sum(at <= self.now for at in self.replies_at)
-        del self.replies_at[:count]
-        return latency.REPLY * count
+def test_rows_that_share_a_process_share_its_late_work(monkeypatch):
+    machine = Machine()
+    monkeypatch.setattr(cpu, "time", machine)
+    node, proxy, idle = Server(machine, later_ns=5 * 10**6), Server(machine), Server(machine, idle_part=0.02)
+    meter = cpu.SharedMeter({"direct": [node, idle], "proxied": [node, idle, proxy]})
+    for _ in range(2):
+        with meter.turn("direct"):
+            node.load()
+        with meter.turn("proxied"):
+            node.load()
+            proxy.load()
+        machine.sleep(2)
+    assert meter.finish() == {"direct": pytest.approx([15e6] * 2), "proxied": pytest.approx([25e6] * 2)}
 
 
-def waits_s(pausing):
-    conn = Connection(pausing)
-    return latency.waits_s(conn, itertools.repeat(b"SET"), lambda: conn.now < 1, 10, conn.clock)
+TRAILERS = etcd.frame(etcd.HEADERS, etcd.END_STREAM | etcd.END_HEADERS, 1, b"status")
+GRPC_REPLY = etcd.frame(etcd.HEADERS, etcd.END_HEADERS, 1, b"ok") + etcd.frame(etcd.DATA, 0, 1, bytes(300)) + TRAILERS
 
 
-def test_a_pause_of_the_server_delays_all_requests_of_that_time():
-    waits = waits_s("server")
-    assert len(waits) == pytest.approx(latency.REQUESTS_A_SECOND, rel=0.001)
-    assert latency.percentile(waits, 0.999) == pytest.approx(0.099, rel=0.01)
+@pytest.fixture(scope="module")
+def generate(tmp_path_factory):
+    """Sends two requests, and receives the pieces one by one. Returns the first piece that is left."""
+    directory = tmp_path_factory.mktemp("load")
+
+    def run(pieces, lines):
+        client, server = socket.socketpair(type=socket.SOCK_SEQPACKET)
+        with client, server:
+            for piece in pieces:
+                server.send(piece)
+            server.shutdown(socket.SHUT_WR)
+            assert len(load.run({client: [(b"one", lines), (b"two", lines)]}, directory).waits_us) == 2
+            assert [server.recv(9), server.recv(9)] == [b"one", b"two"]
+            return client.recv(999)
+
+    return run
 
 
-def test_a_pause_of_the_client_delays_no_request():
-    waits = waits_s("client")
-    assert len(waits) == pytest.approx(0.9 * latency.REQUESTS_A_SECOND, rel=0.001)
-    assert max(waits) < 60e-6
+@pytest.mark.parametrize("reply, lines", [(b"$2\r\nab\r\n", 2), (GRPC_REPLY, load.GRPC)], ids=["RESP", "gRPC"])
+def test_the_generator_finds_the_end_of_a_reply_that_is_split_at_any_byte(generate, reply, lines):
+    for at in range(1, len(reply)):
+        assert generate([reply[:at], reply[at:]] * 2 + [b"rest"], lines) == b"rest"
+
+
+@pytest.mark.parametrize("reply, lines", [(b"-ERR no\r\n", 1), (b"$-1\r\n", 2), (TRAILERS, load.GRPC)])
+def test_the_generator_counts_no_failed_request(generate, reply, lines):
+    with pytest.raises(load.Failed, match="Protocol error"):
+        generate([reply] * 2, lines)

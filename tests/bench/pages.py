@@ -1,0 +1,39 @@
+"""The tables in the documents. Each one follows a line <!-- name --> and an empty line."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from pathlib import Path
+
+import chart
+
+DOCS = Path(__file__).resolve().parents[2] / "docs"
+PAGES = [DOCS / "guide/performance.md", Path(__file__).resolve().with_name("README.md")]
+
+
+def markdown(header: list[str], rows: Sequence[list[str]]) -> str:
+    lines = [header, ["---"] + ["--:"] * (len(header) - 1), *rows]
+    return "".join(f"| {' | '.join(cells)} |\n" for cells in lines)
+
+
+def read() -> str:
+    return "".join(page.read_text() for page in PAGES)
+
+
+def with_table(page: str, name: str, text: str) -> str:
+    return re.sub(rf"(<!-- {name} -->\n\n)(\|.*\n)*", lambda found: found[1] + text, page)
+
+
+def check(name: str, text: str) -> None:
+    """Fails unless a page has a place for the table, and the chart finds its rows."""
+    if f"<!-- {name} -->\n\n" not in read():
+        raise LookupError(f"{PAGES[0]} or {PAGES[1]} must have the line <!-- {name} --> and an empty line after it")
+    chart.draw(with_table(read(), name, text))
+
+
+def write(name: str, text: str) -> None:
+    check(name, text)
+    for page in PAGES:
+        page.write_text(with_table(page.read_text(), name, text))
+    (DOCS / "performance.svg").write_text(chart.draw(read()))
