@@ -65,7 +65,7 @@ class Callers(contextlib.ExitStack):
 
 def fill(entrances: Sequence[Entrance], keys: int) -> None:
     count = min(keys, max(REQUESTS))
-    for entrance in {its.processes[0]: its for its in entrances}.values():
+    for entrance in {its.processes[0]: its for its in reversed(entrances)}.values():  # the first of each cluster
         with Callers(entrance, count) as callers:
             callers.send([[LOADS["SET"](0, key) for key in range(first, keys, count)] for first in range(count)])
 
