@@ -7,7 +7,7 @@ import re
 ENTRANCES = ["at the leader", "at all nodes", "through a gateway"]
 # A heading, the table's name, the column with the ratio, and the chosen rows.
 GROUPS = [
-    ("Three nodes, 50 connections: CPU time, beside Redis with replicas and HAProxy", "cluster-50", 5,
+    ("CPU time of 3 nodes, beside 3 Redis behind HAProxy: 50 connections, no pipelines", "cluster-50", 5,
      [f"{load} {entrance}" for load in ("SET", "GET", "queue") for entrance in ENTRANCES]),
     ("The same with one connection", "cluster-1", 5,
      [f"{load} {entrance}" for load in ("SET", "GET") for entrance in ("at the leader", "through a gateway")]),
@@ -51,8 +51,7 @@ def bar(y: int, label: str, parts: list[float]) -> str:
 
 def draw(document: str) -> str:
     y = LINE
-    shapes = [f'<text x="10" y="{y}">simple-kv ÷ Redis, without pipelines. The line is Redis; '
-              'shorter is better.</text>']
+    shapes = [f'<text x="10" y="{y}">simple-kv ÷ Redis. The line is Redis; shorter is better.</text>']
     for heading, table, column, rows in GROUPS:
         cells = read_table(document, table)
         if not cells:  # not measured yet

@@ -44,7 +44,11 @@ def run_to_end(store: Store, command: str, counter: str) -> None:
             raise Failed(f"{command} has failed on {store.setup.title}: {store.log_path.read_text()[-1000:]}")
         return info[counter] > before and all(info.get(name, 0) in (0, "no") for name in RUNNING)
 
-    store.client.execute_command(command)
+    try:
+        store.client.execute_command(command)
+    except redis.ResponseError as error:
+        if not (store.quick and "in progress" in str(error)):  # a new server may have begun on its own
+            raise
     until(has_ended, f"{command} ends on {store.setup.title}", POLL_S if store.quick else 0.05)
 
 
