@@ -189,7 +189,8 @@ def test_the_generator_finds_the_end_of_a_reply_that_is_split_at_any_byte(genera
         assert generate([reply[:at], reply[at:]] * 2 + [b"rest"], lines) == b"rest"
 
 
-@pytest.mark.parametrize("reply, lines", [(b"-ERR no\r\n", 1), (b"$-1\r\n", 2), (TRAILERS, load.GRPC)])
+@pytest.mark.parametrize("reply, lines", [(b"-ERR no\r\n", 1), (b"$-1\r\n", 2), (TRAILERS, load.GRPC)],
+                         ids=["error", "missing key", "gRPC"])
 def test_the_generator_counts_no_failed_request(generate, reply, lines):
     with pytest.raises(load.Failed, match="Protocol error"):
         generate([reply] * 2, lines)
