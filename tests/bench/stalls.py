@@ -175,7 +175,7 @@ class Events:
     def expire(self, fill_s: float) -> None:
         """Starts again if the keys have expired before all were written."""
         self.store.client.flushall()
-        due_s = time.time() + (2 * fill_s + 1) / self.scale
+        due_s = time.time() + (2.5 * fill_s + 1) / self.scale
         fill_s = self.fill("old", "PXAT", int(due_s * 1000))
         if time.time() > due_s - AFTER_S and not self.store.quick:
             return self.expire(fill_s)
