@@ -38,14 +38,14 @@ jobs:
             echo "::error::CI has not passed for $GITHUB_SHA on main. When it has, run this workflow again."
             exit 1
           fi
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - name: Let Docker run arm64 containers
         run: |
           sudo apt-get update -q
           sudo apt-get install -q -y --no-install-recommends qemu-user-static
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with:
           environment-name: release
           create-args: kubernetes-helm syft
@@ -54,7 +54,7 @@ jobs:
           export IMAGE_REPOSITORY=${REGISTRY:+$REGISTRY/${GH_REPO,,}}
           echo "image=$IMAGE_REPOSITORY" >>"$GITHUB_OUTPUT"
           micromamba run -n release .ci/release "$GITHUB_REF_NAME"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: release
           path: build-release
@@ -65,6 +65,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     permissions:
+      artifact-metadata: write
       attestations: write
       contents: write
       id-token: write
@@ -73,7 +74,7 @@ jobs:
       GH_TOKEN: ${{ github.token }}
       IMAGE: ${{ needs.build.outputs.image }}
     steps:
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with:
           name: release
       - run: sha256sum --check SHA256SUMS
@@ -98,20 +99,20 @@ jobs:
           printf '%s\n' "default=$default" "redis=$redis" >>"$GITHUB_OUTPUT"
       - name: Sign the default image
         if: env.IMAGE
-        uses: actions/attest-build-provenance@v2
+        uses: actions/attest@v4
         with:
           subject-name: ${{ env.IMAGE }}
           subject-digest: ${{ steps.images.outputs.default }}
           push-to-registry: true
       - name: Sign the image for services of Redis
         if: env.IMAGE
-        uses: actions/attest-build-provenance@v2
+        uses: actions/attest@v4
         with:
           subject-name: ${{ env.IMAGE }}
           subject-digest: ${{ steps.images.outputs.redis }}
           push-to-registry: true
       - name: Sign the files
-        uses: actions/attest-build-provenance@v2
+        uses: actions/attest@v4
         with:
           subject-path: |
             simple-kv*
