@@ -192,3 +192,25 @@ PAIR_TEST(3, election_takes_no_node_for_a_stranger_that_knows_only_a_name_of_the
     memcpy(n->replica.log.voters.roster.rows[2].name, "earlier", sizeof "earlier");
     assert_false(strangers_has_misdialled(&n->mesh, bytes_text("renamed"), names));
 }
+
+/* c has no disk, so it can give a new vote, promise and send its log in one step. */
+PAIR_TEST(3, election_gets_the_log_of_a_voter_whose_vote_comes_after_the_term)
+{
+    struct pair *p = *state;
+    leave_write_only_on_c(p);
+    const struct link *from_b = pair_link(p, 2, 1, LINK_RECEIVER);
+    const struct link *to_c = pair_link(p, 1, 2, LINK_SENDER);
+    for (uint32_t turns = 0; from_b->candidacy.request.term == 0; turns++) {
+        assert_true(turns < 1000);
+        if (!pair_turn(p))
+            pair_tick(p);
+        pair_deliver(p);
+    }
+    assert_int_equal(from_b->candidacy.promise, 0);
+    voter_withdraw_vote(&p->nodes[2].node->mesh.election);
+    node_turn(p->nodes[2].node, pair_now(p, 2));
+    pair_deliver(p);
+    assert_true((to_c->vote.answer.flags & VOTE_REPORTS) != 0);
+    assert_int_not_equal(buffer_size(&to_c->entries.in), 0);
+    assert_write_has_survived(p);
+}
