@@ -1,0 +1,91 @@
+"""The console blocks of docs/guide/backups.md run as they stand. tests/docker runs the commands for containers."""
+
+import os
+import pty
+import re
+import subprocess
+
+from kvtest import REPOSITORY, SLOWNESS, Conn
+
+GUIDE = (REPOSITORY / "docs/guide/backups.md").read_text()
+
+
+def steps():
+    """{heading: [(command, the output that the page shows)]}"""
+    found = {}
+    for section in re.split(r"^##+ ", GUIDE, flags=re.M):
+        for block in re.findall(r"^```console\n(.*?)^```", section, re.M | re.S):
+            commands = [text.split("\n", 1) for text in re.split(r"^\$ ", block, flags=re.M)[1:]]
+            found.setdefault(section.splitlines()[0], []).extend(commands)
+    return found
+
+
+def run_and_agree(tree, command):
+    """Returns stdout and stderr. The tools ask only if stdin is a terminal."""
+    environment = tree.environment({"TZ": "UTC"})
+    environment["PATH"] = f"{tree.root / 'build'}:{environment['PATH']}"
+    ours, theirs = pty.openpty()
+    try:
+        os.write(ours, b"y\n")
+        done = subprocess.run(["bash", "-c", command], cwd=tree.root, env=environment, stdin=theirs, text=True,
+                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=180 * SLOWNESS)
+    finally:
+        os.close(ours)
+        os.close(theirs)
+    assert done.returncode == 0, (command, done.stdout)
+    return done.stdout
+
+
+def pattern_of(line):
+    """Numbers may differ, and … stands for any text."""
+    return re.sub(r"\d+", r"\\d+", re.escape(line.removesuffix(" y"))).replace("…", ".*")
+
+
+def test_every_step_does_what_it_says(tree):
+    todo = steps()
+
+    def step(heading):
+        for command, shown in todo.pop(heading):
+            printed = run_and_agree(tree, command)
+            print(f"$ {command}\n{printed}")
+            assert [line for line in shown.splitlines() if not re.search(pattern_of(line), printed)] == []
+        return printed
+
+    tree.run("./kv-cli.sh up")
+    with Conn("127.0.0.1", tree.ports["node1"]) as conn:
+        assert set(conn.pipeline(b"SET key%d old%d" % (i, i) for i in range(2000))) == {b"OK"}
+    tree.everywhere("key1999", "old1999")
+
+    tree.ask("node1", "FLUSHALL")
+    tree.everywhere("key7", "NOT_FOUND")
+    assert "OK 2000 keys" in step("Undo an accident")
+    tree.everywhere("key7", "old7")
+
+    step("Make a backup")
+    assert "2000" in step("Verify a backup")
+    step("Make backups periodically")
+    assert (tree.root / "backups").is_dir() and tree.ask("node3", "GET", "key1") == "old1"
+
+    tree.ask("node2", "DEL", "key1")
+    tree.ask("node2", "SET", "key2", "wrong")
+    tree.ask("node2", "SET", "since", "kept")
+    tree.everywhere("since", "kept")
+    assert "OK 2000 keys" in step("Restore all keys")
+    for key, value in (("key1", "old1"), ("key2", "old2"), ("since", "kept")):
+        tree.everywhere(key, value)
+
+    tree.ask("node1", "DEL", "key1", "key2")
+    tree.everywhere("key2", "NOT_FOUND")
+    assert "OK 1 key" in step("Restore only some keys")
+    tree.everywhere("key1", "old1")
+    assert tree.ask("node1", "GET", "key2") == "NOT_FOUND"
+    tree.ask("node1", "SET", "key2", "old2")
+
+    step("Move all data to another cluster or program")
+    assert len((tree.root / "all.jsonl").read_text().splitlines()) == 2001
+
+    assert "3 of 3 up" in step("All nodes have lost their disks")
+    tree.everywhere("key4", "old4")
+    tree.everywhere("since", "NOT_FOUND")
+
+    assert not todo, f"steps that this test does not run: {list(todo)}"
