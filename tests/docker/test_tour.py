@@ -18,7 +18,7 @@ TREE = "/root/simple-kv"
 def commands():
     """The blocks of the tour. Its first two lines build the package, as test_package.py does."""
     page = (kv.REPOSITORY / "docs/guide/deploy.md").read_text()
-    tour = page[page.index("## On several machines"):page.index("### The systemd service")]
+    tour = page[page.index("## On several machines"):page.index("## Production checklist")]
     blocks = re.findall(r"^```sh\n(.*?)^```", tour, re.M | re.S)
     return [blocks[0].split("\n", 2)[2], *blocks[1:]]
 
