@@ -29,9 +29,10 @@ def links(page):
     return [target for target in targets if not re.match(r"https?://", target)]
 
 
-def faults(page):
+def faults(page, targets):
+    """What is wrong with these targets, as links on this page."""
     found = []
-    for target in links(page):
+    for target in targets:
         path, _, anchor = target.partition("#")
         other = page.parent / path if path else page
         if not other.exists():
@@ -43,13 +44,19 @@ def faults(page):
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(ROOT)))
 def test_links_lead_somewhere(page):
-    assert faults(page) == []
+    assert faults(page, links(page)) == []
+
+
+def test_the_links_of_released_messages_and_alerts_lead_somewhere():
+    released = re.findall(r"^[^#\n].*", (ROOT / "tests/unit/released_links.txt").read_text(), re.M)
+    assert "docs/guide/runbook.md#there-is-no-leader" in released
+    assert faults(ROOT / "README.md", released) == []
 
 
 def test_a_link_that_leads_nowhere_is_found(tmp_path):
     page = tmp_path / "page.md"
     page.write_text("# One heading\n[a](#one-heading) [b](#another) [c](none.md)\n")
-    assert faults(page) == ["#another: no such heading", "none.md: no such file"]
+    assert faults(page, links(page)) == ["#another: no such heading", "none.md: no such file"]
 
 
 def test_every_page_is_listed_in_the_readme_or_the_index():

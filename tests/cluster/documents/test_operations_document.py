@@ -6,73 +6,96 @@ from urllib.request import ProxyHandler, build_opener
 from clitest import Cli
 from kvtest import REPOSITORY, Conn, eventually
 
-GUIDES = "".join((REPOSITORY / f"docs/guide/{name}.md").read_text() for name in ("deploy", "backups", "runbook"))
+GUIDE = REPOSITORY / "docs/guide"
+GUIDES = "".join((GUIDE / f"{name}.md").read_text() for name in ("operations", "troubleshooting", "runbook"))
 
 
-def steps():
-    """{heading: its block of bash}, in order. Blocks of sh need containers, or other machines."""
-    found = re.findall(r"^##+ ([^\n]+)\n(?:(?!^#).)*?^```bash\n(.*?)^```", GUIDES, re.M | re.S)
-    assert len(dict(found)) == GUIDES.count("```bash\n")
-    return dict(found)
+def blocks(text, kind):
+    """{heading: its block of this kind}. Blocks of sh need containers, or other machines."""
+    found = dict(re.findall(rf"^##+ ([^\n]+)\n(?:(?!^#).)*?^```{kind}\n(.*?)^```", text, re.M | re.S))
+    assert len(found) == text.count(f"```{kind}\n")
+    return found
+
+
+def run(tree, commands):
+    """Returns stdout and stderr. The documented ports stand for those of the tree's node1."""
+    ports = {"8081": tree.ports["node1"], "8071": tree.ports["node1"] - 10}
+    commands = re.sub(r"-p (80[78]1)", lambda match: f"-e -p {ports[match[1]]}", commands)
+    return tree.run(f"PATH=$PWD/build:$PATH; exec 2>&1\n{commands}")
+
+
+def await_status(tree, *texts):
+    def shows_them():
+        shown = tree.type("build/simple-kv status")
+        return all(text in shown for text in texts)
+
+    eventually(shows_them, 60, f"the status shows {texts}")
 
 
 def test_every_step_does_what_it_says(tree):
-    todo = steps()
+    todo = blocks((GUIDE / "deploy.md").read_text() + GUIDES, "bash")
+    examples = blocks(GUIDES, "console")
 
     def step(heading):
-        return tree.run(todo.pop(heading).replace("before-flush\n", "before-flush --yes\n"))
+        return run(tree, todo.pop(heading))
+
+    def example(heading):
+        command, *shown = examples.pop(heading).splitlines()
+        found = run(tree, command.removeprefix("$ "))
+        assert [line for line in shown if line not in found] == [], found
+
+    def await_health():
+        await_status(tree, "(leads)", "1 more may fail\n3 of 3 up\n")
 
     assert "3 of 3 up" in step("On one machine")
     with Conn("127.0.0.1", tree.ports["node1"]) as conn:
         assert set(conn.pipeline(b"SET key%d old%d" % (i, i) for i in range(2000))) == {b"OK"}
     tree.everywhere("key1999", "old1999")
 
+    await_health()
+    step("Requests are slow")
+    assert step("Two nodes are not linked").count(" reason=") == 2
+    step("A restore was interrupted")
+    example("The memory is almost full")
+    example("The eviction policies differ")
+
     step("Restart all nodes without an interruption")
     tree.everywhere("key6", "old6")
-    assert "node2 leads" in step("Move the lead")
-
-    tree.ask("node1", "FLUSHALL")
-    tree.everywhere("key7", "NOT_FOUND")
-    assert "OK 2000 keys" in step("Undo an accident")
-    tree.everywhere("key7", "old7")
-
-    assert "2000" in step("Make a backup")
-    step("Make backups periodically")
-    assert (tree.root / "backups").is_dir() and tree.ask("node3", "GET", "key1") == "old1"
-
-    tree.ask("node2", "DEL", "key1")
-    tree.ask("node2", "SET", "key2", "wrong")
-    tree.ask("node2", "SET", "since", "kept")
-    tree.everywhere("since", "kept")
-    assert "OK 2000 keys" in step("Restore all keys")
-    for key, value in (("key1", "old1"), ("key2", "old2"), ("since", "kept")):
-        tree.everywhere(key, value)
-
-    tree.ask("node1", "DEL", "key1", "key2")
-    tree.everywhere("key2", "NOT_FOUND")
-    assert "OK 1 key" in step("Restore only some keys")
-    tree.everywhere("key1", "old1")
-    assert tree.ask("node1", "GET", "key2") == "NOT_FOUND"
-    tree.ask("node1", "SET", "key2", "old2")
-
-    step("Move all data to another cluster or program")
-    assert len((tree.root / "all.jsonl").read_text().splitlines()) == 2001
+    await_health()
+    example("Check that a node may stop")
+    example("Move the lead")
 
     step("One node has lost its disk")
     tree.everywhere("key3", "old3")
 
-    assert "3 of 3 up" in step("All nodes have lost their disks")
-    tree.everywhere("key4", "old4")
-    tree.everywhere("since", "NOT_FOUND")
-
-    assert "keys" in step("The machine has lost power")
+    await_health()
+    example("Remove a node for good")
+    tree.run("./kv-cli.sh down node3")
+    assert "keys" in tree.run(re.search(r"`(build/simple-kv check .*?)`", GUIDES)[1])
+    tree.run("./kv-cli.sh up node3")
     tree.everywhere("key5", "old5")
+    await_health()  # a forgotten node that starts again votes again
 
-    assert not todo, f"steps that this test does not run: {list(todo)}"
+    tree.run("./kv-cli.sh down node2 node3")
+    await_status(tree, "2 down", "(no leader)")
+    example("Most nodes are gone for good")
+    await_status(tree, "(leads)")
+    assert tree.ask("node1", "GET", "key4") == "old4"
+
+    assert not todo and not examples, f"steps that this test does not run: {[*todo, *examples]}"
+
+
+def test_the_table_of_alerts_matches_the_rules():
+    rules = re.findall(r"- alert: (\w+).*?(?:for: (\d+)m\s+)?labels:\s+severity: (\w+).*?runbook: docs/guide/(\S+)",
+                       (REPOSITORY / "docker/monitoring/alerts.yml").read_text(), re.S)
+    rows = re.findall(r"^\| \[`(\w+)`\]\((\S+)\) \| (\w+) \| (?:(\d+) min|none) \|",
+                      (GUIDE / "monitoring.md").read_text(), re.M)
+    assert len(rules) > 20
+    assert sorted(rules) == sorted((name, minutes, severity, link) for name, link, severity, minutes in rows)
 
 
 def test_a_grown_cluster_has_the_ports_that_the_next_steps_ask(net, kv):
-    text = re.search(r"### Grow from one node.*?```ini\n(.*?)```", GUIDES, re.S)[1]
+    text = re.search(r"## Grow from one node.*?```ini\n(.*?)```", GUIDES, re.S)[1]
     options = {name.replace("-", "_"): value for name, value in re.findall(r"(\S+) = (\S+)", text)}
     secret, hosts = kv.directory / "kv.secret", list(net.hosts.values())
     Cli([])("secret", secret)
@@ -83,7 +106,7 @@ def test_a_grown_cluster_has_the_ports_that_the_next_steps_ask(net, kv):
     cli, browser = Cli(nodes, KV_PASSWORD_FILE=str(secret)), build_opener(ProxyHandler({}))
     with hosts[0].entered():
         eventually(lambda: cli("status").stdout.endswith(b"voters: all 3 nodes; 1 more may fail\n3 of 3 up\n"), 30,
-                   "the status is that of the runbook")
+                   "the status is that of the guide")
         for node in nodes:
             assert cli("safe-to-stop", node.name).returncode == 0
             eventually(lambda: browser.open(f"http://{node.host}:8090/readyz/leader").read(), 15, "HAProxy's check")
