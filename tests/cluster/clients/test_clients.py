@@ -277,11 +277,20 @@ await kv.sendCommand(['CLIENT', 'KILL', 'ID', String(await kv.clientId()), 'SKIP
 await reconnected;
 """
 
+# For each library: its interpreter, code that adds a job, and the list that then holds the job.
+QUEUES = {
+    "Sidekiq": (["ruby", "-rsidekiq"], "Sidekiq::Client.push('class' => 'Job', 'args' => [])", "queue:default"),
+    "Celery": (["/usr/bin/python3"], "assert app.send_task('job').state == 'PENDING'", "celery"),
+    "BullMQ": (["node"], "await queue.add('job', {}); process.exit();", "bull:mail:wait"),
+}
+QUEUE_SECTION = rf"(?ms)^### ({'|'.join(QUEUES)})\n(.*?)(?=^##)"
+
 
 def test_the_examples_of_the_document(kv, node_packages, tmp_path):
     """Those of docs/guide/clients.md run as they stand, in their order, but with other ports."""
     text = (REPOSITORY / "docs/guide/clients.md").read_text()
-    trio = start_cluster(kv, leader_timeout="20s", cluster="simple-kv-local")  # the name of `kv-cli.sh up`
+    text = re.sub(QUEUE_SECTION, "", text)
+    trio = start_cluster(kv, leader_timeout="20s")
     ports = {"8081": trio[0].port, "8082": trio[1].port,
              **{f"807{i}": leader_port(node) for i, node in enumerate(trio, 1)}}
     text = re.sub("|".join(ports), lambda found: str(ports[found[0]]), text)
@@ -307,6 +316,28 @@ def test_the_examples_of_the_document(kv, node_packages, tmp_path):
     for _ in range(2):  # the first time releases the lock
         assert run("/usr/bin/python3", "-c", lock) == "only this program does the job now\n"
     assert cli(trio[0], data=b'SET text "a b" EX 60\n') == "OK\n" and cli(trio[0], "GET", "text") == "a b\n"
+
+
+def test_the_queue_settings_of_the_document(kv, node_packages, tmp_path):
+    """Each library adds a job through a gateway, and one through Sentinel."""
+    trio = start_cluster(kv, leader_timeout="20s")
+    leader = wait_voters(trio)
+    ports = {"6379": start_gateway(kv, trio).port, **{f"807{i}": leader_port(node) for i, node in enumerate(trio, 1)}}
+    text = (REPOSITORY / "docs/guide/clients.md").read_text()
+    sections = dict(re.findall(QUEUE_SECTION, re.sub("|".join(ports), lambda found: str(ports[found[0]]), text)))
+    (tmp_path / "node_modules").symlink_to(node_packages)
+    program = tmp_path / "example.mjs"  # only Node.js cares about the suffix
+    for name, (interpreter, add_job, key) in QUEUES.items():
+        with_gateway, with_sentinel = re.findall(r"^```\w+\n(.*?)^```", sections[name], re.M | re.S)
+        for settings in with_gateway, with_sentinel:
+            program.write_text(settings + add_job)
+            run(*interpreter, program)
+            assert run("redis-cli", "-h", leader.host, "-p", leader_port(leader), "DEL", key) == "1\n", settings
+
+
+def test_the_document_has_the_master_name_of_kv_cli_up():
+    [name] = re.findall(r"CLUSTER=\(--cluster (\S+)\)", (REPOSITORY / "src/cli/local.sh").read_text())
+    assert f"| `./kv-cli.sh up` | `{name}` |" in (REPOSITORY / "docs/guide/clients.md").read_text()
 
 
 def test_every_node_package_is_used():

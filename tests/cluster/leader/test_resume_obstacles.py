@@ -163,11 +163,11 @@ def test_a_leader_without_a_majority_closes_its_own_clients(kv, dial):
         node.kill()
 
 
-def test_the_guide_explains_each_reason(kv):
+def test_the_reference_explains_each_reason(kv):
     node = kv.node(leader_port=free_ports(1)[0], http_port=free_ports(1)[0])
     with urlopen(f"http://{node.host}:{node.options['http_port']}/metrics", timeout=30) as response:
         served = re.findall(r'^simplekv_connections_not_resumed_total\{reason="(\w+)"\} 0$', response.read().decode(),
                             re.M)
-    section = (REPOSITORY / "docs" / "guide" / "guarantees.md").read_text().split("# Connections that close")[1]
+    section = (REPOSITORY / "docs" / "reference" / "connections.md").read_text().split("# The reasons")[1]
     listed = re.findall(r"`(\w+)`", "".join(re.findall(r"^\|[^|]+\|", section.split("\n#")[0], re.M)))
     assert sorted(served) == sorted(listed) != []
