@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 
 import pytest
 
@@ -185,6 +186,28 @@ def test_clients_of_a_published_port_need_tls(run_alone, tmp_path):
     assert "needs TLS" in kv.run(*redis, "PING")
     assert kv.run(*redis, "--tls", "--cacert", str(certificate), "PING") == "PONG\n"
     assert "PONG" in kv.docker("exec", ALONE, "sh", "-c", "echo PING | nc -N localhost 8080")
+
+
+def guide(pattern):
+    return re.search(pattern, (kv.REPOSITORY / "docs/guide/security.md").read_text(), re.S).group(1)
+
+
+@pytest.fixture
+def certificate(tmp_path):
+    """That of the guide, with node.key beside it."""
+    kv.run("env", "-C", tmp_path, "sh", "-ec",
+           guide(r"(openssl req.*?)export") + guide(r"(chmod 640 node.key.*?)\n").replace("sudo ", ""))
+    return tmp_path / "node.crt"
+
+
+def test_the_override_file_of_the_guide_turns_tls_on(down, secret, certificate, tmp_path):
+    (tmp_path / "override.yml").write_text(guide("(x-tls:.*?)```").replace("./", f"{tmp_path}/"))
+    down.setenv("COMPOSE_FILE", f"docker-compose.yml:{tmp_path}/override.yml")
+    down.setenv("KV_CA", str(certificate))
+    kv.compose("up", "-d")
+    wait_up()
+    for node in kv.NODES:
+        assert "needs TLS" in kv.run("redis-cli", "-p", str(kv.PORTS[node]), "PING")
 
 
 def test_every_command_of_the_document_works_with_a_password(down, secret):

@@ -27,8 +27,9 @@ pytestmark = pytest.mark.skipif(not os.environ.get("KV_TEST_KUBERNETES"), reason
 
 
 def example(text):
-    """The first block or span of code in the guides that contains the text."""
-    return next(code for code in map("".join, re.findall(r"```\w*\n(.*?)```|`(.*?)`", GUIDES, re.S)) if text in code)
+    """The first block or span of code in the guides that contains the text, without any output."""
+    found = next(code for code in map("".join, re.findall(r"```\w*\n(.*?)```|`(.*?)`", GUIDES, re.S)) if text in code)
+    return "".join(re.findall(r"^\$ (.*\n)", found, re.M)) or found
 
 
 @pytest.fixture
@@ -120,8 +121,8 @@ def test_a_release_is_installed_operated_shrunk_and_removed(kubernetes):
     # More than the 64 MiB of /dev/shm.
     kubernetes.shell('export REDISCLI_AUTH=$(cat kv.secret); for key in $(seq 100); do '
                      f'head -c 1M /dev/urandom | redis-cli -e -h simple-kv.{DOMAIN} -x SET $key >/dev/null; done')
-    backup, restore = example("simple-kv restore").splitlines()
-    kubernetes.shell(backup)
+    backup, restore = example("simple-kv backup - >"), example("restore --yes")
+    kubernetes.shell(backup + example("restore --try"))
     for program in "simple-kv", "kv-cli":
         call(kubernetes, "FLUSHALL")
         kubernetes.shell(restore.replace("-- simple-kv", f"-- {program}"))
@@ -145,6 +146,33 @@ def test_the_last_chart_is_upgraded_under_load_without_an_error_on_the_local_ser
     kubernetes.shell(example("helm test"))
 
 
+def test_a_running_release_gets_tls_scheduled_backups_and_a_new_certificate(kubernetes):
+    def is_valid_here():
+        return "Verification: OK" in kubernetes.shell(
+            f"openssl s_client -CAfile tls.crt -verify_hostname simple-kv simple-kv.{DOMAIN}:6379", expect=None)
+
+    kubernetes.shell(example("helm install"))
+    call(kubernetes, "SET", "fruit", "apple")
+    kubernetes.shell(example("openssl req"))
+    upgrade(kubernetes, **yaml.safe_load(example("tls:") + example("backup-dir:")))
+    assert example("nodes are linked") in kubernetes.shell(example("helm test"))
+    kv.until("3 of 3 up", lambda: "3 of 3 up" in kubernetes.shell(example("KV_CA="), expect=None), TIMEOUT_S)
+    assert "needs TLS" in kubernetes.shell(f"redis-cli -h simple-kv.{DOMAIN} PING")
+    assert is_valid_here()
+
+    kubernetes.shell(example("openssl req").split("kubectl")[0])
+    assert not is_valid_here()
+    kubernetes.shell(example("--dry-run=client"))
+    kv.until("the new certificate", lambda: all("using the new content" in kubernetes.kubectl("logs", node)
+                                                for node in NODES), TIMEOUT_S)
+    assert is_valid_here()
+
+    kv.until("a scheduled backup", lambda: kubernetes.shell(example("ls -t") + "echo copied", expect=None), TIMEOUT_S)
+    call(kubernetes, "FLUSHALL")
+    kubernetes.shell(example("restore --yes"))
+    assert call(kubernetes, "GET", "fruit") == "apple"
+
+
 def test_shards_with_tls_are_split_operated_and_restarted_under_load(kubernetes):
     names = ",".join(f"DNS:{name}.{DOMAIN},DNS:*.{name}-nodes.{DOMAIN}" for name in ("simple-kv", "simple-kv-b"))
     kubernetes.shell("openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=nodes "
@@ -164,7 +192,7 @@ def test_shards_with_tls_are_split_operated_and_restarted_under_load(kubernetes)
     assert written["pause_s"] < 15  # DNS keeps an old address for up to 30 s
 
     firsts = NODES[0], "simple-kv-b-0"
-    backup, restore = example("simple-kv restore").splitlines()
+    backup, restore = example("simple-kv backup - >"), example("restore --yes")
     kubernetes.shell(backup.replace("simple-kv backup", example("backup --all-shards")))
     for node in firsts:
         call(kubernetes, "FLUSHALL", node=node)

@@ -81,7 +81,7 @@ def without_chance(text):
 
 
 @pytest.mark.parametrize("page, at_least", [("README.md", 5), ("docs/guide/clients.md", 5),
-                                            ("docs/guide/guarantees.md", 2)])
+                                            ("docs/guide/guarantees.md", 2), ("docs/guide/deploy.md", 6)])
 def test_commands_show_what_the_page_says(tree, page, at_least):
     """The end of what they show, since progress messages are left out."""
     steps = typed(page)
@@ -161,7 +161,8 @@ def read_or_nothing(path):
 def test_the_security_page_protects_a_cluster(tree):
     reader = Reader(tree)
     reader.follow("Without containers", "Log in", "Keep the password of your applications",
-                  "Encrypt the connections of clients", "Add users", "Replace a certificate")
+                  "Encrypt the connections of clients", "Which names a certificate needs", "Add users",
+                  "Replace a certificate")
     reader.run("cp kv.secret old.secret")
     reader.replace_password()
     assert "WRONGPASS" in tree.type("REDISCLI_AUTH=$(cat old.secret) redis-cli -p 8081 GET fruit")
