@@ -1,6 +1,8 @@
 """kv-cli.sh up, status, logs and down with --docker, on a real engine."""
 
+import json
 import os
+import re
 import shutil
 import subprocess
 import tempfile
@@ -106,6 +108,26 @@ def test_a_server_that_crashes_is_started_again_and_catches_up():
         "inspect", "-f", template, kv.container("node3")).strip() not in (pid, "0"))
     kv.wait_linked()
     kv.wait_value("node3", "crash", "survived")
+
+
+def test_the_upgrade_of_the_guide_replaces_each_container_and_keeps_the_data(tmp_path):
+    """The second name of the image stands in for an older version."""
+    def images():
+        return set(kv.docker("inspect", "-f", "{{.Config.Image}}", *map(kv.container, kv.NODES)).split())
+
+    page = (kv.REPOSITORY / "docs/guide/upgrading.md").read_text()
+    commands = re.search(r"^### Compose\n.*?^```sh\n(.*?)^```", page, re.M | re.S)[1]
+    older = tmp_path / "older.json"
+    older.write_text(json.dumps({"services": {kv.service(node): {"image": kv.PROGRAM_IMAGE} for node in kv.NODES}}))
+    kv.compose("-f", "docker-compose.yml", "-f", str(older), "up", "-d", timeout_s=kv.BUILD_TIMEOUT_S)
+    kv.wait_linked()
+    kv.wait_leader()
+    kv.cli("set", "upgrade", "survived")
+    assert images() == {kv.PROGRAM_IMAGE}
+    shown = kv.run("sh", "-c", f"exec 2>&1; {commands}", timeout_s=kv.BUILD_TIMEOUT_S)
+    assert images() == {"simple-kv"}, shown
+    for node in kv.NODES:
+        kv.wait_value(node, "upgrade", "survived")
 
 
 def test_down_removes_the_containers():

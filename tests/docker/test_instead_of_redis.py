@@ -1,10 +1,12 @@
 """Compose services that were written for Redis get simple-kv:redis, or the default image and at most one line.
 
-All services are one project, so that they start together. The last test makes three nodes of one, as the README says.
+All services are one project, so that they start together. The last test makes three nodes of one, and upgrades
+them. The compose files and commands are those of from-redis.md, cache.md and upgrading.md.
 """
 
 import json
 import re
+import shlex
 
 import pytest
 
@@ -16,11 +18,24 @@ PROJECT = "simple-kv-instead"
 SUBNET = "10.213.44.0/24"  # Docker could choose the addresses that another test needs
 TIMEOUT_S = 180
 DNS_OF_DOCKER = "0B00007F"  # 127.0.0.11 in /proc/net/tcp
-README = re.findall(r"^```yaml\n(.*?)^```", (kv.REPOSITORY / "README.md").read_text(), re.M | re.S)
+NEXT_IMAGE = f"{REDIS_IMAGE}-next"
+NODES = ("redis", "redis2", "redis3")
+PATIENCE = {"timeout": "60s", "retries": 90}  # of a health check on a busy machine
+
+
+def blocks(page, kind):
+    return re.findall(rf"^```{kind}\n(.*?)^```", (kv.REPOSITORY / page).read_text(), re.M | re.S)
+
+
+ONE_NODE, THREE_NODES = blocks("docs/guide/from-redis.md", "yaml")
+CLEAN_UP, CREATE_SECRET = blocks("docs/guide/from-redis.md", "sh")
+STATUS_OF_ONE, STATUS_OF_THREE = blocks("docs/guide/from-redis.md", "console")[:2]
+[CACHE] = blocks("docs/guide/cache.md", "yaml")
+[UPGRADE] = [block for block in blocks("docs/guide/upgrading.md", "sh") if "redis2" in block]
 
 
 def checked(*test):
-    return {"test": list(test), "interval": "2s", "timeout": "60s", "retries": 90}
+    return {"test": list(test), "interval": "2s", **PATIENCE}
 
 
 # name: (the service as it was written for Redis, the one line)
@@ -85,17 +100,39 @@ class Project:
         (directory / "others.json").write_text(json.dumps({
             "services": {name: {"image": kv.PROGRAM_IMAGE, **service} for name, service in services.items()},
             "networks": {"default": {"ipam": {"config": [{"subnet": SUBNET}]}}},
-            "volumes": {name: {} for name in VOLUMES}}))
-        self.write(README[0])
+            "volumes": {name: {} for name in VOLUMES if name != "data"}}))
+        self.command = [*kv.compose_command(), "-p", PROJECT]
+        for name in "redis.yml", "redis.json", "cache.yml", "cache.json", "others.json":
+            self.command += ["-f", str(directory / name)]
+        self.write("redis", ONE_NODE)
+        self.write("cache", CACHE)
 
-    def write(self, text):
-        """On a busy machine, the health check gets more time."""
-        text = text.replace("interval: 2s", "interval: 2s, timeout: 60s, retries: 90")
-        (self.directory / "readme.yml").write_text(text.replace("image: simple-kv", f"image: {kv.PROGRAM_IMAGE}"))
+    def write(self, name, text, image=REDIS_IMAGE):
+        """The printed file must be valid alone. A second file sets the image under test, and the checks' patience."""
+        printed = self.directory / f"{name}.yml"
+        printed.write_text(text)
+        assert re.findall(r"image: (\S+)", text) == ["simple-kv:redis"]
+        services = kv.compose("-f", str(printed), "config", "--services").split()
+        changes = {"image": image} | ({"healthcheck": PATIENCE} if "healthcheck" in text else {})
+        printed.with_suffix(".json").write_text(json.dumps({"services": dict.fromkeys(services, changes)}))
 
     def compose(self, *words):
-        return kv.compose("-p", PROJECT, "-f", str(self.directory / "readme.yml"),
-                          "-f", str(self.directory / "others.json"), *words, timeout_s=TIMEOUT_S)
+        return kv.run(*self.command, *words, timeout_s=TIMEOUT_S)
+
+    def type(self, commands, expect=0):
+        """Runs commands of the guide beside the compose file, without a terminal. A container stands in for sudo."""
+        commands = re.sub(r"compose exec (?!-T)", "compose exec -T ", commands)
+        commands = commands.replace("docker compose", shlex.join(self.command))
+        commands = commands.replace("sudo", f'docker run --rm --network=none -u 0 -v "$PWD:/data" {kv.PROGRAM_IMAGE}')
+        return kv.run("env", "-C", str(self.directory), "sh", "-ec", commands, expect=expect, timeout_s=2 * TIMEOUT_S)
+
+    def wait_for_status(self, example):
+        """Until it has the example's columns, names of nodes and last line."""
+        def outline(status):
+            return status.split()[:9], set(re.findall(r"^redis\S+", status, re.M)), status.splitlines()[-1:]
+
+        command, shown = example.removeprefix("$ ").split("\n", 1)
+        kv.until("the guide's status", lambda: outline(self.type(command, expect=None)) == outline(shown), TIMEOUT_S)
 
     @staticmethod
     def container(service):
@@ -124,6 +161,7 @@ def project(redis_image, tmp_path_factory):
         print(made.compose("logs", "--no-color", "--tail=40"))
         made.compose("down", "-v", "-t", "0", "--remove-orphans")
         kv.run("docker", "volume", "rm", "-f", *(f"{PROJECT}_{name}" for name in VOLUMES))
+        kv.run("docker", "rmi", NEXT_IMAGE, expect=None)
 
 
 def test_the_application_starts_after_all_health_checks_and_can_write(project):
@@ -186,21 +224,47 @@ def test_the_default_image_names_both_missing_lines_at_once(image, dump_mode):
     assert 'add the line user: "999"' in said and "--protected-mode no" in said
 
 
-def test_one_node_becomes_three_and_then_may_fail(project):
+def test_the_readme_has_no_untested_compose_file():
+    assert set(blocks("README.md", "yaml")) <= {ONE_NODE}
+
+
+def test_the_status_needs_no_password(project):
+    project.wait_for_status(STATUS_OF_ONE)
+
+
+def test_the_cache_writes_no_files(project):
+    kv.until("the cache to accept a write", lambda: project.ask("cache", "SET", "k", "v") == ["OK"], TIMEOUT_S)
+    assert "data is in memory only" in project.compose("logs", "cache")
+    assert kv.docker("exec", project.container("cache"), "ls", "/data") == ""
+
+
+def test_one_node_becomes_three_that_are_upgraded_and_then_one_may_fail(project):
     def is_ready(service):
         return {"leader_port_ready:1", "voters_may_fail:1"} <= set(project.ask(service, "-p", "8080", "INFO", "all"))
 
     def jobs_seen_from(service):
         return project.ask(service, "-h", "redis", "LRANGE", "jobs", "0", "-1")
 
+    def files_of_redis():
+        return re.findall(r"appendonly.*|.*\.kept", kv.docker("exec", project.container("redis"), "ls", "/data"))
+
     jobs = ["first", "second", "third"]
     assert project.ask("redis", "RPUSH", "jobs", "third") == ["3"]
-    secret = project.directory / "kv.secret"
-    kv.cli("secret", str(secret))
-    kv.docker("run", "--rm", "--network=none", "--user=0", "-v", f"{secret}:/secret", kv.PROGRAM_IMAGE,
-              "chgrp", "10001", "/secret")
-    project.write(README[1])
-    project.compose("up", "-d", "redis", "redis2", "redis3")
+    project.type(CREATE_SECRET)
+    project.write("redis", THREE_NODES)
+    project.compose("up", "-d", *NODES)
     kv.until("the new nodes to be ready", lambda: is_ready("redis2") and is_ready("redis3"), TIMEOUT_S)
+    project.wait_for_status(STATUS_OF_THREE)
+
+    assert "appendonlydir" in files_of_redis()
+    project.type(CLEAN_UP)
+    assert not files_of_redis()
+
+    kv.docker("tag", REDIS_IMAGE, NEXT_IMAGE)
+    project.write("redis", THREE_NODES, NEXT_IMAGE)
+    assert re.findall(r"(\S+) is safe to stop", project.type(UPGRADE)) == ["redis2:8080", "redis3:8080"]
+    assert kv.docker("inspect", "-f", "{{.Config.Image}}", *map(project.container, NODES)).split() == [NEXT_IMAGE] * 3
+    kv.until("the upgraded nodes to be ready", lambda: all(map(is_ready, NODES)), TIMEOUT_S)
+
     kv.docker("kill", project.container("redis"))
     kv.until("the other nodes to answer", lambda: jobs_seen_from("snapshot") == jobs, TIMEOUT_S)

@@ -62,12 +62,13 @@ def tell(server, *words):
 
 
 class Guide:
-    """Types docs/guide/from-redis.md into one shell, with other ports."""
+    """Types a page of the guide into one shell, with other ports. test_instead_of_redis.py runs the containers."""
 
-    def __init__(self, tree, ports):
-        self.tree, self.exports = tree, ""
-        self.page = re.sub(r"\b(6379|6380|8071)\b", lambda port: str(ports[int(port[0])]),
-                           (REPOSITORY / "docs/guide/from-redis.md").read_text())
+    def __init__(self, tree, ports, name="from-redis.md", exports=""):
+        self.tree, self.exports = tree, exports
+        text = re.sub(r"^## Change the image\n.*?(?=^## )", "", (REPOSITORY / "docs/guide" / name).read_text(),
+                      flags=re.M | re.S)
+        self.page = re.sub(r"\b(6379|6380|8071|8081)\b", lambda port: str(ports[int(port[0])]), text)
         self.blocks = re.findall(r"^```(\w+)\n(.*?)^```", self.page, re.M | re.S)
 
     def next(self, kind):
@@ -111,9 +112,9 @@ def test_the_guide_moves_all_data_and_a_queue_to_three_nodes_and_back(tree, star
     guide.type()
     for port in tree.ports.values():
         eventually(lambda port=port: contents(port, "swordfish") == expected, 30, "the node has all data")
-    assert "3 of 3 up" in guide.run(guide.next("sh"))
-    policy = guide.run(f"redis-cli -p {tree.ports['node1']} CONFIG GET maxmemory-policy")
-    assert "allkeys-lru" in policy
+    cache = Guide(tree, {8081: tree.ports["node1"]}, "cache.md", guide.exports)
+    assert "3 of 3 up" in cache.run(cache.next("sh"))
+    cache.type()
     try:
         guide.run(guide.next("bash"))
         eventually(lambda: contents(back, "swordfish") == expected, 30, "the new Redis has all data")
@@ -170,7 +171,7 @@ def test_a_user_with_few_rights_copies_from_a_service_without_sync(cli, node, st
     source, password = start_redis("--rename-command", "PEXPIRETIME", ""), "p@ss:/ '\"\\%41$x"
     tell(source, "SET", "key", "value", "PXAT", LATER_MS)
     page = (REPOSITORY / "docs/guide/from-redis.md").read_text()
-    rights = re.search(r"The user needs `(.*?)`", page)[1].replace("\\", "")
+    rights = re.search(r"the Redis user needs `(.*?)`", page)[1].replace("\\", "")
     tell(source, "ACL", "SETUSER", "a@b", "on", f">{password}", *rights.split())
     address = f"127.0.0.1:{source.port}"
     told = f"1 key came; redis://{address} has 1\n".encode()
