@@ -5,7 +5,7 @@
 #include <stdio.h>
 
 /* Reads the map from `in`, and connects to the leader ports in it. Reads the variables that
- * docs/reference/options.md lists. Keeps its state on the shards, so it can run again after any failure.
+ * docs/reference/tools.md lists. Keeps its state on the shards, so it can run again after any failure.
  *
  * step      "live"; "even", which computes the slots, and prints the map; "copy", which only checks; or "finish", which
  *           also brings strays to their owners. "keep-new" and "drop-strays" are "finish" with these options of

@@ -26,7 +26,7 @@ def run_and_agree(tree, command):
     environment["PATH"] = f"{tree.root / 'build'}:{environment['PATH']}"
     ours, theirs = pty.openpty()
     try:
-        os.write(ours, b"y\n")
+        os.write(ours, b"y\ny\n")  # on a busy machine, a node can look cut off, and rewind then asks twice
         done = subprocess.run(["bash", "-c", command], cwd=tree.root, env=environment, stdin=theirs, text=True,
                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=180 * SLOWNESS)
     finally:
