@@ -1,7 +1,8 @@
 # Alerts for clusters of simple-kv.
 #
 # severity: critical   clients of a node get errors now, or cannot reach it
-#           warning    clients notice nothing yet; look at it during the day
+#           warning    most can wait until the morning, but act at once on SimpleKvClustersMerged,
+#                      SimpleKvWrongPort and SimpleKvBothPorts: data may already be wrong
 # runbook:             the page and section of this repository that say what to do
 #
 # `for` is longer than what a healthy cluster needs to recover by itself, also while its nodes are
