@@ -3,14 +3,20 @@
 #ifndef KV_CLIENT_GUESTS_H
 #define KV_CLIENT_GUESTS_H
 
+#include "kv/client/route.h"
 #include "kv/client/session.h"
+#include "kv/peer/tunnel.h"
 
 /* Looks at the tunnels that have changed: opens new sessions, runs their commands, and hands replies to the sessions
  * that this node has passed on. */
 void guests_read_all(struct clients *clients, struct moment now);
 
 /* True if the session's tunnel takes more replies. */
-bool guest_has_room(const struct session *s);
+static inline bool guest_has_room(const struct session *s)
+{
+    const struct tunnel *t = s->route->tunnel;
+    return buffer_size(&t->out) == 0 && (!t->checkpoint.is_set || t->carrier == NULL);
+}
 
 /* Sends the session's replies, and frees the session if it has finished. out: from node_reply(); NULL = there is no room. */
 void guest_send(struct session *s, struct buffer *out);

@@ -173,12 +173,6 @@ void guests_read_all(struct clients *clients, struct moment now)
 
 /* --- output ---------------------------------------------------------------------------------- */
 
-bool guest_has_room(const struct session *s)
-{
-    const struct tunnel *t = s->route->tunnel;
-    return buffer_size(&t->out) == 0 && (!t->checkpoint.is_set || t->carrier == NULL);
-}
-
 void guest_send(struct session *s, struct buffer *out)
 {
     struct tunnel *t = s->route->tunnel;
