@@ -336,7 +336,8 @@ def replies_of(counters):
 
 @pytest.mark.parametrize("fsync", ["everysec", "always"])
 def test_a_leader_that_stops_answers_every_command_that_it_has_run(kv, fsync):
-    cluster = start_cluster(kv, fsync=fsync, leader_timeout="10m")  # so only a handover is quick enough
+    # With this timeout, only a handover is quick enough.
+    cluster = start_cluster(kv, fsync=fsync, leader_timeout="10m", bootstrap_expect=3)
     leader, others = wait_leader(cluster), followers(cluster)
     counters = count_through(cluster)
     leader.stop()
