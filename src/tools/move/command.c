@@ -15,7 +15,7 @@ static const char MOVE_USAGE[] =
     "\n"
     "Copies all keys, follows the changes, and switches over when you type \"switch\". Then the "
     "old\n"
-    "side refuses writes. NODE is a name in KV_NODES. If anything fails, run the command again.\n"
+    "side refuses writes. NODE is any node's name. If anything fails, run the command again.\n"
     "\n"
     "  --then COMMAND       run this right after the switch, to redirect the applications\n"
     "  --switch             do not wait for your request\n"
