@@ -74,9 +74,15 @@ def test_nightly_backups_and_a_rewind_under_compose(cluster, shell, tmp_path, mo
     kv.docker("stop", kv.container("node1"))
     shell("sh nightly-backup.sh kv-node1", expect=1)
     assert backups() == {recent, old}
+    kv.wait_equal(["node2", "node3"])
     shell(job)
     second, = backups() - {recent}
     assert recent.exists() and b"apple" in second.read_bytes()
+
+    kv.docker("kill", kv.container("node2"))
+    kv.until("node3 alone", lambda: kv.info("node3")["peers_linked"] == "0", TIMEOUT_S)
+    shell(job, expect=1)
+    assert backups() == {recent, second} and b"apple" in (tmp_path / "backups/doubtful-kv-node3.backup").read_bytes()
 
 
 @pytest.fixture
