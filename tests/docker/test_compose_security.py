@@ -24,7 +24,8 @@ def walk(image):
 def down(monkeypatch):
     """The cluster ends with the test, since others have other variables."""
     yield monkeypatch
-    kv.run("docker", "rm", "-f", "-v", "simple-kv-prometheus", expect=None)  # Compose v2 leaves the services of profiles
+    # Compose v2 leaves the services of profiles.
+    kv.run("docker", "rm", "-f", "-v", "simple-kv-prometheus", "simple-kv-gateway", expect=None)
     kv.compose("down", "-v")
 
 
@@ -195,8 +196,9 @@ def guide(pattern):
 @pytest.fixture
 def certificate(tmp_path):
     """That of the guide, with node.key beside it."""
-    kv.run("env", "-C", tmp_path, "sh", "-ec",
-           guide(r"(openssl req.*?)export") + guide(r"(chmod 640 node.key.*?)\n").replace("sudo ", ""))
+    names = guide(r"add `(DNS:.*?)`")
+    make = guide(r"(openssl req.*?)export").replace("subjectAltName=", f"subjectAltName={names},")
+    kv.run("env", "-C", tmp_path, "sh", "-ec", make + guide(r"(chmod 640 node.key.*?)\n").replace("sudo ", ""))
     return tmp_path / "node.crt"
 
 
@@ -204,10 +206,14 @@ def test_the_override_file_of_the_guide_turns_tls_on(down, secret, certificate, 
     (tmp_path / "override.yml").write_text(guide("(x-tls:.*?)```").replace("./", f"{tmp_path}/"))
     down.setenv("COMPOSE_FILE", f"docker-compose.yml:{tmp_path}/override.yml")
     down.setenv("KV_CA", str(certificate))
-    kv.compose("up", "-d")
+    down.setenv("KV_GATEWAY_PASSWORD_FILE", str(secret))
+    kv.compose("--profile", "gateway", "up", "-d")
     wait_up()
     for node in kv.NODES:
         assert "needs TLS" in kv.run("redis-cli", "-p", str(kv.PORTS[node]), "PING")
+    down.setenv("REDISCLI_AUTH", secret.read_text().strip())
+    write = ["redis-cli", "--tls", "--cacert", certificate, "-p", "8079", "SET", "key", "value"]
+    kv.until("a write through the gateway", lambda: kv.run(*write, expect=None) == "OK\n", kv.READY_TIMEOUT_S)
 
 
 def test_every_command_of_the_document_works_with_a_password(down, secret):
