@@ -107,11 +107,17 @@ void storage_tick(struct storage *s, struct moment now)
     storage_history_tick(s, now);
 }
 
+bool storage_is_salvaging(const struct storage *s)
+{
+    return s->config.salvage && s->recovery.stage == RECOVERY_DONE &&
+           s->recovery.pass == RECOVERY_SALVAGE && s->snapshots == 0;
+}
+
 /* The journal has all that the snapshot would have, and the end mark would wait for the snapshot. */
 static void abandon_long_snapshot(struct storage *s)
 {
     if (s->snapshot.dump.stage == DUMP_FILE_WRITING && s->lost.stage == STORAGE_WHOLE &&
-        store_memory_bytes(s->replica->store) > CHEAP_SNAPSHOT_BYTES)
+        !storage_is_salvaging(s) && store_memory_bytes(s->replica->store) > CHEAP_SNAPSHOT_BYTES)
         dump_file_abandon(&s->snapshot.dump);
 }
 
@@ -167,8 +173,9 @@ void storage_stop(struct storage *s, struct moment now)
     bool cheap = storage_snapshot_bytes(s) <= CHEAP_SNAPSHOT_BYTES &&
                  store_memory_bytes(s->replica->store) <= CHEAP_SNAPSHOT_BYTES &&
                  storage_journal_bytes(s) > 2 * SEGMENT_HEADER_BYTES + s->config.segment_bytes / 2;
+    bool owed = storage_is_salvaging(s) && s->snapshot.wanted;
     s->snapshot.wanted =
-        lost || (cheap && s->error == 0 && now.mono_ms >= s->snapshot.retry_mono_ms);
+        lost || ((cheap || owed) && s->error == 0 && now.mono_ms >= s->snapshot.retry_mono_ms);
     storage_create_ahead(s, now);
     s->stopping = true;
     storage_begin_sync(s, now);

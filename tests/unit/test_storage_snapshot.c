@@ -333,6 +333,29 @@ TEST(storage_stops_without_waiting_for_a_large_snapshot)
     stored_close(&t);
 }
 
+TEST(storage_stops_only_after_the_snapshot_that_replaces_salvaged_files)
+{
+    unit_skip_in_valgrind();
+    for (int has_begun = 0; has_begun < 2; has_begun++) {
+        struct stored t;
+        begin_large_snapshot(&t, DUMP_FILE_WRITING);
+        stored_stop(&t);
+        memory_file_flip(stored_file(&t, "journal", 1), 8 * 200);
+        t.config.expects_peers = false;
+        t.config.snapshot_step_bytes = DUMP_FILE_SYNC_BYTES / 64;
+        t.config.salvage = true;
+        assert_int_equal(stored_start(&t), 0);
+        uint64_t keys = store_live_count(t.node->replica.store);
+        if (has_begun)
+            turns_until(&t, DUMP_FILE_WRITING);
+        stored_stop(&t);
+        t.config.salvage = false;
+        assert_int_equal(stored_start(&t), 0);
+        assert_int_equal(store_live_count(t.node->replica.store), keys);
+        stored_close(&t);
+    }
+}
+
 TEST(storage_stops_without_the_snapshot_that_a_paused_script_holds_up)
 {
     struct stored t;

@@ -422,7 +422,10 @@ int storage_snapshot(struct storage *s);
 /* True if the last try has failed: to write a snapshot, or to create the segment with which it begins. */
 bool storage_snapshot_has_failed(const struct storage *s);
 
-/* Begins a clean stop: syncs the journal, and writes a snapshot if that is quick. Keep
+/* True after a start with --salvage, until a snapshot has replaced the damaged files. */
+bool storage_is_salvaging(const struct storage *s);
+
+/* Begins a clean stop: syncs the journal, and writes a snapshot if that is quick, or if it ends a salvage. Keep
  * calling storage_tick() and storage_step() until storage_is_stopped() returns true. */
 void storage_stop(struct storage *s, struct moment now);
 bool storage_is_stopped(const struct storage *s);

@@ -231,6 +231,11 @@ bool persistence_stop(struct persistence *p)
         log_write(&p->loop->log, LOG_LEVEL_WARN,
                   "files of the data directory were deleted or changed: writing all data again "
                   "before the node stops; a second signal ends it at once, without this data");
+    } else if (storage_is_salvaging(p->storage) && !p->rewriting) {
+        p->rewriting = true;
+        log_write(&p->loop->log, LOG_LEVEL_INFO,
+                  "replacing the damaged files before the node stops; a second signal ends it at "
+                  "once, and the next start needs --salvage again");
     }
     if (stopped && !p->has_stopped && p->loop->options->history_ms != 0 &&
         p->storage->stopped_synced)

@@ -26,7 +26,7 @@ struct persistence {
     bool defers_dump; /* see initial_backup_prepare() */
     bool stopping; /* storage_stop was called */
     bool has_stopped; /* the storage has finished its stop */
-    bool rewriting; /* the stop writes lost files again */
+    bool rewriting; /* the stop replaces lost or damaged files */
     bool incomplete; /* it could not: the process must not exit with status 0 */
     uint64_t begun_mono_ms;
     uint64_t told_mono_ms; /* when progress was last logged */
