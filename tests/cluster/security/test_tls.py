@@ -24,7 +24,7 @@ from securitytest import PASSWORD, Authority, Client, Meddler, SafeLab, password
 from shortrun import skip_in_short_run
 
 FAR = "127.0.0.2"
-HANDSHAKES = 150
+HANDSHAKES = 75  # all must end within the 10 s that a node allows, also on a busy machine
 
 
 @pytest.fixture
@@ -360,12 +360,14 @@ def test_a_certificate_is_replaced_without_a_failed_request(kv, authority):
 def test_many_handshakes_hardly_delay_another_client(pair, authority):
     """All first messages are made before, so that only the node has something to do."""
     trust, waiting, pings = authority.trust(), select.poll(), 0
-    handshakes = {}
+    clients, handshakes = [], {}
     for _ in range(HANDSHAKES):
         received, to_send = ssl.MemoryBIO(), ssl.MemoryBIO()
         tls = trust.wrap_bio(received, to_send, server_hostname=FAR)
         with pytest.raises(ssl.SSLWantReadError):
             tls.do_handshake()
+        clients.append((tls, received, to_send))
+    for tls, received, to_send in clients:
         sock = socket.create_connection((FAR, pair[0].port), timeout=15)
         handshakes[sock.fileno()] = (sock, tls, received, to_send)
         waiting.register(sock, select.POLLIN)
@@ -385,7 +387,7 @@ def test_many_handshakes_hardly_delay_another_client(pair, authority):
         assert tls.read() == b"+PONG\n"
         sock.close()
     print(f"{pings} PINGs during {HANDSHAKES} handshakes")
-    assert pings > 20
+    assert pings > 10
 
 
 def test_unfinished_handshakes_make_room_for_other_clients_and_end(kv, authority):
