@@ -67,22 +67,23 @@ def test_nightly_backups_and_a_rewind_under_compose(cluster, shell, tmp_path, mo
     assert kv.ask("node1", "GET fruit") == "apple"
     kv.wait_equal()
 
-    recent, old = tmp_path / "backups/kv-recent.backup", tmp_path / "backups/kv-old.backup"
-    for path, days in (recent, 13.5), (old, 14.5):
-        path.touch()
+    recent, old, large = (tmp_path / f"backups/kv-{name}.backup" for name in ("recent", "old", "large"))
+    for path, days, size in (recent, 13.5, 100), (old, 14.5, 100), (large, 14.5, 100_000):
+        path.write_bytes(bytes(size))
         os.utime(path, (time.time() - days * DAY_S,) * 2)
     kv.docker("stop", kv.container("node1"))
     shell("sh nightly-backup.sh kv-node1", expect=1)
-    assert backups() == {recent, old}
+    assert backups() == {recent, old, large}
     kv.wait_equal(["node2", "node3"])
     shell(job)
-    second, = backups() - {recent}
+    second, = backups() - {recent, large}
     assert recent.exists() and b"apple" in second.read_bytes()
 
     kv.docker("kill", kv.container("node2"))
     kv.until("node3 alone", lambda: kv.info("node3")["peers_linked"] == "0", TIMEOUT_S)
     shell(job, expect=1)
-    assert backups() == {recent, second} and b"apple" in (tmp_path / "backups/doubtful-kv-node3.backup").read_bytes()
+    assert backups() == {recent, large, second}
+    assert b"apple" in (tmp_path / "backups/doubtful-kv-node3.backup").read_bytes()
 
 
 @pytest.fixture
