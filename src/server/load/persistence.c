@@ -226,12 +226,13 @@ bool persistence_stop(struct persistence *p)
         storage_stop(p->storage, loop_now(p->loop));
     p->stopping = true;
     bool lost = p->storage->lost.stage != STORAGE_WHOLE, stopped = storage_is_stopped(p->storage);
+    bool salvages = storage_is_salvaging(p->storage);
     if (lost && !p->rewriting) {
         p->rewriting = true;
         log_write(&p->loop->log, LOG_LEVEL_WARN,
                   "files of the data directory were deleted or changed: writing all data again "
                   "before the node stops; a second signal ends it at once, without this data");
-    } else if (storage_is_salvaging(p->storage) && !p->rewriting) {
+    } else if (salvages && !p->rewriting) {
         p->rewriting = true;
         log_write(&p->loop->log, LOG_LEVEL_INFO,
                   "replacing the damaged files before the node stops; a second signal ends it at "
@@ -241,10 +242,14 @@ bool persistence_stop(struct persistence *p)
         p->storage->stopped_synced)
         arrivals_note_link(&p->disk);
     p->has_stopped |= stopped;
-    p->incomplete = lost && stopped;
-    if (p->incomplete)
+    p->incomplete = (lost || salvages) && stopped;
+    if (p->incomplete && lost)
         log_write(&p->loop->log, LOG_LEVEL_ERROR,
                   "the data directory does not contain all data; what no other node has is lost");
+    else if (p->incomplete)
+        log_write(&p->loop->log, LOG_LEVEL_ERROR,
+                  "could not replace the damaged files; make room on the disk or repair it, and "
+                  "start with --salvage again");
     return stopped;
 }
 

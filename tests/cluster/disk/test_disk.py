@@ -443,8 +443,8 @@ def flip(path, offset):
         file.write(bytes([byte ^ 1]))
 
 
-def filled(kv, directory, count=200):
-    node = stored(kv, directory)
+def filled(kv, directory, count=200, **options):
+    node = stored(kv, directory, **options)
     node.write_many(values(count))
     eventually(lambda: node.number("disk_unsynced_bytes") == 0, 10, "all is synced")
     return node
@@ -497,6 +497,20 @@ def test_check_and_start_name_damage_to_what_was_on_the_disk(kv, tmp_path):
     salvaged = stored(kv, tmp_path / "data", salvage=True)
     assert 190 <= int(salvaged.cmd("COUNT")) < 200
     salvaged.wait_log("what is intact is served")
+
+
+def test_a_salvage_that_finds_no_room_says_so_and_can_run_again(small_disk, kv):
+    node = filled(kv, small_disk / "data", segment_size="128KiB").stop()
+    flip(segments(small_disk / "data")[0], 1000)
+    fill(small_disk / "ballast")
+    node.options["salvage"] = True
+    node.start().wait_log("19. keys from")
+    node.process.terminate()
+    assert node.wait() == 1 and "could not replace the damaged files" in node.log()
+    (small_disk / "ballast").unlink()
+    again(node).stop()
+    node.options["salvage"] = None
+    assert 190 <= int(again(node).cmd("COUNT")) < 200
 
 
 def test_a_damaged_node_serves_nobody_before_its_peers_have_refilled_it(kv, tmp_path):
