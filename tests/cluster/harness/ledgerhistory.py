@@ -16,6 +16,7 @@ from bucket import Copier
 from kvtest import MIB, Cluster, eventually, free_ports
 from leadertest import ask, prepare_nodes, wait_leader
 from ledger import KEYS, PATIENT, Operator, ShardOperator
+from resp import encode
 from rewindcli import moment
 
 Moment = namedtuple("Moment", "when data witnesses")  # witnesses: the nodes whose disks have it
@@ -177,8 +178,16 @@ class HistoryOperator(Rewinds):
     def owner(self, key):
         return "cluster"
 
+    def end_series_of_flushes(self):
+        """After only few writes since a large flush, before-flush would mean that flush, and not the next one."""
+        commands = [("SET", "filler", "v"), ("DEL", "filler")] * 1000
+        with self.client("cluster") as conn:
+            conn.send(b"".join(map(encode, commands)))
+            assert not any(conn.reply().is_error for _ in commands)
+
     def flush_after_write(self):
         """Returns the data that before-flush means."""
+        self.end_series_of_flushes()
         self.write()
         data = dict(self.data)
         self.flush()
@@ -424,6 +433,7 @@ class FullDiskOperator(HistoryOperator):
 
     def rewind_beside_full_node(self):
         """The history of one node stops, and the others go on. The user tries that history first."""
+        self.end_series_of_flushes()
         self.write()
         full, *others = self.rng.sample(self.nodes, 3)
         self.forget_moments(self.nodes)
