@@ -211,14 +211,15 @@ void leader_started(struct sim *s, struct sim_node *n)
         return;
     struct leader_node *ln = &s->leader->nodes[n->index];
     const struct replica *r = &n->node->replica;
-    bool may_forget = ln->has_forgotten || ln->disk_void ||
-                      (plan_has(&s->plan, FAULT_FAILED_SYNC) && !r->waits_for_sync);
+    /* If the last run has not noticed a loss, `kept` is still from before that loss. */
+    bool is_harmed = ln->has_forgotten || ln->disk_void;
+    bool may_forget = is_harmed || (plan_has(&s->plan, FAULT_FAILED_SYNC) && !r->waits_for_sync);
     history_started(s, n);
     users_started(s, n);
     if (n->is_old)
         profile_meet_legacy(&n->node->mesh);
     ln->has_forgotten = note_id(ln, r->log.identity.id) && may_forget && has_less(r, &ln->kept);
-    if (n->keeps_disk && !ln->disk_void && !ln->has_forgotten && s->leader->excused == 0)
+    if (n->keeps_disk && !is_harmed && !ln->has_forgotten && s->leader->excused == 0)
         check_kept(s, n);
     ln->identity = r->log.identity;
     ln->has_voted = ln->has_voted && n->keeps_disk && !ln->disk_void;
