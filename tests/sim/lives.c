@@ -494,11 +494,21 @@ static bool is_swept_by_most_clocks(const struct sim *s, const struct sim_node *
            rec.tombstone && rec.expires_ms > SIM_START_WALL_MS + s->now_ms;
 }
 
+/* A node that has never started is no member. */
+static bool is_seen_early_by_all(const struct sim *s, const struct life *l)
+{
+    for (uint32_t i = 0; i < s->size; i++) {
+        if (s->nodes[i].runs > 0 && ((l->seen_early >> i) & 1) == 0)
+            return false;
+    }
+    return true;
+}
+
 /* Fields and collections go only after each member has confirmed their expiry by its own clock. If all clocks have passed
  * it, the key has ended, whatever the right time is. */
 static void note_end_by_all_clocks(const struct sim *s, const struct sim_node *n, struct life *l)
 {
-    if ((uint32_t)__builtin_popcount(l->seen_early) < s->size || !has_dropped(n, l))
+    if (!is_seen_early_by_all(s, l) || !has_dropped(n, l))
         return;
     for (const struct life_write *w = l->writes; w < l->writes + l->count; w++) {
         for (uint32_t i = 0; i < s->size && w->expires_ms <= sim_now(s, n).wall_ms; i++)
