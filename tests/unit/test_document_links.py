@@ -7,7 +7,7 @@ import pytest
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 PAGES = [ROOT / "README.md", *sorted((ROOT / "docs").rglob("*.md")), ROOT / "tests" / "bench" / "README.md"]
-INDEXES = [ROOT / "README.md", ROOT / "docs" / "README.md"]
+INDEXES = [ROOT / "README.md", ROOT / "docs" / "README.md", ROOT / "docs" / "CONTRIBUTING.md"]
 README_LINES_MAX = 150
 
 
