@@ -4,29 +4,33 @@ from __future__ import annotations
 
 import re
 
-ENTRANCES = ["at the leader", "at all nodes", "through a gateway"]
 # A heading, the table's name, the column with the ratio, and the chosen rows.
 GROUPS = [
-    ("CPU time of 3 nodes, beside 3 Redis behind HAProxy: 50 connections, no pipelines", "cluster-50", 5,
-     [f"{load} {entrance}" for load in ("SET", "GET", "queue") for entrance in ENTRANCES]),
-    ("The same with one connection", "cluster-1", 5,
-     [f"{load} {entrance}" for load in ("SET", "GET") for entrance in ("at the leader", "through a gateway")]),
+    ("CPU time of 3 nodes ÷ 3 Redis, both without a proxy: 50 connections, no pipelines", "cluster-50", 5,
+     [f"{load} at {node}" for load in ("SET", "GET", "queue") for node in ("the leader", "a follower")]),
+    ("The same with one connection", "cluster-1", 5, ["SET at the leader", "GET at the leader"]),
+    ("CPU time with a gateway ÷ Redis with HAProxy: 50 connections, no pipelines", "cluster-50", 6,
+     [f"{load} through a gateway" for load in ("SET", "GET", "queue")]),
+    ("The same with one connection", "cluster-1", 6, ["SET through a gateway", "GET through a gateway"]),
     ("The longest wait of a client", "stalls", 6,
      ["a snapshot", "the first eviction", "maxmemory is halved", "all keys expire at once"]),
     ("Large values and collections: CPU time", "values", 2, ["SET of 100 KB, defaults"]),
-    ("", "worst", 3, ["COPY of a list"]),
+    ("", "worst", 3, ["RENAME of a sorted set"]),
     ("Memory", "memory", -1, ["string of 16 bytes", "counter of a rate limiter", "set of 200 integers"]),
 ]
-WIDTH, LEFT, PIXELS_OF_OTHER, LINE = 660, 190, 220, 22
-LONGEST = 1.85  # a longer bar is cut off
+WIDTH, LEFT, PIXELS_OF_OTHER, LINE = 700, 190, 100, 22
+LONGEST = 4  # a longer bar is cut off
+
+
+def read_cells(document: str, table: str) -> list[list[str]]:
+    lines = document.split(f"<!-- {table} -->\n")[1].split("\n\n")[0].splitlines()[1:]
+    return [[cell.strip() for cell in line.replace("`", "").split("|")[1:-1]] for line in lines]
 
 
 def read_table(document: str, table: str) -> dict[str, list[str]]:
     """Returns the cells of each row, by its title. A bold row begins the titles of the rows below it."""
-    lines = document.split(f"<!-- {table} -->\n")[1].split("\n\n")[0].splitlines()[3:]
     rows, section = {}, ""
-    for line in lines:
-        cells = [cell.strip() for cell in line.replace("`", "").split("|")[1:-1]]
+    for cells in read_cells(document, table)[2:]:
         if cells[0].startswith("**"):
             section = cells[0].strip("*") + " "
         else:
@@ -40,13 +44,21 @@ def share(cell: str) -> list[float]:
 
 
 def bar(y: int, label: str, parts: list[float]) -> str:
-    width, *ends = (round(min(part, LONGEST) * PIXELS_OF_OTHER) for part in parts)
-    return (f'<text x="{LEFT - 8}" y="{y}" text-anchor="end">{label}</text>'
-            f'<rect x="{LEFT}" y="{y - 12}" width="{width}" height="15" fill="{"#27b" if parts[0] <= 1 else "#d83"}"/>'
-            f'<path d="M{LEFT + PIXELS_OF_OTHER} {y - 15}v{LINE}" stroke="#222"/>'
-            + (f'<path d="M{LEFT + ends[1]} {y - 8}v7m0-3.5H{LEFT + ends[0]}m0-3.5v7" stroke="#222" fill="none"/>'
-               if ends else "")
-            + f'<text x="{LEFT + max(width, *ends, PIXELS_OF_OTHER) + 6}" y="{y}">{parts[0]:g}</text>')
+    """A bar that is cut off gets a gap and a note. An interval that is cut off has no mark at its end."""
+    ratio, *interval = parts
+    end, *ends = (LEFT + round(min(part, LONGEST) * PIXELS_OF_OTHER) for part in parts)
+    other, figure = LEFT + PIXELS_OF_OTHER, f"{ratio:g}"
+    shapes = [f'<text x="{LEFT - 8}" y="{y}" text-anchor="end">{label}</text>',
+              f'<rect x="{LEFT}" y="{y - 12}" width="{end - LEFT}" height="15" '
+              f'fill="{"#27b" if ratio <= 1 else "#d83"}"/>',
+              f'<path d="M{other} {y - 15}v{LINE}" stroke="#222"/>']
+    if ratio > LONGEST:
+        shapes.append(f'<path d="M{end - 24} {y + 5}l8-19" stroke="#fff" stroke-width="6"/>')
+        figure += " (cut off)"
+    elif interval:
+        marks = "".join(f"M{x} {y - 8}v7" for x, part in zip(ends, interval) if part <= LONGEST)
+        shapes.append(f'<path d="M{ends[0]} {y - 4.5}H{ends[1]}{marks}" stroke="#222" fill="none"/>')
+    return "".join(shapes) + f'<text x="{max(end, *ends, other) + 6}" y="{y}">{figure}</text>'
 
 
 def draw(document: str) -> str:

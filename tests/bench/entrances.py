@@ -12,7 +12,7 @@ import redis
 import etcd
 from store import DEADLINE_S, SERVER_CORE, Failed, Process, Setup, Store, find, running, until, version
 
-REFERENCE = "Redis behind HAProxy"
+PROXIED_REDIS = "Redis behind HAProxy"
 HAPROXY = """global
     nbthread 1
     maxconn 200
@@ -36,6 +36,7 @@ class Entrance:
     loads: Sequence[str] = ("SET", "GET", "queue")
     waits: bool = False  # clients send WAIT 1 with each write
     syncs: bool = False  # replies wait for the disk
+    proxied: bool = False
 
     @property
     def store(self) -> Store | None:
@@ -81,7 +82,7 @@ def opened(ours: Setup, theirs: Setup, directory: Path, quick: bool) -> Iterator
 
         def behind_proxy(title: str, store: Store) -> Entrance:
             proxy = stack.enter_context(contextlib.closing(Proxy(store)))
-            return Entrance(title, [*store.nodes, proxy], [proxy.port])
+            return Entrance(title, [*store.nodes, proxy], [proxy.port], proxied=True)
 
         plain, primary = start(ours, "everysec"), start(theirs, "everysec")
         locked = start(ours, "everysec", "password")
@@ -95,7 +96,7 @@ def opened(ours: Setup, theirs: Setup, directory: Path, quick: bool) -> Iterator
             Entrance("on a local port", plain.nodes, [plain.port], ["SET", "GET"]),
             at(theirs.title, primary, 0),
             replace(at("Redis with `WAIT 1`", primary, 0), loads=["SET", "queue"], waits=True),
-            behind_proxy(REFERENCE, primary)]
+            behind_proxy(PROXIED_REDIS, primary)]
         members = etcd.start(stack, directory, quick)
         for store in plain, locked, synced:
             store.await_voters()

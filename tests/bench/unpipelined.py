@@ -13,7 +13,7 @@ import etcd
 import load
 from batches import connect, encode
 from cpu import SharedMeter, finish_work
-from entrances import REFERENCE, Entrance, opened
+from entrances import PROXIED_REDIS, Entrance, opened
 from pages import markdown
 from programs import DRAW, noise
 from rounds import Plan, digits, in_turn, percentile, ratio_text
@@ -26,6 +26,7 @@ AFTER_S = 0.01  # replicas apply the last writes in this time
 IDLE_PERIOD_S = 1  # includes the timers of all servers
 SATURATED = 0.9  # if the generator is busier, the server could do more
 REPLY_LINES = {"AUTH": 1, "SET": 1, "GET": 2, "LPUSH": 1, "BRPOP": 5}
+COLUMNS = ["requests a second", "median", "99th percentile", "CPU time", "÷ Redis", f"÷ {PROXIED_REDIS}"]
 
 Script = Sequence[Sequence[str]]  # the commands of one connection
 
@@ -79,6 +80,16 @@ def speed_cells(timings: Sequence[load.Timing]) -> list[str]:
     return ["≥ " * (busy > SATURATED) + rate_text, *(f"{wait} µs" for wait in waits)]
 
 
+def ratio_cells(entrance: Entrance, cpu_us: dict[Entrance, list[float]]) -> list[str]:
+    """Compares like with like: the first cell is for clients without a proxy, the second for those behind one."""
+    if not (entrance.store and entrance.store.is_ours):
+        return ["", ""]
+    [redis] = (its for its in cpu_us
+               if its.store and not its.store.is_ours and not its.waits and its.proxied == entrance.proxied)
+    text = ratio_text(list(zip(cpu_us[entrance], cpu_us[redis])), 1)
+    return ["", text] if entrance.proxied else [text, ""]
+
+
 def measure_load(name: str, callers: dict[Entrance, Callers], connections: int, plan: Plan) -> Iterator[list[str]]:
     entrances, count = list(callers), max(REQUESTS[connections] // plan.scale, 2)
     stores = list({its.store for its in entrances if its.store})
@@ -100,12 +111,10 @@ def measure_load(name: str, callers: dict[Entrance, Callers], connections: int, 
                 timings[entrance].append(callers[entrance].send([script[::step] for script in scripts]))
                 time.sleep(AFTER_S / plan.scale)
     finish_work(stores)
-    cpu_us = {its.title: [ns / 1000 / len(timings[its][0].waits_us) for ns in turns]
-              for its, turns in meter.finish().items()}
+    cpu_us = {its: [ns / 1000 / len(timings[its][0].waits_us) for ns in turns] for its, turns in meter.finish().items()}
     for entrance in entrances:
-        own, is_ours = cpu_us[entrance.title], entrance.store and entrance.store.is_ours
-        yield [entrance.title, *speed_cells(timings[entrance]), f"{digits(statistics.fmean(own))} µs",
-               ratio_text(list(zip(own, cpu_us[REFERENCE])), 1) if is_ours else ""]
+        yield [entrance.title, *speed_cells(timings[entrance]), f"{digits(statistics.fmean(cpu_us[entrance]))} µs",
+               *ratio_cells(entrance, cpu_us)]
 
 
 def measure(ours: Setup, redis: Setup, plan: Plan, directory: Path) -> Iterator[tuple[str, str]]:
@@ -120,6 +129,5 @@ def measure(ours: Setup, redis: Setup, plan: Plan, directory: Path) -> Iterator[
                 with contextlib.ExitStack() as stack:
                     callers = {its: stack.enter_context(Callers(its, count))
                                for its in entrances if name in its.loads and len(its.ports) <= connections}
-                    rows += [[f"**{name}**", *[""] * 5], *measure_load(name, callers, connections, plan)]
-            yield f"cluster-{connections}", markdown(
-                [ours.title, "requests a second", "median", "99th percentile", "CPU time", f"CPU ÷ {REFERENCE}"], rows)
+                    rows += [[f"**{name}**", *[""] * len(COLUMNS)], *measure_load(name, callers, connections, plan)]
+            yield f"cluster-{connections}", markdown([ours.title, *COLUMNS], rows)

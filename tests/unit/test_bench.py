@@ -6,6 +6,7 @@ import pathlib
 import random
 import socket
 import sys
+from unittest import mock
 
 import pytest
 
@@ -18,6 +19,7 @@ import etcd  # noqa: E402
 import load  # noqa: E402
 import pages  # noqa: E402
 import rounds  # noqa: E402
+import unpipelined  # noqa: E402
 
 TRUE_RATIO, RUNS = 1.5, 1000
 
@@ -83,6 +85,22 @@ def test_the_chart_shows_the_interval_of_a_row():
     assert [chart.share(cell) for cell in (*cells[2:], "1,700")] == [[0.48, 0.46, 0.5], [], [1700]]
 
 
+def test_the_chart_marks_a_bar_that_is_cut_off():
+    assert "cut off" not in chart.bar(0, "a", [chart.LONGEST])
+    assert ">260 (cut off)<" in chart.bar(0, "a", [260])
+
+
+def test_a_row_is_compared_with_a_redis_that_has_a_proxy_only_if_the_row_has_one():
+    def row(is_ours, proxied=False, waits=False):
+        return mock.Mock(store=mock.Mock(is_ours=is_ours), proxied=proxied, waits=waits)
+
+    costs = {row(True): 3, row(True, proxied=True): 4,
+             row(False): 2, row(False, waits=True): 5, row(False, proxied=True): 8}
+    cpu_us = {its: [cost] * 5 for its, cost in costs.items()}
+    ratios = [[cell[:4] for cell in unpipelined.ratio_cells(its, cpu_us)] for its in costs]
+    assert ratios == [["1.50", ""], ["", "0.50"], *[["", ""]] * 3]
+
+
 def test_a_table_is_replaced_and_read_by_its_sections():
     page = "<!-- a -->\n\n\ntext\n\n<!-- a-b -->\n\n\ntext\n"
     for figure in "12":
@@ -99,6 +117,10 @@ def test_a_quotient_has_two_digits():
 
 def test_the_chart_matches_the_tables():
     assert chart.draw(pages.read()) == (ROOT / "docs/performance.svg").read_text()
+
+
+def test_the_jobs_of_the_readme_match_the_tables():
+    assert pages.sums_of_jobs(pages.read()) in pages.README.read_text()
 
 
 class Machine:

@@ -52,10 +52,10 @@ def play(node, session):
 
 
 def typed(page):
-    """[(command, what it shows)] of the page's blocks of commands with their output."""
+    """[(command, what it shows)] of the page's blocks of commands with their output. tests/docker runs Docker's."""
     blocks = re.findall(r"^```console\n(.*?)^```", (REPOSITORY / page).read_text(), re.M | re.S)
     return [tuple(step.split("\n", 1)) for block in blocks for step in re.split(r"^\$ ", block, flags=re.M)
-            if step]
+            if step and not block.startswith("$ docker ")]
 
 
 def security_page():
