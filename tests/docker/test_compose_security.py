@@ -199,7 +199,7 @@ def guide(pattern):
 def certificate(tmp_path):
     """That of the guide, with node.key beside it."""
     names = guide(r"add `(DNS:.*?)`")
-    make = guide(r"(openssl req.*?)export").replace("subjectAltName=", f"subjectAltName={names},")
+    make = guide(r"(openssl req.*?)```").replace("subjectAltName=", f"subjectAltName={names},")
     kv.run("env", "-C", tmp_path, "sh", "-ec", make + guide(r"(chmod 640 node.key.*?)\n").replace("sudo ", ""))
     return tmp_path / "node.crt"
 

@@ -59,11 +59,12 @@ def typed(page):
 
 
 def security_page():
-    """{heading: [(kind, block)]} of docs/guide/security.md. Blocks of sh need containers or a Redis exporter."""
-    page = (REPOSITORY / "docs/guide/security.md").read_text()
+    """{heading: [(kind, block)]} of both pages. Blocks of sh need containers. A sentence gives the kind "options"."""
+    page = "".join((REPOSITORY / "docs" / part / "security.md").read_text() for part in ("guide", "reference"))
+    page = re.sub(r"(?m)^\[Give the nodes\]\S+ `(.*?)`.*", r"```options\n\1\n```", page)
     found = {}
     for heading, text in re.findall(r"^##+ (.*)\n((?:(?!^##).*\n)*)", page, re.M):
-        blocks = re.findall(r"^```(bash|console)\n(.*?)^```", text, re.M | re.S)
+        blocks = re.findall(r"^```(bash|console|options)\n(.*?)^```", text, re.M | re.S)
         if blocks:
             found[heading] = blocks
     return found
@@ -114,18 +115,25 @@ class Reader:
     def run(self, commands):
         return self.tree.run(self.exports + commands)
 
-    def follow(self, *headings):
+    def follow(self, *headings: str, restart: str = "./kv-cli.sh restart") -> None:
         for kind, block in (block for heading in headings for block in self.page[heading]):
             if kind == "bash":
                 self.run(block)
                 self._keep_exports(block)
+            elif kind == "options":
+                self.give_files(block)
+                self.run(restart)
             else:
-                self._type(block)
+                self.type(block)
+
+    def give_files(self, options: str) -> None:
+        for option, name in re.findall(r"--(\S+) (\S+)", options):
+            self.exports += f"export KV_{option.upper().replace('-', '_')}=$PWD/{name}\n"
 
     def _keep_exports(self, commands):
         self.exports += "".join(re.findall(r"^export .*\n", commands, re.M))
 
-    def _type(self, block):
+    def type(self, block):
         for step in re.split(r"^\$ ", block, flags=re.M)[1:]:
             command, shown = step.split("\n", 1)
             found = self.tree.type(self.exports + command)
@@ -158,11 +166,36 @@ def read_or_nothing(path):
         return b""
 
 
+OTHER_LOGINS = """$ ./kv-cli.sh get fruit
+a ripe apple
+$ (echo "AUTH $(cat kv.secret)"; echo "GET fruit") | nc -N localhost 8081
+OK
+a ripe apple
+$ echo "GET fruit" | nc -N localhost 8081
+ERROR log in first: AUTH [user] password
+"""
+READS_OVER_TLS = """$ export KV_CA=$PWD/node.crt
+$ ./kv-cli.sh get fruit
+a ripe apple
+"""
+BOB_READS = """$ ./kv-cli.sh set app:color green
+OK
+$ KV_USER=bob KV_PASSWORD_FILE=bob.secret ./kv-cli.sh get app:color
+green
+"""
+
+
 def test_the_security_page_protects_a_cluster(tree):
     reader = Reader(tree)
-    reader.follow("Without containers", "Log in", "Keep the password of your applications",
-                  "Encrypt the connections of clients", "Which names a certificate needs", "Add users",
-                  "Replace a certificate")
+    reader.run("./kv-cli.sh secret kv.secret")
+    reader.give_files("--password-file kv.secret")
+    reader.run("./kv-cli.sh up")
+    reader.follow("Log in")
+    reader.type(OTHER_LOGINS)
+    reader.follow("Keep the password of your applications", "Encrypt the connections of clients")
+    reader.type(READS_OVER_TLS)
+    reader.follow("Which names a certificate needs", "Add users", "Replace a certificate")
+    reader.type(BOB_READS)
     reader.run("cp kv.secret old.secret")
     reader.replace_password()
     assert "WRONGPASS" in tree.type("REDISCLI_AUTH=$(cat old.secret) redis-cli -p 8081 GET fruit")
@@ -171,7 +204,8 @@ def test_the_security_page_protects_a_cluster(tree):
 def test_the_security_page_protects_a_cluster_that_is_running(tree):
     reader = Reader(tree)
     reader.run("./kv-cli.sh up; ./kv-cli.sh set fruit 'a ripe apple'")
-    reader.follow("Protect a cluster that is running")
+    reader.follow("Protect a cluster that is running",
+                  restart="for node in node1 node2 node3; do ./kv-cli.sh restart $node; done")
     assert tree.ask("node2", "GET", "fruit") == "a ripe apple"
     reader.replace_password()
     assert tree.ask("node2", "GET", "fruit").startswith("ERROR log in first")

@@ -33,6 +33,11 @@ def job(number):
 """
 PRODUCER = "for number in range(3): job.delay(number)"
 WORKER = "app.Worker(pool_cls='solo', quiet=True, without_gossip=True, without_mingle=True).start()"
+START_NODES = """./kv-cli.sh secret kv.secret
+(umask 027; echo swordfish >app.secret)
+export KV_PASSWORD_FILE=$PWD/kv.secret KV_CLIENT_PASSWORD_FILE=$PWD/app.secret REDISCLI_AUTH=swordfish
+./kv-cli.sh restart
+"""
 
 
 @pytest.fixture
@@ -68,7 +73,7 @@ class Guide:
         self.tree, self.exports = tree, exports
         text = re.sub(r"^## Change the image\n.*?(?=^## )", "", (REPOSITORY / "docs/guide" / name).read_text(),
                       flags=re.M | re.S)
-        self.page = re.sub(r"\b(6379|6380|8071|8081)\b", lambda port: str(ports[int(port[0])]), text)
+        self.page = re.sub(r"\b(6379|8071)\b", lambda port: str(ports[int(port[0])]), text)
         self.blocks = re.findall(r"^```(\w+)\n(.*?)^```", self.page, re.M | re.S)
 
     def next(self, kind):
@@ -76,7 +81,7 @@ class Guide:
         return self.blocks.pop(0)[1]
 
     def run(self, commands):
-        shown = self.tree.run(f"export FAKETTY=1\n{self.exports}{commands}")
+        shown = self.tree.run(f"export FAKETTY=1 PATH=$PWD/build:$PATH\n{self.exports}{commands}")
         self.exports += "".join(re.findall(r"^export .*\n", commands + "\n", re.M))
         return shown
 
@@ -93,41 +98,49 @@ def celery(app, action):
 
 def test_the_guide_moves_all_data_and_a_queue_to_three_nodes_and_back(tree, start_redis):
     source, [back], leader = start_redis(), free_ports(1), tree.ports["node1"] - 10
-    guide = Guide(tree, {6379: source.port, 6380: back, 8071: leader})
-    [app] = [block for kind, block in guide.blocks if kind == "python"]
+    guide = Guide(tree, {6379: source.port, 8071: leader})
+    app = f"app = celery.Celery(broker='redis://:swordfish@localhost:{leader}/0')"
     fill(source.port, 2000)
     tell(source, "CONFIG", "SET", "requirepass", "swordfish")
     celery(app.replace(f":{leader}/", f":{source.port}/"), PRODUCER)
     expected = contents(source.port, "swordfish")
 
     tree.run("./kv-cli.sh up")  # the quick start
-    assert "3 of 3 up" in guide.run(guide.next("bash"))
+    assert "3 of 3 up" in guide.run(START_NODES)
     assert all(tree.ask(name, "COUNT").startswith("ERROR log in first") for name in tree.ports)
     typed, *shown = guide.next("text").splitlines()
     moved = guide.run(f"echo switch | {typed[2:]} --watch 0.01")
     assert all(re.sub(r".* ms", "", line) in moved for line in shown if not line.startswith("To switch")), moved
-    guide.next("python")
-    guide.type()
+    assert guide.run(f"redis-cli -p {leader} LLEN celery") == "(integer) 3\n"
     guide.run(f"{typed[2:]} --cancel; ./kv-cli.sh call FLUSHALL")
     guide.type()
     for port in tree.ports.values():
         eventually(lambda port=port: contents(port, "swordfish") == expected, 30, "the node has all data")
-    cache = Guide(tree, {8081: tree.ports["node1"]}, "cache.md", guide.exports)
-    assert "3 of 3 up" in cache.run(cache.next("sh"))
+    cache = Guide(tree, {8071: leader}, "cache.md", guide.exports)
+    assert "3 of 3 up" in cache.run("KV_MAX_MEMORY=1GiB KV_MAX_MEMORY_POLICY=allkeys-lfu ./kv-cli.sh restart")
+    policy = f"redis-cli -p {tree.ports['node1']} CONFIG GET maxmemory-policy"
+    assert "allkeys-lfu" in cache.run(policy)
     cache.type()
+    eventually(lambda: "allkeys-lru" in cache.run(policy), 30, "the node has the page's policy")
+    move_back = guide.next("sh").strip()
     try:
-        guide.run(guide.next("bash"))
+        guide.run(guide.next("sh"))
+        guide.run(f"redis-server --bind 127.0.0.1 --port {back} --requirepass swordfish "
+                  "--daemonize yes --pidfile redis.pid")
         eventually(lambda: contents(back, "swordfish") == expected, 30, "the new Redis has all data")
     finally:
         with suppress(FileNotFoundError):
             os.kill(int((tree.root / "redis.pid").read_text()), signal.SIGKILL)
     assert not guide.blocks
     assert celery(app, WORKER) == "ran 0\nran 1\nran 2\n"
+    guide.run(f"redis-cli -p {leader} SET latest write")
+    assert "Switched in" in guide.run(f"echo switch | {move_back}")
+    assert contents(source.port, "swordfish")[0, b"latest"][0] == b"write"
 
 
-def test_the_guide_also_starts_nodes_that_have_never_run(tree):
-    guide = Guide(tree, {6379: 0, 6380: 0, 8071: 0})
-    assert "3 of 3 up" in guide.run(guide.next("bash"))
+def test_restart_also_starts_nodes_that_have_never_run(tree):
+    guide = Guide(tree, {6379: 0, 8071: 0})
+    assert "3 of 3 up" in guide.run(START_NODES)
 
 
 def test_a_file_is_restored_and_imported_unless_it_is_damaged(cli, node, start_redis, tmp_path):

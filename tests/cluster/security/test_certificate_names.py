@@ -1,4 +1,4 @@
-"""The names that docs/guide/security.md demands of a certificate, for clients that learn addresses from the nodes.
+"""The names that docs/reference/security.md demands of a certificate, for clients that learn addresses from the nodes.
 
 test_gateway_security.py has the names for a gateway, and test_local_node.py those for the tools.
 """
