@@ -1,4 +1,4 @@
-"""The commands of docs/guide/backups.md for Compose and for the Redis image run as they stand."""
+"""The commands of docs/guide/backups.md work under Compose and in the Redis image."""
 
 import json
 import os
@@ -38,8 +38,17 @@ def blocks(heading):
     return re.findall(r"^```(?:sh|yaml)\n(.*?)^```", section(heading), re.M | re.S)
 
 
-def row(heading, installation):
-    return re.search(rf"^\| {installation} \| `(.*?)`", section(heading), re.M)[1]
+def example(heading: str) -> str:
+    return re.findall(r"^\$ (.*)", section(heading), re.M)[0]
+
+
+def inside(service: str, command: str) -> str:
+    return " ".join([*kv.compose_command(), "exec", service, command])
+
+
+def piped(service: str, heading: str, instead_of_file: str) -> str:
+    """The section's command, with its file on the host, as install.md describes it."""
+    return inside(f"-T {service}", example(heading).replace("all.backup.zst", instead_of_file))
 
 
 def on_terminal(command, typed=""):
@@ -105,7 +114,7 @@ def test_nightly_backups_of_a_busy_cluster_and_a_rewind_under_compose(nightly, s
             client.value("DEL", *keys)
             kv.wait_equal()
             shutil.copy(file, tmp_path / "all.backup")
-            assert shell(row("Restore all keys", "Compose")) == f"OK {len(LENGTHS)} keys\n"
+            assert shell(piped("kv-node1", "Restore a backup", "--yes - <all.backup")) == f"OK {len(LENGTHS)} keys\n"
             kv.wait_equal()
             length, = {int(client.value(*command.split())) for command in LENGTHS}
             assert length >= 3000
@@ -115,11 +124,11 @@ def test_nightly_backups_of_a_busy_cluster_and_a_rewind_under_compose(nightly, s
     as_owner(nightly, "simple-kv check simple-kv/*node2*.backup; rm simple-kv/*")
 
     assert kv.ask("node1", "SET fruit apple") == "OK"
-    shell(row("Make a backup", "Compose"))
-    shell(blocks("Verify a backup")[0])
+    shell(piped("kv-node1", "Make a backup", "- >all.backup"))
+    shell(piped("kv-node1", "Restore a backup", "--try - <all.backup"))
     kv.wait_equal()
     assert kv.ask("node1", "FLUSHALL") == "OK"
-    assert "OK 1 keys" in on_terminal(row("Undo an accident", "Compose"), YES)
+    assert "OK 1 keys" in on_terminal(inside("kv-node1", example("Undo an accident")), YES)
 
 
 @pytest.fixture
@@ -158,15 +167,14 @@ def test_a_flush_is_undone_and_backups_work_after_a_change_of_the_image(ask_redi
     for words in ("SET", "before", "new"), ("FLUSHALL",), ("SET", "since", "lost"):
         assert ask_redis(*words) == "OK"
 
-    listing, rewind, cleanup = "".join(blocks("Undo a flush in the Redis image")).splitlines()
-    assert "(before-flush)" in on_terminal(listing)
-    assert re.search(r"^OK \d+ keys", on_terminal(rewind, YES), re.M)
+    assert "(before-flush)" in on_terminal(inside("redis", "simple-kv rewind"))
+    assert re.search(r"^OK \d+ keys", on_terminal(inside("redis", example("Undo an accident")), YES), re.M)
     assert ask_redis("MGET", "of-redis", "before", "since") == "old\nnew"
-    on_terminal(cleanup)
+    on_terminal(inside("redis", "sh -c 'rm /data/before-rewind-*.backup'"))
 
-    shell(row("Make a backup", "Redis image"))
+    shell(piped("redis", "Make a backup", "- >all.backup"))
     assert ask_redis("DEL", "of-redis") == "1"
-    assert shell(row("Restore all keys", "Redis image")) == "OK 2 keys\n"
+    assert shell(piped("redis", "Restore a backup", "--yes - <all.backup")) == "OK 2 keys\n"
     assert ask_redis("GET", "of-redis") == "old"
     kv.until("a periodic backup", lambda: re.search("last_backup:[1-9]", ask_redis("INFO", "all")), TIMEOUT_S)
 

@@ -115,8 +115,8 @@ def test_the_upgrade_of_the_guide_replaces_each_container_and_keeps_the_data(tmp
     def images():
         return set(kv.docker("inspect", "-f", "{{.Config.Image}}", *map(kv.container, kv.NODES)).split())
 
-    page = (kv.REPOSITORY / "docs/guide/upgrading.md").read_text()
-    commands = re.search(r"^### Compose\n.*?^```sh\n(.*?)^```", page, re.M | re.S)[1]
+    page = (kv.REPOSITORY / "docs/guide/operations.md").read_text()
+    commands = re.search(r"^## Restart all nodes.*?^```bash\n(.*?)^```", page, re.M | re.S)[1]
     older = tmp_path / "older.json"
     older.write_text(json.dumps({"services": {kv.service(node): {"image": kv.PROGRAM_IMAGE} for node in kv.NODES}}))
     kv.compose("-f", "docker-compose.yml", "-f", str(older), "up", "-d", timeout_s=kv.BUILD_TIMEOUT_S)

@@ -1,4 +1,4 @@
-"""Redis, one node, three nodes, one node, and Redis again, as from-redis.md and upgrading.md describe it."""
+"""Redis, one node, three nodes, one node, and Redis again, as from-redis.md and versions.md describe it."""
 
 import re
 from collections.abc import Iterator
@@ -16,7 +16,7 @@ STATUS_OF_ONE, STATUS_OF_THREE = blocks(GUIDE, "console", "simple-kv status")
 [CREATE_SECRET] = blocks(GUIDE, "sh", "kv.secret")
 [FORGET] = blocks(GUIDE, "sh", "simple-kv forget")
 [REMOVE] = blocks(GUIDE, "sh", "--remove-orphans")
-[UPGRADE] = blocks("docs/guide/upgrading.md", "sh", "redis2")
+[UPGRADE] = blocks("docs/reference/versions.md", "sh", "redis2")
 
 NODES = ("redis", "redis2", "redis3")
 NEXT_IMAGE = f"{kv.REDIS_IMAGE}-next"

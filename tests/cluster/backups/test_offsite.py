@@ -12,7 +12,7 @@ import time
 import pytest
 
 from bucket import SECRET, Bucket, Copier
-from clitest import Cli
+from clitest import CLI, Cli
 from kvtest import BINARY, FAKETIME, REPOSITORY, eventually, free_ports
 
 GUIDE = (REPOSITORY / "docs/guide/offsite.md").read_text()
@@ -251,7 +251,7 @@ def last_copy(node):
 
 
 def recover(bucket, nodes, remote, tmp_path):
-    """With the commands of the guide. If they ask which cluster is meant, it takes the first."""
+    """With the commands of the guide, through kv-cli.sh. If they ask which cluster is meant, it takes the first."""
     commands = re.search(r"## Recover\n.*?```sh\n(.*?)```", GUIDE, re.S).group(1)
     download, rewind = map(shlex.split, commands.replace("s3:bucket/production", remote).splitlines())
     shutil.copy(bucket.configuration, tmp_path)
@@ -259,7 +259,7 @@ def recover(bucket, nodes, remote, tmp_path):
     environment = Cli(nodes, KV_BINARY=BINARY).environment()
 
     def run(when):
-        return subprocess.run([REPOSITORY / rewind[0], rewind[1], when, *rewind[3:], "--yes"], cwd=tmp_path,
+        return subprocess.run([CLI, rewind[1], when, *rewind[3:], "--yes"], cwd=tmp_path,
                               env=environment, stdin=subprocess.DEVNULL, capture_output=True, text=True,
                               timeout=240, check=False)
     done = run(rewind[2])

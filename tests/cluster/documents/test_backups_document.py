@@ -9,6 +9,23 @@ from kvtest import REPOSITORY, SLOWNESS, Conn
 
 GUIDE = (REPOSITORY / "docs/guide/backups.md").read_text()
 
+# What the page describes only in words, and the same tools through kv-cli.sh.
+UNPRINTED = {
+    "List the history": [("./kv-cli.sh rewind", """The history of node1:
+history    2027-01-01 14:01:40.152 UTC to now
+flush      2027-01-01 14:01:40.177 UTC  databases 0-15  (before-flush)""")],
+    "Verify a backup": [("simple-kv check all.backup.zst", """backup     all.backup.zst  82460 bytes of data
+records    2016
+keys       2000
+damage     none""")],
+    "Make backups periodically": [
+        ("KV_BACKUP_DIR=$PWD/backups KV_BACKUP_INTERVAL=1h KV_BACKUP_KEEP=48 ./kv-cli.sh restart node3", "")],
+    "Export and import": [("./kv-cli.sh export all.jsonl", "all.jsonl: 69811 bytes"),
+                          ("./kv-cli.sh import all.jsonl", "OK 2001 keys")],
+    "All nodes have lost their disks": [("./kv-cli.sh down && mv .run .run.old && ./kv-cli.sh up", ""),
+                                        ("./kv-cli.sh restore --yes all.backup.zst", "OK 2000 keys")],
+}
+
 
 def steps():
     """{heading: [(command, the output that the page shows)]}"""
@@ -42,7 +59,7 @@ def pattern_of(line):
 
 
 def test_every_step_does_what_it_says(tree):
-    todo = steps()
+    todo = UNPRINTED | steps()
 
     def step(heading):
         for command, shown in todo.pop(heading):
@@ -58,6 +75,7 @@ def test_every_step_does_what_it_says(tree):
 
     tree.ask("node1", "FLUSHALL")
     tree.everywhere("key7", "NOT_FOUND")
+    step("List the history")
     assert "OK 2000 keys" in step("Undo an accident")
     tree.everywhere("key7", "old7")
 
@@ -70,7 +88,7 @@ def test_every_step_does_what_it_says(tree):
     tree.ask("node2", "SET", "key2", "wrong")
     tree.ask("node2", "SET", "since", "kept")
     tree.everywhere("since", "kept")
-    assert "OK 2000 keys" in step("Restore all keys")
+    assert "OK 2000 keys" in step("Restore a backup")
     for key, value in (("key1", "old1"), ("key2", "old2"), ("since", "kept")):
         tree.everywhere(key, value)
 
@@ -81,7 +99,7 @@ def test_every_step_does_what_it_says(tree):
     assert tree.ask("node1", "GET", "key2") == "NOT_FOUND"
     tree.ask("node1", "SET", "key2", "old2")
 
-    step("Move all data to another cluster or program")
+    step("Export and import")
     assert len((tree.root / "all.jsonl").read_text().splitlines()) == 2001
 
     assert "OK 2000 keys" in step("All nodes have lost their disks")

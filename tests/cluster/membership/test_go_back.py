@@ -1,4 +1,4 @@
-"""The data goes back to each released version, as docs/guide/upgrading.md says."""
+"""The data goes back to each released version, as docs/reference/versions.md says."""
 
 import json
 
