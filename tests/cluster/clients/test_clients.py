@@ -337,7 +337,7 @@ def test_the_queue_settings_of_the_document(kv, node_packages, tmp_path):
 
 def test_the_document_has_the_master_name_of_kv_cli_up():
     [name] = re.findall(r"CLUSTER=\(--cluster (\S+)\)", (REPOSITORY / "src/cli/local.sh").read_text())
-    assert f"| `./kv-cli.sh up` | `{name}` |" in (REPOSITORY / "docs/guide/clients.md").read_text()
+    assert f"`{name}` after `./kv-cli.sh up`" in (REPOSITORY / "docs/guide/clients.md").read_text()
 
 
 def test_every_node_package_is_used():

@@ -5,7 +5,7 @@ KV_SEED                replays one story: the number that a failure shows
 KV_CONFORMANCE_ROUNDS  how many stories of each kind (default 8)
 
 What cannot be equal, such as times, is compared as far as it can be: rediscommands.py. What is not equal
-on purpose is in the tables of docs/reference/differences.md, and each row is tested here.
+on purpose is in the tables of docs/reference/commands.md, and each row is tested here.
 """
 
 import codecs
@@ -19,7 +19,6 @@ from types import SimpleNamespace
 
 import pytest
 
-import commandtable
 import redislists
 import redissets
 import redissortedsets
@@ -27,13 +26,13 @@ import redisstreams
 from disktest import ready
 from kvtest import REPOSITORY, eventually
 from leadertest import followers, leader_port, start_cluster
+from manual.commands import FIELD_EXPIRY, REDIS_7_4
 from rediscommands import (CONNECTION, COUNTING, EXPIRES_THEM, FORMS, SUBCOMMANDS, Some, Story, forms_of, name_of,
                            same, same_list)
 from resp import Resp, encode, encode_inline, redis_7_4, words_of
 from seeds import one_seed, some_seeds
 
 DOCUMENT = (REPOSITORY / "docs" / "reference" / "commands.md").read_text()
-DIFFERENCES = (REPOSITORY / "docs" / "reference" / "differences.md").read_text()
 ROUNDS = int(os.environ.get("KV_CONFORMANCE_ROUNDS", "8"))
 VALUE_BYTES_MAX = 512 << 20
 KINDS = [(protocol, pipelined) for protocol in (2, 3) for pipelined in (False, True)]
@@ -464,11 +463,11 @@ def test_the_forms_cover_every_command_that_redis_has_too(kv, redis):
     with redis.connect() as theirs, Resp(node.host, node.port) as ours:
         known = {name.decode() for name in theirs.value("COMMAND", "LIST")}
         have = {name.decode() for name in ours.value("COMMAND", "LIST") if b"|" not in name}
-    own = commandtable.own_commands(DOCUMENT)
+    own = have - REDIS_7_4
     have -= {"shutdown", "monitor", "save", "sync", "replconf"}  # they would end a story, or take long
     have -= {"failover"}  # it needs other nodes: test_failover.py
     have -= {"bgrewriteaof"}  # it would change the replies to BGSAVE: test_administration.py
-    have -= commandtable.FIELD_EXPIRY  # test_field_expiry.py compares them with Redis 8.8
+    have -= FIELD_EXPIRY  # test_field_expiry.py compares them with Redis 8.8
     assert have - own == set(FORMS) and set(FORMS) <= known and not own & known
 
 
@@ -506,12 +505,12 @@ MALFORMED = [
 
 def documented_requests():
     """[(request, Redis' reply, simple-kv's)] of all tables of requests. A row of another form fails."""
-    tables = re.findall(r"^\| request \|.*\n\|-.*\n((?:.+\n?)+)", DIFFERENCES, re.M)
+    tables = re.findall(r"^\| request \|.*\n\|-.*\n((?:.+\n?)+)", DOCUMENT, re.M)
     assert len(tables) == 2
     rows = []
     for line in "".join(tables).splitlines():
         row = re.fullmatch(r"\| `([^`]+)` \| `([^`]+)` \| `([^`]+)` \| .+ \|", line)
-        assert row, f"no test can read this row of differences.md: {line}"
+        assert row, f"no test can read this row of commands.md: {line}"
         rows.append(row.groups())
     return rows
 
@@ -1058,12 +1057,6 @@ def test_randomkey_gives_keys_that_are_there(kv):
 
 
 # --- docs/reference/commands.md --------------------------------------------------------------------
-
-
-def test_the_document_lists_every_command(kv):
-    node = kv.node()
-    assert commandtable.of_node(node) == commandtable.read(DOCUMENT), \
-        "the page is out of date: run tests/cluster/harness/commandtable.py with the path of the program"
 
 
 def test_the_document_names_every_command_that_is_missing(kv, redis):

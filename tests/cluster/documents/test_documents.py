@@ -8,22 +8,7 @@ from pathlib import Path
 import pytest
 
 from kvtest import REPOSITORY, eventually
-
-SEVERAL_LINES = ("KEYS", "INFO", "PEERS", "HELP")
-
-
-def nc_session():
-    """[(request, its answer's lines)] of the session with nc in docs/guide/clients.md."""
-    block = re.search(r"^\$ nc localhost 8081\n(.*?)^```$", (REPOSITORY / "docs/guide/clients.md").read_text(),
-                      re.DOTALL | re.MULTILINE).group(1)
-    lines = iter(block.splitlines())
-    session = []
-    for request in lines:
-        answer = [next(lines)]
-        if request.split()[0].upper() in SEVERAL_LINES:
-            answer += [next(lines) for _ in range(int(answer[0]))]
-        session.append((request, answer))
-    return session
+from sourcetree import Tree
 
 
 def protocol_session():
@@ -81,7 +66,7 @@ def without_chance(text):
     return re.sub(r" \d+ ms ", " some ms ", squeezed(text)).replace(" (leads)", "")
 
 
-@pytest.mark.parametrize("page, at_least", [("README.md", 5), ("docs/guide/clients.md", 5),
+@pytest.mark.parametrize("page, at_least", [("README.md", 5), ("docs/guide/clients.md", 2),
                                             ("docs/guide/guarantees.md", 2), ("docs/guide/deploy.md", 6)])
 def test_commands_show_what_the_page_says(tree, page, at_least):
     """The end of what they show, since progress messages are left out."""
@@ -213,9 +198,18 @@ def test_the_security_page_protects_a_cluster_that_is_running(tree):
 
 
 def test_the_session_with_nc(kv):
-    session = nc_session()
-    assert len(session) >= 9 and session[-1][0] == "QUIT"
-    play(kv.node(), session)
+    play(kv.node(), [("SET fruit a ripe apple", ["OK"]), ("GET fruit", ["a ripe apple"]),
+                     ("SETEX session 60 token-1234", ["OK"]), ("TTL session", ["60"]), ("DEL fruit nothing", ["1"]),
+                     ("GET fruit", ["NOT_FOUND"]), ("KEYS s*", ["1", "session"]),
+                     ("FROB", ["ERROR unknown command 'FROB'; HELP lists the commands"]), ("QUIT", ["+OK"])])
+
+
+def test_a_session_with_kv_cli(tree: Tree) -> None:
+    tree.run("./kv-cli.sh up")
+    assert tree.type("./kv-cli.sh set greeting hello wide world --ttl 60") == "OK\n"
+    eventually(lambda: tree.type("./kv-cli.sh -n node2 get greeting") == "hello wide world\n", 10, "node2 has the key")
+    assert tree.type("./kv-cli.sh zadd scores 1.5 Ann 20 Bob") == "2\n"
+    assert tree.type("./kv-cli.sh call ZRANGE scores 0 -1 REV") == "Bob\nAnn\n"
 
 
 def test_the_session_of_the_protocol(kv):

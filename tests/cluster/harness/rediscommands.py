@@ -46,7 +46,7 @@ FIELD_TYPES = [b"i1", b"i2", b"i5", b"i8", b"i13", b"i16", b"i32", b"i63", b"i64
                b"u1", b"u2", b"u5", b"u8", b"u13", b"u16", b"u32", b"u63"]
 ODD_FIELD_TYPES = [b"u64", b"i65", b"i0", b"u", b"", b"I8", b"x8", b"u08", b"8", b"i-1"]
 FIELD_OFFSETS = [*BIT_OFFSETS, b"#0", b"#1", b"#2", b"#7"]
-# None so far below 0 that OVERFLOW SAT of Redis makes it a positive one: docs/reference/differences.md.
+# None so far below 0 that OVERFLOW SAT of Redis makes it a positive one: docs/reference/commands.md.
 FIELD_NUMBERS = [b"0", b"1", b"-1", b"2", b"100", b"-100", b"127", b"128", b"-128", b"-129", b"255", b"256",
                  b"65535", b"2147483647", b"-2147483649", b"9223372036854775807", b"-4611686018427387904"]
 FIELDS = [(b"GET", FIELD_TYPES, FIELD_OFFSETS), (b"SET", FIELD_TYPES, FIELD_OFFSETS, FIELD_NUMBERS),
@@ -518,7 +518,7 @@ def same_parts(words, theirs, ours):
 
 
 def same_encoding(theirs, ours):
-    """Redis' tells how a value came to be, ours what it is: docs/reference/differences.md."""
+    """Redis' tells how a value came to be, ours what it is: docs/reference/commands.md."""
     if theirs in PACKED:
         return ours in PACKED
     return ours in ENCODINGS and (theirs != b"int" or ours == b"int")
@@ -529,7 +529,7 @@ def same(words, theirs, ours):
     if theirs.raw == ours.raw:
         return True
     name = name_of(words)
-    if theirs.raw == b"-ERR invalid cursor\r\n":  # docs/reference/differences.md
+    if theirs.raw == b"-ERR invalid cursor\r\n":  # docs/reference/commands.md
         return words[1 if name == "scan" else 2] == b""
     if name == "bgsave":
         return {theirs.raw, ours.raw} <= SAVES

@@ -8,7 +8,7 @@ ITEMS = [b"a", b"a", b"b", b"b", b"c", b"0", b"-1", b"007", b"3.25", b"", b"a b"
          b"9223372036854775807", b"long" * 900]
 INDEXES = [b"0", b"1", b"2", b"5", b"-1", b"-2", b"-3", b"100", b"-100", b"9223372036854775807",
            b"-9223372036854775808", b"9223372036854775808", b"x", b"1.5", b"", b"01"]
-# Redis cuts long indexes: docs/reference/differences.md.
+# Redis cuts long indexes: docs/reference/commands.md.
 SHORT_INDEXES = [index for index in INDEXES if len(index) < 10] + [b"9223372036854775808"]
 COUNTS = [b"0", b"1", b"1", b"2", b"3", b"100", b"9223372036854775807", b"-1", b"-2", b"-9223372036854775808",
           b"9223372036854775808", b"x", b"", b"01"]

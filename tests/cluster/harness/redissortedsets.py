@@ -187,7 +187,7 @@ def is_shortest_form(theirs, ours):
 
 def same(theirs, ours):
     """Whether two replies are equal, but for the sign of a zero and the last digits of a score:
-    docs/reference/differences.md."""
+    docs/reference/commands.md."""
     if isinstance(theirs.value, list) and isinstance(ours.value, list):
         return theirs.kind == ours.kind and len(theirs.value) == len(ours.value) and \
             all(map(same, theirs.value, ours.value))

@@ -35,7 +35,7 @@ def test_min_replicas_to_write_refuses_writes_while_peers_are_missing(kv):
 
 
 def test_noreplicas_says_whether_the_node_has_the_write(kv):
-    """docs/guide/clients.md promises these words."""
+    """docs/guide/runbook.md promises these words."""
     node = kv.node(min_acks=1, ack_timeout=50, min_replicas_to_write=1)
     requests = [["INCR n"], ["EVAL return(redis.call('INCR','n')) 0"], ["MULTI", "INCR n", "EXEC"]]
     with Resp(node.host, node.port) as client:

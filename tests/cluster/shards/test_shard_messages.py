@@ -1,4 +1,4 @@
-"""docs/guide/clients.md: PUBLISH reaches the subscribers of all shards."""
+"""docs/reference/commands.md: PUBLISH reaches the subscribers of all shards."""
 
 import os
 import subprocess
