@@ -60,7 +60,7 @@ static void describe_no_quorum(const struct election *e, char *text)
         snprintf(text, ELECTION_TEXT_BYTES,
                  "a node has started without its data, after a power cut or under a new name, so "
                  "an absent one may have "
-                 "the only copy of a write. Start it, or FORGET it if it is gone for good");
+                 "the only copy of a write. Start it; if it is lost, run simple-kv forget");
     else if (e->quorum.rules == QUORUM_FOUNDING)
         snprintf(text, ELECTION_TEXT_BYTES,
                  "a new cluster begins with %u nodes (--bootstrap-expect), and has %u so far",

@@ -2,38 +2,44 @@
  * To add a problem, add a row, and report it in server/web/diagnosis.c.
  *
  * X(id, level, places, section of the runbook or "", title, line, advice): see struct problem. A text can have the
- * fields of struct problem_details as {marks}. It must not name a key: users of the class `monitor` see it. */
+ * fields of struct problem_details as {marks}. It must not name a key: users of the class `monitor` see it.
+ *
+ * docs/guide/runbook.md quotes the advice without the sentences that have marks, so the others must make sense alone.
+ * After a change, run tests/cluster/harness/writemanual.py. */
 #ifndef KV_CLIENT_PROBLEMS_TABLE_H
 #define KV_CLIENT_PROBLEMS_TABLE_H
 
 #define PROBLEMS(X)                                                                                \
     X(JOINING, JOINING, BOTH, "a-node-is-not-ready", "This node is joining the cluster",           \
       "this node is joining: {detail}",                                                            \
-      "It answers clients as soon as it has what the other nodes have. Now: {detail}.")            \
+      "It answers clients as soon as it has loaded its data and caught up with its peers. Now: "   \
+      "{detail}.")                                                                                 \
     X(DISK, READONLY, BOTH, "a-nodes-disk-is-full",                                                \
       "This node refuses writes because of its disk", "the disk takes no writes ({detail})",       \
-      "The disk says: {detail}. If it is full, make room on the file system of {path}; if it is"   \
-      " broken, repair it. The node tries again every second, and clients can still read.")        \
+      "The disk says: {detail}. If it is full, make room on the file system of {path}; if it is "  \
+      "broken, repair it. Clients can still read. The node tries again every second, so it needs " \
+      "no restart.")                                                                               \
     X(SKEW, READONLY, BOTH, "the-clock-of-a-node-was-wrong",                                       \
       "This node refuses writes because its clock has been too far ahead",                         \
       "this node's clock has been over 400 days ahead; back the node up and replace it",           \
-      "Its writes would spoil the expiry times and stream ids of the cluster. If all clocks are "  \
-      "right now, save its keys with `simple-kv backup`, and start it with an empty data "         \
-      "directory.")                                                                                \
+      "Its writes would spoil the expiry times and stream ids of the cluster. Once all clocks "    \
+      "are correct, save its keys with `simple-kv backup`, and start it with an empty data "       \
+      "directory. From the backup, restore only the keys that you miss.")                          \
     X(CLOCK, READONLY, BOTH, "the-clock-of-a-node-was-wrong",                                      \
       "This node refuses writes because of its clock",                                             \
       "this node's clock differs from most peers' by more than --max-clock-drift",                 \
-      "The clock differs from most peers' by more than `--max-clock-drift` ({limit} ms). Set "     \
-      "the clock of this machine right, best with NTP.")                                           \
+      "The clock differs from most peers' by more than `--max-clock-drift` ({limit} ms). Correct " \
+      "the clock, best with NTP. The node then accepts writes again within a minute.")             \
     X(SCRIPT, NOT_READY, BOTH, "common-problems", "This node refuses clients because of a script", \
       "a script runs for longer than --script-timeout",                                            \
-      "The script runs for longer than `--script-timeout`; the log names its client. `SCRIPT "     \
-      "KILL` ends it if it has written nothing. Otherwise wait, or restart the node.")             \
+      "Other clients get `BUSY`. The log names the script's client. `SCRIPT KILL` aborts the "     \
+      "script if it has written nothing. Otherwise wait, or restart the node, which discards the " \
+      "script's writes.")                                                                          \
     X(ALONE, NOT_READY, STATUS, "two-nodes-are-not-linked", "",                                    \
       "this node serves alone, because no peer accepts it: {detail}",                              \
       "Give all nodes the same `--cluster` and password, and each its own `--name`.")              \
     X(STOPPING, ERRORS, BOTH, "stop-a-node", "This node is stopping", "this node is stopping",     \
-      "It ends as soon as its peers have all its writes.")                                         \
+      "It exits as soon as its last writes have reached its peers and its disk.")                  \
     X(CLOSED, ERRORS, BOTH, "", "This cluster is closed for a move",                               \
       "this cluster is closed: {detail}. To give up the move, run simple-kv move --cancel FROM "   \
       "TO",                                                                                        \
@@ -43,15 +49,15 @@
       "This node cannot join its cluster",                                                         \
       "this node has led alone, and cannot set those writes aside ({detail})",                     \
       "It has started empty and led alone, and must first save those writes in a file. That "      \
-      "fails: {detail}. Make room there; the node tries again by itself. Or make a backup of "     \
+      "fails: {detail}. Free disk space; the node tries again by itself. Or make a backup of "     \
       "this node, and start it empty with `--peers`.")                                             \
     X(NO_LEADER, ERRORS, BOTH, "there-is-no-leader", "There is no leader", "no leader: {detail}",  \
       "The leader port ({n}) refuses clients: {detail}. The local port is not affected. Start "    \
-      "the missing nodes, or repair the network. If a node is gone for good, run "                 \
-      "`simple-kv forget NAME`.")                                                                  \
+      "the missing nodes, or repair the network. If a node is gone for good, keep it switched "    \
+      "off, and run `simple-kv forget NAME`.")                                                     \
     X(ELECTION, WARNING, STATUS, "there-is-no-leader", "", "no leader: {detail}",                  \
       "If the status page shows no problem, wait for the election.")                               \
-    X(PAUSED, WARNING, BOTH, "", "A client has paused this node",                                  \
+    X(PAUSED, WARNING, BOTH, "common-problems", "A client has paused this node",                   \
       "CLIENT PAUSE delays {detail} for {n} s more",                                               \
       "`CLIENT PAUSE` delays {detail} for {n} s more. `CLIENT UNPAUSE` ends a pause of writes "    \
       "earlier.")                                                                                  \
@@ -61,8 +67,8 @@
       "restart it so that it votes again.")                                                        \
     X(UNLISTED, WARNING, BOTH, "add-a-node", "This node lists no peers",                           \
       "without --bootstrap-expect, this node would lead by itself if it lost its disk",            \
-      "If it starts with an empty disk, it takes itself for the whole cluster until a peer dials " \
-      "it. Give it `--peers` and `--bootstrap-expect {n}`.")                                       \
+      "Other nodes have joined it, but its own configuration does not name them. With an empty "   \
+      "disk, it would act as the whole cluster. Give it `--peers` and `--bootstrap-expect {n}`.")  \
     X(NO_EXPECT, WARNING, BOTH, "empty-nodes-could-begin-a-new-cluster",                           \
       "Empty nodes could begin a new cluster",                                                     \
       "empty nodes could begin a new cluster: set --bootstrap-expect {n}",                         \
@@ -70,51 +76,55 @@
       "all nodes `--bootstrap-expect {n}`.")                                                       \
     X(TWO_LOGS, WARNING, BOTH, "two-clusters-have-merged", "Two clusters have merged",             \
       "this node and {node} come from clusters that have begun separately: check the data",        \
-      "This node and {node} come from clusters that have begun separately, so writes of the "      \
-      "leader port may be undone. Check the data, and set `--bootstrap-expect`. A restart of "     \
-      "this node clears this message.")                                                            \
+      "This node and {node} come from clusters that have begun separately. For each key, the "     \
+      "later write has won, so acknowledged writes may be undone. Check the data, and set "        \
+      "`--bootstrap-expect`. A restart of this node clears this message.")                         \
     X(OLD_IMAGE, WARNING, BOTH, "a-node-has-started-from-an-old-disk",                             \
       "This node has started from an old disk",                                                    \
       "this node has started without writes that it had synced, as from an old image of its disk", \
-      "It lacked writes that it had synced, so it counts as failed until a leader has brought it " \
-      "up to date. If there is no leader, start all voters. A restart of this node clears this "   \
-      "message.")                                                                                  \
+      "It counts as failed until a leader has resent the writes that it had synced, which "        \
+      "happens automatically. If there is no leader, start all voters. A restart of this node "    \
+      "clears this message.")                                                                      \
     X(BOTH_PORTS, WARNING, BOTH, "clients-write-a-key-through-both-ports",                         \
       "Clients write a key through both ports", "",                                                \
-      "A lock or a number may be given twice. Connect all writers of the key to the leader port. " \
-      "The log of this node names the key: search it for `both ports`. Cases since this node "     \
-      "started: {n}.")                                                                             \
+      "Two clients may have got the same lock or number. Connect all writers of the key to the "   \
+      "leader port. The log of this node names the key: search it for `both ports`. Cases since "  \
+      "this node started: {n}.")                                                                   \
     X(POLICIES, WARNING, BOTH, "the-eviction-policies-differ", "The eviction policies differ",     \
       "the eviction policy is {detail} here, but {other} on {node}",                               \
-      "This node has {detail}, and {node} has {other}. So a failover changes which keys are "      \
-      "evicted. Give all nodes the same `--max-memory-policy`.")                                   \
+      "This node has {detail}, and {node} has {other}. A failover would change which keys are "    \
+      "evicted, and a follower can run out of memory. Give all nodes the same "                    \
+      "`--max-memory-policy`.")                                                                    \
     X(SET_ASIDE, WARNING, BOTH, "a-node-has-set-its-writes-aside",                                 \
       "This node has set writes aside",                                                            \
       "writes from the time when this node led alone are not in the cluster, but in {path}",       \
-      "It had started empty and led alone, so its clients may have got ids and locks a second "    \
-      "time. Their writes are only in the backup {path}. Take what you need, and remove the "      \
-      "file.")                                                                                     \
+      "The node had started empty and led alone, so its clients may have got ids and locks a "     \
+      "second time. Their writes are only in the backup {path}. Import the keys that you need, "   \
+      "and remove the file.")                                                                      \
     X(EXPECTS_MORE, WARNING, BOTH, "remove-a-node-for-good", "This node expects too many nodes",   \
       "--bootstrap-expect is {limit}, but the cluster has shrunk: lower it to {n}",                \
       "If this node loses its disk, an election can wait for {limit} nodes. Set "                  \
-      "`--bootstrap-expect {n}`, and restart the node.")                                           \
+      "`--bootstrap-expect {n}`, the present number of nodes, and restart the node.")              \
     X(TIMED_OUT, WARNING, BOTH, "remove-a-node-for-good", "Nodes have timed out",                  \
       "timed out, but not removed:{detail}. If they are gone for good, forget them",               \
-      "These nodes have been away for longer than `--forget-after`, and can still count for a "    \
-      "majority:{detail}. Start them. If they are gone for good, run `simple-kv forget NAME`.")    \
+      "These nodes can still count for a majority:{detail}. The nodes have been away for longer "  \
+      "than `--forget-after`. Start them. If they are gone for good, run `simple-kv forget "       \
+      "NAME`.")                                                                                    \
     X(FEW_ACKS, ERRORS, BOTH, "writes-fail-with-noreplicas",                                       \
       "Clients get an error for each write", "",                                                   \
-      "{limit} peers must confirm a write (`--min-acks`), but only {n} are connected. Bring the"   \
-      " others back, or restart this node with a lower number.")                                   \
+      "{limit} peers must confirm a write (`--min-acks`), but only {n} are connected. The writes " \
+      "take effect despite the error. Bring the missing peers back, or restart this node with a "  \
+      "lower `--min-acks`.")                                                                       \
     X(FEW_REPLICAS, ERRORS, BOTH, "writes-fail-with-noreplicas",                                   \
       "This node refuses writes because peers are missing",                                        \
       "writes are refused: {n} peers answer, and min-replicas-to-write demands {limit}",           \
-      "{n} peers answer, but `min-replicas-to-write` demands {limit}. Bring the others back, or "  \
-      "lower the setting with `CONFIG SET`.")                                                      \
+      "{n} peers answer, but `min-replicas-to-write` demands {limit}. Bring the missing peers "    \
+      "back, or lower `min-replicas-to-write` with `CONFIG SET`.")                                 \
     X(LOOK_UPS, WARNING, BOTH, "a-node-cannot-look-up-its-peers",                                  \
       "This node cannot look up its peers", "",                                                    \
-      "DNS or etcd does not answer, or not as expected; the log of this node says why. It stays"   \
-      " connected to the peers that it knows, but finds no others.")                               \
+      "DNS or etcd does not answer, or not as expected. For the reason, search the log for "       \
+      "`cannot look up peers`. The node stays connected to the peers that it knows, but finds no " \
+      "others.")                                                                                   \
     X(MEMORY_FULL, ERRORS, BOTH, "the-memory-is-almost-full",                                      \
       "This node refuses writes because its memory is full",                                       \
       "the memory is full: writes that add data are refused (--max-memory)",                       \
@@ -127,12 +137,13 @@
       "Raise `--max-clients`, or check whether the clients close their connections.")              \
     X(CLIENTS_MANY, WARNING, BOTH, "there-are-too-many-clients",                                   \
       "There are almost too many clients", "",                                                     \
-      "At the limit, the node refuses new ones. Raise `--max-clients`, or check whether the "      \
-      "clients close their connections.")                                                          \
+      "At `--max-clients`, the node refuses new connections. Raise it, or look for a connection "  \
+      "leak.")                                                                                     \
     X(REPAIRED, WARNING, BOTH, "data-differed-and-was-repaired",                                   \
       "Data differed, and was repaired", "",                                                       \
-      "{n} records were not the same on all nodes, for no known reason. Check the memory and "     \
-      "the disks of all machines.")                                                                \
+      "{n} records were not the same on all nodes, for no known reason. The usual cause is "       \
+      "faulty RAM or a faulty disk. Search the log for `without a reason` to find the peer, and "  \
+      "check both machines, for example with `dmesg`.")                                            \
     X(DUMP, WARNING, BOTH, "", "The data of Redis is not loaded",                                  \
       "the dump of Redis is not loaded, because it could undo newer writes: use simple-kv "        \
       "import",                                                                                    \
@@ -142,7 +153,7 @@
     X(UNFINISHED, WARNING, BOTH, "a-restore-was-interrupted", "A restore was interrupted",         \
       "a restore, import or rewind was interrupted, so keys may be missing or outdated; run it "   \
       "again",                                                                                     \
-      "A restore, import or rewind has written only a part of its keys. Run it again.")            \
+      "The command has written only some of its keys. Run it again.")                              \
     X(MERGED, WARNING, BOTH, "a-node-returns-after-a-restore", "Restored keys may be missing",     \
       "this node has started from a file, but a peer had newer writes and deletes, which count. "  \
       "To get the file's keys back, run simple-kv restore {path}/{detail}; otherwise remove "      \
@@ -156,32 +167,36 @@
       "port (`--leader-port`). The log of this node names the key: search it for `a job may`. "    \
       "Cases since this node started: {n}.")                                                       \
     X(BACKUP_FAILED, WARNING, BOTH, "a-backup-is-missing", "The last backup failed", "",           \
-      "{detail}. Check {path}, and whether it has enough room. The node tries again by itself.")   \
+      "{detail}. Check {path}. Most often, the disk of `--backup-dir` is full. The node tries "    \
+      "again by itself.")                                                                          \
     X(BACKUP_OLD, WARNING, BOTH, "a-backup-is-missing", "The last backup is too old", "",          \
       "The next one is overdue (`--backup-interval`). The log of this node says why.")             \
     X(OFFSITE_OLD, WARNING, BOTH, "off-site-copies-have-stopped", "Off-site copies have stopped",  \
-      "", "No copy has succeeded for more than {n} minutes. The log of the copier says why.")      \
+      "",                                                                                          \
+      "No copy has succeeded for more than {n} minutes. Read the log of the copier, the process "  \
+      "that uploads the history.")                                                                 \
     X(HISTORY_SHORT, WARNING, BOTH, "the-history-is-too-short", "The history is too short",        \
       "the history is much shorter than --history, because of --history-size or the disk's space", \
       "For lack of space, a rewind can go back less than half of `--history`. Raise "              \
       "`--history-size`, enlarge the disk, or lower `--history`.")                                 \
     X(HISTORY_FAILS, WARNING, BOTH, "the-history-cannot-be-written",                               \
       "The history cannot be written", "the history cannot be written ({detail})",                 \
-      "The disk says: {detail}. A rewind may lack the latest writes. Repair the folder `history` " \
-      "in the data directory, or set `--history 0`.")                                              \
+      "The disk says: {detail}. The data is safe, but a rewind may lack the latest writes. Check " \
+      "the permissions of the folder `history` in the data directory, and that its file system "   \
+      "supports hard links. To give up rewinds, set `--history 0`.")                               \
     X(CERTIFICATE_EARLY, ERRORS, BOTH, "", "The certificate is not valid yet", "",                 \
       "Clients refuse to connect with TLS. Check the clock of this machine, and the dates in "     \
       "the file {path}.")                                                                          \
     X(CERTIFICATE_EXPIRED, ERRORS, BOTH, "a-certificate-expires", "The certificate has expired",   \
       "", "Clients refuse to connect with TLS. Replace the file {path}; the node then reads it.")  \
     X(CERTIFICATE_OLD, WARNING, BOTH, "a-certificate-expires", "The certificate expires soon", "", \
-      "Days left: {n}. Then clients refuse to connect with TLS. Replace the file {path}; the "     \
-      "node then reads it.")                                                                       \
+      "Days left: {n}. Renew it before clients refuse to connect with TLS. Replace the file "      \
+      "{path}; the node then reads it.")                                                           \
     X(FILE, WARNING, BOTH, "a-changed-file-cannot-be-used", "A changed file cannot be used",       \
       "a changed file of passwords, users, certificates or shards cannot be used: see the log",    \
-      "It is one of those with passwords, users, certificates or shards; the log of this node "    \
-      "says which, and what is wrong. The node keeps its old content. Correct the file before "    \
-      "you restart the node, or it will not start.")                                               \
+      "Search the log for `cannot be used` to find the file and the mistake. The node keeps the "  \
+      "old content, and reloads the file by itself. Correct the file before you restart the "      \
+      "node, or it will not start.")                                                               \
     X(OPEN, WARNING, BOTH, "", "Everybody can read and change all data", "",                       \
       "Other machines can reach this node, and it needs no password. Create one with "             \
       "`kv-cli secret FILE`, and give it to all nodes with `--password-file FILE`.")               \
@@ -189,7 +204,7 @@
       "stored users that the ACL file lacks still exist ({n}): {detail}",                          \
       "A load of the file keeps the users of `ACL SETUSER`: {detail}. `ACL STORED` lists them. "   \
       "Delete each one with `ACL DELUSER`, or confirm it with `ACL SETUSER NAME`.")                \
-    X(USERS_DIFFER, WARNING, BOTH, "", "The nodes have different users",                           \
+    X(USERS_DIFFER, WARNING, BOTH, "common-problems", "The nodes have different users",            \
       "the files of users differ from those of {detail}",                                          \
       "A login can work here and fail on {detail}, or the reverse. Give all nodes the same users " \
       "and passwords of applications. If they are the same, a command's change holds on only "     \

@@ -59,7 +59,8 @@ bool messages_send_to(const struct member *member, struct moment now, const stru
     if (waiting > 0 && waiting + m->text.size > MESSAGES_WAITING_BYTES) {
         notice_warn_once(
             &l->replica->notices, now.mono_ms, NULL,
-            "%s misses messages of PUBLISH: the link to it is too slow, and %u MiB are queued",
+            "%s misses messages of PUBLISH: the link to it is too slow, and %u MiB are queued; "
+            "check that node, or publish in smaller bursts",
             l->member->name, MESSAGES_WAITING_BYTES >> 20);
         return false;
     }

@@ -111,7 +111,8 @@ void clocks_adopt_skew(struct mesh *mesh, const struct member *m, struct moment 
     clock_adopt(&r->clock, now, r->clock.skew_ms + raise_ms);
     notice_add(&r->notices, NOTICE_INFO,
                "the stamps of %s are %" PRIu64
-               " s ahead, because a clock was once wrong; this node's stamps follow them",
+               " s ahead, because a clock was once wrong; this node's stamps follow them, "
+               "and no action is needed",
                m->name, (r->clock.skew_ms + 500) / 1000);
 }
 

@@ -192,14 +192,15 @@ static bool awaits_link(struct link *l, struct moment now)
     if (mesh->is_new) {
         notice_warn_once(&mesh->replica->notices, now.mono_ms, NULL,
                          "%s has writes that this new node lacks, but sends none of them. Can %s "
-                         "connect to this node?",
+                         "connect to this node? Check this node's --advertise and firewall",
                          m->name, m->name);
         return true;
     }
     if (!m->given_up)
         notice_add(&mesh->replica->notices, NOTICE_WARN,
                    "%s has writes that this node lacks, but sent none of them for %" PRIu64
-                   " ms (--join-timeout); not waiting for them. Can %s connect to this node?",
+                   " ms (--join-timeout); not waiting for them. Can %s connect to this node? "
+                   "Check this node's --advertise and firewall; reads here can be stale",
                    m->name, mesh->replica->config.join_timeout_ms, m->name);
     m->given_up = true;
     return false;

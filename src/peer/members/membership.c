@@ -80,8 +80,8 @@ void membership_adopt_missed(struct mesh *mesh, struct bytes name, uint64_t stam
     r->has_peers = true;
     notice_add(&r->notices, NOTICE_WARN,
                "%.*s was forgotten without a majority, so the expired keys that it may have "
-               "renewed stay in memory; if it is gone for good, FORGET its name on each node, and "
-               "its address if --peers lists it",
+               "renewed stay in memory; if it is gone for good, run simple-kv forget on each node "
+               "with its name, and with its address if --peers lists it",
                (int)name.size, (const char *)name.data);
 }
 
@@ -92,8 +92,8 @@ void membership_adopt_unknown(struct mesh *mesh)
     r->has_peers = true;
     notice_add(&r->notices, NOTICE_WARN,
                "disk: an earlier run could not write its list of members, so the expired keys "
-               "that they may have renewed stay in memory; if they are gone for good, send "
-               "FORGET " UNKNOWN_PEER_NAME);
+               "that they may have renewed stay in memory; if they are gone for good, run "
+               "simple-kv forget " UNKNOWN_PEER_NAME);
 }
 
 bool membership_remove_missed(struct mesh *mesh, struct bytes name)

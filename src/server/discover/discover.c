@@ -16,6 +16,23 @@ static void note_answer(struct discovery *one)
     one->answered = true;
 }
 
+/* Returns what to do about a common error of etcd or DNS, as the end of a log line. */
+static const char *advice_for_failure(const struct discovery *one, const char *error)
+{
+    static const char *const ETCD[][2] = {
+        {"user name is empty", ". Set --discover-login"},
+        {"permission denied", ". Let the etcd user read and write the prefix of --discover"},
+        {"SSL certificate problem", ". Check that --discover-ca has signed etcd's certificate"},
+        {"Empty reply from server", ". If etcd expects TLS, write etcds:// in --discover"}};
+    if (!one->in_etcd)
+        return strstr(error, "Domain name not found") != NULL ? ". Create its SRV records" : "";
+    for (size_t i = 0; i < sizeof ETCD / sizeof ETCD[0]; i++) {
+        if (strstr(error, ETCD[i][0]) != NULL)
+            return ETCD[i][1];
+    }
+    return "";
+}
+
 static void note_failure(struct discovery *one, const char *error)
 {
     one->discover->loop->node->mesh.look_ups_failing += one->retry_ms == 0;
@@ -27,8 +44,9 @@ static void note_failure(struct discovery *one, const char *error)
     snprintf(one->error, sizeof one->error, "%s", error);
     log_write(&one->discover->loop->log, LOG_LEVEL_WARN,
               "cannot look up peers in %s%s: %s; keeping those already known, and trying again "
-              "within %u s",
-              one->in_etcd ? "" : "srv:", one->look_up.name, error, DISCOVER_MISSING_MS / 1000);
+              "within %u s%s",
+              one->in_etcd ? "" : "srv:", one->look_up.name, error, DISCOVER_MISSING_MS / 1000,
+              advice_for_failure(one, error));
 }
 
 static void discover_on_ended(struct look_up *l, const char *error)

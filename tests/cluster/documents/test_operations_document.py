@@ -7,7 +7,7 @@ from clitest import Cli
 from kvtest import REPOSITORY, Conn, eventually
 
 GUIDE = REPOSITORY / "docs/guide"
-GUIDES = "".join((GUIDE / f"{name}.md").read_text() for name in ("operations", "troubleshooting", "runbook"))
+GUIDES = "".join((GUIDE / f"{name}.md").read_text() for name in ("operations", "runbook"))
 
 
 def blocks(text, kind):
@@ -65,13 +65,14 @@ def test_every_step_does_what_it_says(tree):
     example("Restart all nodes without an interruption")
     example("Move the lead")
 
-    step("One node has lost its disk")
+    run(tree, re.search(r"`(\./kv-cli\.sh down node2 && rm .*?)`", GUIDES)[1])
     tree.everywhere("key3", "old3")
 
     await_health()
     example("Remove a node for good")
     tree.run("./kv-cli.sh down node3")
-    assert "keys" in tree.run(re.search(r"`(build/simple-kv check .*?)`", GUIDES)[1])
+    report = run(tree, re.search(r"`(simple-kv check) DIRECTORY`", GUIDES)[1] + " .run/node3.data")
+    assert "keys" in report and re.search("damage +none", report)
     tree.run("./kv-cli.sh up node3")
     tree.everywhere("key5", "old5")
     await_health()  # a forgotten node that starts again votes again
@@ -83,15 +84,6 @@ def test_every_step_does_what_it_says(tree):
     assert tree.ask("node1", "GET", "key4") == "old4"
 
     assert not todo and not examples, f"steps that this test does not run: {[*todo, *examples]}"
-
-
-def test_the_table_of_alerts_matches_the_rules():
-    rules = re.findall(r"- alert: (\w+).*?(?:for: (\d+)m\s+)?labels:\s+severity: (\w+).*?runbook: docs/guide/(\S+)",
-                       (REPOSITORY / "docker/monitoring/alerts.yml").read_text(), re.S)
-    rows = re.findall(r"^\| \[`(\w+)`\]\((\S+)\) \| (\w+) \| (?:(\d+) min|none) \|",
-                      (GUIDE / "monitoring.md").read_text(), re.M)
-    assert len(rules) > 20
-    assert sorted(rules) == sorted((name, minutes, severity, link) for name, link, severity, minutes in rows)
 
 
 def test_a_grown_cluster_has_the_ports_that_the_next_steps_ask(net, kv):

@@ -4,11 +4,12 @@ import os
 import shutil
 import socket
 import subprocess
+from pathlib import Path
 
 import pytest
 
 from discoverytest import PASSWORD, USER, Etcd
-from kvtest import eventually
+from kvtest import Lab, eventually
 from securitytest import Authority
 
 pytestmark = pytest.mark.skipif(not shutil.which("etcd"), reason="needs etcd (packages etcd-server and etcd-client)")
@@ -70,6 +71,13 @@ def test_new_nodes_do_not_replace_the_data_of_nodes_that_etcd_has_forgotten(kv, 
 def test_an_etcd_without_json_is_reported_with_what_to_set(kv, authority, tmp_path):
     with Etcd(tmp_path, authority, "--enable-grpc-gateway=false", protected=False) as etcd:
         fails(kv, etcd, "etcd 3.4 needs enable-grpc-gateway: true")
+
+
+def test_a_missing_login_and_a_wrong_authority_are_reported_with_what_to_set(
+        kv: Lab, authority: Authority, tmp_path: Path) -> None:
+    with Etcd(tmp_path, authority) as etcd:
+        fails(kv, etcd, "Set --discover-login", discover_login=None)
+        fails(kv, etcd, "Check that --discover-ca", discover_ca=Authority(tmp_path, "other").certificate)
 
 
 def test_a_node_has_a_certificate_for_etcd(kv, authority, tmp_path):
