@@ -25,9 +25,13 @@ static bool is_counter(const char *metric)
     return size >= strlen(end) && strcmp(metric + size - strlen(end), end) == 0;
 }
 
-void metric_begin(struct buffer *out, const char *metric, const char *help, const char *type)
+void metric_begin(struct buffer *out, const char *field, const char *metric, const char *help,
+                  const char *type)
 {
-    buffer_printf(out, "# HELP simplekv_%s %s.\n# TYPE simplekv_%s %s\n", metric, help, metric,
+    buffer_printf(out, "# HELP simplekv_%s %s.", metric, help);
+    if (field != NULL)
+        buffer_printf(out, " In INFO: %s.", field);
+    buffer_printf(out, "\n# TYPE simplekv_%s %s\n", metric,
                   type != NULL         ? type
                   : is_counter(metric) ? "counter"
                                        : "gauge");
@@ -146,7 +150,7 @@ void fact_number(const struct facts *f, const char *field, uint64_t value, const
             fact_info(f, field, value);
         return;
     }
-    metric_begin(f->out, metric, help, NULL);
+    metric_begin(f->out, field, metric, help, NULL);
     buffer_printf(f->out, "simplekv_%s %" PRIu64 "\n", metric, value);
 }
 
@@ -158,6 +162,6 @@ void fact_time(const struct facts *f, const char *field, uint64_t ms, const char
             fact_info(f, field, ms);
         return;
     }
-    metric_begin(f->out, metric, help, NULL);
+    metric_begin(f->out, field, metric, help, NULL);
     buffer_printf(f->out, "simplekv_%s %" PRIu64 ".%03" PRIu64 "\n", metric, ms / 1000, ms % 1000);
 }

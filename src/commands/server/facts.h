@@ -27,7 +27,8 @@ struct facts facts_of(const struct clients *clients, struct moment now, struct b
                       bool metrics);
 
 /* Print a fact. field: its name in INFO. metric: its name after "simplekv_"; one that ends with _total
- * is a counter. Either may be NULL. help: one sentence without a full stop.
+ * is a counter. Either may be NULL. help: one sentence without a full stop; it also appears in
+ * docs/reference/metrics.md.
  *
  * Of a time, INFO has the milliseconds, and the metric has seconds, as Prometheus wants them. */
 void fact_number(const struct facts *f, const char *field, uint64_t value, const char *metric,
@@ -40,8 +41,10 @@ void fact_info(const struct facts *f, const char *field, uint64_t value);
 __attribute__((format(printf, 3, 4))) void fact_text(const struct facts *f, const char *field,
                                                      const char *format, ...);
 
-/* Print the head of a metric with labels. The caller adds its samples. type: NULL = as above. */
-void metric_begin(struct buffer *out, const char *metric, const char *help, const char *type);
+/* Print the head of a metric with labels. The caller adds its samples. field: where INFO has the
+ * same fact, for the help text; may be NULL. type: NULL = as above. */
+void metric_begin(struct buffer *out, const char *field, const char *metric, const char *help,
+                  const char *type);
 
 /* Prints the labels of a sample: {name="text",second="its text"}, escaped. Either name may be NULL. */
 void metric_labels(struct buffer *out, const char *name, const char *text, const char *second,

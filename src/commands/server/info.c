@@ -94,11 +94,11 @@ static void tell_clients(const struct facts *f)
     fact_number(f, NULL, clients->session_count, "clients", "Connected clients");
     fact_info(f, "cluster_connections", 0);
     fact_number(f, "maxclients", clients->replica->config.max_clients, "clients_limit",
-                "Maximum number of clients (--max-clients)");
+                "Value of --max-clients");
     fact_info(f, "client_recent_max_input_buffer", c.input_max_bytes);
     fact_info(f, "client_recent_max_output_buffer", c.output_max_bytes);
     fact_number(f, "blocked_clients", c.blocked, "clients_waiting",
-                "Clients that wait for peers, the disk, an item of a list, or the end of a pause");
+                "Clients waiting for peers, the disk, a blocking command or a pause");
     fact_info(f, "tracking_clients", HASH_COUNT(clients->tracking.trackers));
     fact_info(f, "pubsub_clients", c.subscribers);
     fact_info(f, "watching_clients", c.watchers);
@@ -148,18 +148,17 @@ static void tell_memory(const struct facts *f)
     fact_info(f, "number_of_cached_scripts", scripts.count);
     fact_info(f, "number_of_libraries", libraries_count(r->store));
     fact_number(f, "maxmemory", r->config.max_memory_bytes, "memory_limit_bytes",
-                "Maximum of memory_bytes (--max-memory), 0 = no limit");
+                "Value of --max-memory, 0 = no limit");
     tell_human(f, "maxmemory_human", r->config.max_memory_bytes);
     fact_number(f, NULL, r->counters.memory_refusals, "memory_refusals_total",
-                "Writes refused because the memory is full");
+                "Writes refused at --max-memory");
     fact_number(f, NULL, f->clients->throttle.waits, "memory_waits_total",
-                "Commands that had to wait, because writes came faster than memory was freed");
+                "Commands that waited for free memory");
     fact_text(f, "maxmemory_policy", "%s", eviction_policy_name(r->config.eviction_policy));
     uint64_t counted = eviction_counted_bytes(r);
-    fact_number(
-        f, "mem_not_counted_for_evict", used > counted ? used - counted : 0,
-        "memory_not_counted_bytes",
-        "Part of memory_bytes that does not count for the limit: tombstones and tracked keys");
+    fact_number(f, "mem_not_counted_for_evict", used > counted ? used - counted : 0,
+                "memory_not_counted_bytes",
+                "Part of memory_bytes exempt from the limit: tombstones and tracked keys");
     fact_number(f, NULL, eviction_can_make_room(r, 0), "memory_evictable",
                 "1 if the node evicts keys at the limit, 0 if it refuses writes");
     fact_text(f, "mem_fragmentation_ratio", "%.2f", m.fragmentation_ratio);
@@ -449,14 +448,14 @@ static void tell_peers(const struct facts *f)
     fact_info(f, "members", clients->mesh->members.count);
     fact_info(f, "members_forgotten", forgotten_count(clients));
     fact_number(f, "peers_linked", mesh_linked_count(clients->mesh), "peers_linked",
-                "Peers that are linked in both directions");
+                "Peers connected in both directions");
     fact_number(f, "reaches_majority", barrier_reaches_majority(clients->mesh), "reaches_majority",
-                "1 if the node and its linked peers are a majority");
+                "1 if the node and its connected peers are a majority");
     fact_info(f, "majority_lost_data", barrier_majority_lost_data(clients->mesh));
     fact_number(f, "peers_expected", members_expected(&clients->mesh->members), "peers_expected",
-                "Peers that should be linked");
+                "Peers that should be connected");
     fact_number(f, "look_ups_failing", clients->mesh->look_ups_failing, "look_ups_failing",
-                "Look-ups of peers in DNS or etcd whose last attempt has failed");
+                "Names whose last lookup in DNS or etcd failed");
     fact_number(f, NULL, clients->replica->config.min_acks, "min_acks",
                 "Peers that must confirm each write (--min-acks)");
     fact_info(f, "lag_ms", lag_max_ms(clients, f->now));
@@ -466,18 +465,18 @@ static void tell_peers(const struct facts *f)
     fact_number(f, "peer_bytes_received", c->peer_bytes_received, "peer_received_bytes_total",
                 "Bytes received from peers");
     fact_number(f, "records_received", c->records_received, "records_received_total",
-                "Records received from peers, including those that changed nothing");
+                "Changes of keys or elements received from peers, even redundant ones");
     fact_number(f, "deltas_received", c->deltas_received, "deltas_received_total",
-                "Times that this node has caught up from the data of a peer");
+                "Catch-ups: times that this node fetched missed writes from a peer");
     fact_number(f, "deltas_served", c->deltas_served, "deltas_served_total",
-                "Times that a peer has caught up from the data of this node");
+                "Catch-ups served to peers");
     fact_info(f, "comparisons_received", c->comparisons_received);
     fact_number(f, "scrubs", c->scrubs, "scrubs_total",
-                "Parts of the data that were compared with a peer because digests differed");
+                "Parts of the data compared with a peer because checksums differed");
     fact_number(f, "divergence_repaired", c->divergence_repaired, "divergence_repaired_total",
                 "Records that differed from those of a peer for no known reason");
     fact_number(f, "wrong_port_uses", c->wrong_port_uses, "wrong_port_uses_total",
-                "Items of queues that clients took on this node and on another one");
+                "Estimate of queue items taken on two nodes, and of missed stream entries");
 }
 
 /* --- disk ----------------------------------------------------------------------------------- */
@@ -511,11 +510,10 @@ static void tell_backups(const struct facts *f)
     fact_number(f, "last_backup", p->last_ms / 1000, "backup_last_timestamp_seconds",
                 "Unix time of the last periodic backup, 0 = none yet");
     fact_number(f, "last_backup_cut_off", p->last_was_cut_off, "backup_last_cut_off",
-                "1 if the node did not reach a majority during its last periodic backup");
+                "1 if the last periodic backup may lack writes");
     fact_info(f, "last_backup_bytes", p->last_bytes);
     fact_text(f, "last_backup_error", "%s", p->error[0] == 0 ? "none" : p->error);
-    fact_number(f, "backups_failed", p->failed, "backups_failed_total",
-                "Periodic backups that have failed");
+    fact_number(f, "backups_failed", p->failed, "backups_failed_total", "Failed periodic backups");
 }
 
 static void tell_snapshots(const struct facts *f, const struct storage *s)
@@ -526,11 +524,11 @@ static void tell_snapshots(const struct facts *f, const struct storage *s)
     fact_text(f, "snapshot_running", "%s", yes_or_no(snapshot_is_running(p)));
     fact_info(f, "snapshot_percent", snapshot_percent(p));
     fact_number(f, "snapshot_last_save", p->last_saved_ms / 1000, "snapshot_last_timestamp_seconds",
-                "Unix time of the last snapshot, 0 = none yet");
+                "Unix time when the last snapshot began, 0 = none yet");
     fact_info(f, "snapshot_last_ms", p->last_ms);
     fact_number(f, "snapshots", s->snapshots, "snapshots_total", "Snapshots written");
     fact_number(f, "snapshots_failed", s->snapshots_failed, "snapshots_failed_total",
-                "Snapshots that have failed");
+                "Failed snapshots");
 }
 
 static void tell_storage(const struct facts *f)
@@ -553,36 +551,36 @@ static void tell_storage(const struct facts *f)
     fact_time(f, "history_oldest_ms", s->history.oldest_ms, "history_oldest_timestamp_seconds",
               "Unix time of the oldest moment that a rewind can reach, 0 = none");
     fact_number(f, "history_bytes", s->history.bytes, "history_bytes",
-                "Size of the files that only the history has");
+                "Size of the files kept only for the history");
     fact_number(f, "history_short", s->history.is_short, "history_short",
                 "1 if the history covers less than half of --history for lack of space");
     fact_text(f, "disk_error", "%s", error == NULL ? "none" : error);
     fact_number(f, "disk_write_errors", s->write_errors, "disk_write_errors_total",
-                "Writes to the journal that have failed");
+                "Failed writes to the journal");
     fact_number(f, "disk_bytes_written", s->bytes_written, "disk_written_bytes_total",
                 "Bytes written to the journal");
     fact_number(f, "disk_syncs", s->syncs, "disk_syncs_total", "Syncs of the journal");
     fact_time(f, "disk_syncs_ms", s->syncs_ms, "disk_sync_seconds_total",
-              "Time that syncs of the journal have taken");
+              "Duration of the journal's syncs");
     fact_number(f, "disk_unsynced_bytes", end > s->synced ? end - s->synced : 0,
-                "disk_unsynced_bytes", "Bytes that are written to the journal but not synced");
+                "disk_unsynced_bytes", "Journal bytes that a power cut could destroy");
 }
 
 static void tell_tombstones(const struct facts *f)
 {
     const struct replica *r = f->clients->replica;
     fact_number(f, "tombstones", store_tombstone_count(r->store), "tombstones",
-                "Deleted keys that the node still remembers");
+                "Markers of deleted data, kept until all peers confirm the delete");
     fact_number(f, "tombstone_bytes", store_tombstone_bytes(r->store), "tombstone_bytes",
-                "Memory of the tombstones, a part of memory_bytes");
+                "Memory of tombstones and expired keys, a part of memory_bytes");
     fact_number(f, "expired_forced_out", r->counters.expired_forced,
                 "keys_expired_forced_out_total",
-                "Expired keys dropped for room, although an absent member may have renewed them");
+                "Expired keys dropped although an absent node may have extended their TTL");
     fact_number(f, "tombstones_dropped", r->counters.tombstones_dropped, "tombstones_dropped_total",
-                "Tombstones that are no longer needed, or no longer kept");
+                "Tombstones removed");
     fact_number(f, "tombstones_dropped_unconfirmed", r->counters.tombstones_unconfirmed,
                 "tombstones_dropped_unconfirmed_total",
-                "Tombstones dropped although a member had not confirmed them");
+                "Tombstones removed before all peers had confirmed them");
 }
 
 static void tell_own(const struct facts *f)
@@ -598,7 +596,7 @@ static void tell_own(const struct facts *f)
     fact_text(f, "region", "%s", region[0] != 0 ? region : "-");
     fact_info(f, "uptime_seconds", (f->now.mono_ms - r->started.mono_ms) / 1000);
     fact_info(f, "clients", clients->session_count);
-    fact_number(f, "keys", store_live_count(r->store), "keys", "Keys");
+    fact_number(f, "keys", store_live_count(r->store), "keys", "Number of keys");
     fact_number(f, NULL, store_expiring_count(r->store), "keys_expiring",
                 "Keys that have an expiry");
     tell_tombstones(f);
@@ -607,12 +605,11 @@ static void tell_own(const struct facts *f)
     tell_state(f);
     if (f->process.certificate_expires_s != 0)
         fact_number(f, "certificate_expires", f->process.certificate_expires_s,
-                    "certificate_expiry_timestamp_seconds",
-                    "Unix time at which the certificate expires (--tls-cert)");
+                    "certificate_expiry_timestamp_seconds", "Unix time when --tls-cert expires");
     fact_number(f, "backlog_bytes", backlog_bytes(&r->backlog), "backlog_bytes",
                 "Size of the replication backlog in memory");
     fact_number(f, "output_bytes", clients->replies.bytes + store_overwritten_bytes(r->store),
-                "output_bytes", "Memory of replies that clients have not taken yet");
+                "output_bytes", "Memory of replies that clients have not read yet");
     fact_info(f, "commands", r->counters.commands);
     fact_info(f, "loop_turn_max_us", f->process.loop_turn_max_us);
     fact_info(f, "request_p50_us", f->process.p50_us);

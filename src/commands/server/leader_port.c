@@ -44,12 +44,12 @@ static void tell_own_port(const struct facts *f)
     if (e->self.published_port != 0)
         fact_info(f, "leader_port_published", e->self.published_port);
     fact_number(f, "leader_port_ready", serves, "leader_port_ready",
-                "1 if the leader answers the clients of this node's leader port");
+                "1 if this node's leader port works");
     fact_text(f, "leader_port_reason", "%s", reason);
     fact_number(f, "leader_nodes_reached", e->reached, "leader_nodes_reached",
-                "Nodes that could vote for this node, including itself");
+                "Reachable voters, including this node");
     fact_number(f, "leader_nodes_needed", majority_of(e->voters), "leader_nodes_needed",
-                "Nodes whose votes a leader needs");
+                "Size of the quorum");
 }
 
 static void tell_voters(const struct facts *f)
@@ -69,7 +69,7 @@ static void tell_voters(const struct facts *f)
     fact_number(f, "is_voter", health_is_voter(mesh, &mesh->election.self), "is_voter",
                 "1 if this node votes");
     fact_number(f, "safe_to_stop", h.is_safe_to_stop, "safe_to_stop",
-                "1 if the other nodes keep a leader when this node stops");
+                "1 if /safe-to-stop answers 200");
 }
 
 static void tell_which_may_stop(const struct facts *f)
@@ -91,24 +91,24 @@ static void tell_hazards(const struct facts *f)
     const struct mesh *mesh = f->clients->mesh;
     fact_number(f, "both_ports_writes", mesh->replica->wrong_port.meetings,
                 "both_ports_writes_total",
-                "Writes that were seen to meet a write of the other port in one key");
+                "Detected writes to a key that clients write through both ports");
     fact_number(f, NULL, hazards_other_policy(mesh) != NULL, "eviction_policy_differs",
                 "1 if a peer with a leader port has another eviction policy");
     fact_number(f, NULL, hazards_missing_expect(mesh) != 0, "bootstrap_expect_missing",
                 "1 if this node needs --bootstrap-expect, and lacks it");
     fact_number(f, NULL, mesh->election.hazards.other_log[0] != '\0', "clusters_merged",
-                "1 if this run has met a cluster that has begun separately");
+                "1 if, since its start, this node has met a cluster that began separately");
     fact_number(f, NULL, mesh->election.peers_synced.has_old_image, "started_from_old_disk",
-                "1 if this run has started without writes that the node had synced");
+                "1 if this node started without writes that it had synced");
 }
 
 void leader_port_print_resumes(struct buffer *out, const struct resume_counts *counts)
 {
-    metric_begin(out, "connections_resumed_total", "Connections that have outlived their leader",
-                 NULL);
+    metric_begin(out, "connections_resumed", "connections_resumed_total",
+                 "Connections that stayed open during a failover", NULL);
     buffer_printf(out, "simplekv_connections_resumed_total %" PRIu64 "\n", counts->resumed);
-    metric_begin(out, "connections_not_resumed_total",
-                 "Connections closed because they could not outlive their leader", NULL);
+    metric_begin(out, "connections_not_resumed", "connections_not_resumed_total",
+                 "Connections closed during a failover", NULL);
     for (enum obstacle o = OBSTACLE_NONE + 1; o < OBSTACLES; o++) {
         buffer_append_text(out, "simplekv_connections_not_resumed_total");
         metric_labels(out, "reason", obstacle_name(o), NULL, NULL);
@@ -136,16 +136,15 @@ void leader_port_tell(const struct facts *f)
     const char *leader = e->leader == NULL ? "-" : e->leader->name;
     fact_text(f, "leader", "%s", leader);
     if (f->metrics) {
-        metric_begin(f->out, "leader_info", "The name of the leader, - = none", NULL);
+        metric_begin(f->out, "leader", "leader_info", "The name of the leader, - = none", NULL);
         buffer_append_text(f->out, "simplekv_leader_info");
         metric_labels(f->out, "leader", leader, NULL, NULL);
         buffer_append_text(f->out, " 1\n");
     }
     fact_number(f, "is_leader", e->leader == &e->self, "is_leader", "1 if this node leads");
-    fact_number(f, "leader_changes", e->changes, "leader_changes_total",
-                "Times that this node has seen a new leader");
+    fact_number(f, "leader_changes", e->changes, "leader_changes_total", "New leaders seen");
     fact_number(f, "leader_port", e->self.leader_port, "leader_port",
-                "The leader port of this node (--leader-port), 0 = none");
+                "Value of --leader-port, 0 = none");
     if (e->self.leader_port != 0) {
         tell_own_port(f);
         tell_resumes(f);

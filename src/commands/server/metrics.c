@@ -19,11 +19,12 @@
 static void print_node(const struct facts *f)
 {
     const struct node_config *config = &f->clients->replica->config;
-    metric_begin(f->out, "build_info", "The version of the program", NULL);
+    metric_begin(f->out, "version", "build_info", "The version of the program", NULL);
     buffer_append_text(f->out, "simplekv_build_info");
     metric_labels(f->out, "version", config->version, NULL, NULL);
     buffer_append_text(f->out, " 1\n");
-    metric_begin(f->out, "node_info", "The names of the node and its cluster", NULL);
+    metric_begin(f->out, "name, cluster", "node_info", "The names of the node and its cluster",
+                 NULL);
     buffer_append_text(f->out, "simplekv_node_info");
     metric_labels(f->out, "name", config->name, "cluster", config->cluster);
     buffer_append_text(f->out, " 1\n");
@@ -33,7 +34,7 @@ static void print_region(const struct facts *f)
 {
     const struct mesh *mesh = f->clients->mesh;
     struct short_timeout timeouts[REGIONS_TIMEOUTS];
-    metric_begin(f->out, "region_info", "The region of the node", NULL);
+    metric_begin(f->out, "region", "region_info", "The region of the node", NULL);
     buffer_append_text(f->out, "simplekv_region_info");
     metric_labels(f->out, "region", mesh->election.self.region, NULL, NULL);
     buffer_append_text(f->out, " 1\n");
@@ -47,15 +48,16 @@ static void print_state(const struct facts *f)
 {
     enum node_state state = clients_state(f->clients);
     bool stopping = f->process.stopping;
-    fact_number(f, NULL, clients_are_welcome(f->clients) && !stopping, "ready",
-                "1 if the node accepts reads and writes, and its peers accept it");
+    fact_number(f, "ready", clients_are_welcome(f->clients) && !stopping, "ready",
+                "1 if /readyz answers 200");
     fact_number(f, NULL, !f->process.credentials_invalid, "credentials_valid",
-                "0 if a changed file of passwords, users, certificates or shards cannot be used");
+                "0 if a changed password, user, certificate or shard file is unusable");
     fact_number(f, NULL, f->clients->mesh->clock_disagrees, "clock_disagrees",
-                "1 if the clock differs from that of most peers, so that the node refuses writes");
+                "1 if a wrong clock stops writes");
     fact_time(f, NULL, clock_skew_ms(&f->clients->replica->clock), "clock_skew_seconds",
-              "How far the stamps of writes are ahead of the clock, which was set back");
-    metric_begin(f->out, "state", "1 for the state of the node, 0 for the others", NULL);
+              "How far the timestamps of writes are ahead of a clock that was set back");
+    metric_begin(f->out, "state", "state",
+                 "1 for the current state: joining, readonly, up or stopping", NULL);
     for (enum node_state one = NODE_JOINING; one <= NODE_UP; one++) {
         buffer_append_text(f->out, "simplekv_state");
         metric_labels(f->out, "state", clients_state_name(one), NULL, NULL);
@@ -84,18 +86,17 @@ static void print_durations(void *context, const char *name, const struct call_s
 
 static void metrics_print_commands(const struct facts *f)
 {
-    metric_begin(f->out, "commands_total", "Commands by name and outcome", NULL);
+    metric_begin(f->out, "commands", "commands_total", "Commands by outcome: ok, error or refused",
+                 NULL);
     statistics_visit(f->clients, print_calls, f->out);
-    metric_begin(f->out, "command_duration_seconds",
+    metric_begin(f->out, NULL, "command_duration_seconds",
                  "Time to run a command, estimated from samples", "histogram");
     statistics_visit(f->clients, print_durations, f->out);
-    metric_begin(f->out, "request_duration_seconds",
-                 "Time from the start of the turn of the event loop in which a command runs to its "
-                 "end, without waiting for peers or syncs",
-                 "histogram");
+    metric_begin(f->out, "request_p50_us, request_p99_us", "request_duration_seconds",
+                 "Latency inside the node, without waits for disk or peers", "histogram");
     metric_histogram(f->out, "request_duration_seconds", NULL, NULL, &f->process.requests, 1);
-    metric_begin(f->out, "turn_duration_seconds", "Time that a turn of the event loop takes",
-                 "histogram");
+    metric_begin(f->out, "loop_turn_max_us", "turn_duration_seconds",
+                 "Duration of one turn of the event loop", "histogram");
     metric_histogram(f->out, "turn_duration_seconds", NULL, NULL, &f->process.turns, 1);
 }
 
@@ -159,16 +160,14 @@ static const struct peer_metric {
     double (*value)(const struct facts *f, const struct member *m);
     bool needs_link; /* print it only if mesh_hears() the peer */
 } PEER_METRICS[] = {
-    {"peer_up", "1 if the peer is linked in both directions", metrics_is_linked, false},
-    {"peer_lag_seconds", "Age of the oldest write of this node that the peer has not confirmed",
-     lag_s, true},
-    {"peer_lag_records", "Writes of this node that the peer has not confirmed", lag_records, true},
-    {"peer_queued_bytes", "Bytes that wait to be sent to the peer", queued_bytes, false},
-    {"peer_clock_offset_seconds", "Clock of the peer minus clock of this node", clock_offset_s,
-     true},
+    {"peer_up", "1 if the peer is connected in both directions", metrics_is_linked, false},
+    {"peer_lag_seconds", "Age of the oldest write that the peer has not confirmed", lag_s, true},
+    {"peer_lag_records", "Writes that the peer has not confirmed", lag_records, true},
+    {"peer_queued_bytes", "Bytes waiting to be sent", queued_bytes, false},
+    {"peer_clock_offset_seconds", "The peer's clock minus this node's", clock_offset_s, true},
     {"link_round_trip_seconds", "Shortest recent round trip to the peer", round_trip_s, true},
     {"link_compressed", "1 if this node compresses what it sends to the peer", is_compressed, true},
-    {"link_sent_bytes_total", "Bytes sent to the peer", sent_bytes, false},
+    {"link_sent_bytes_total", "Bytes sent to the peer, after compression", sent_bytes, false},
     {"link_received_bytes_total", "Bytes received from the peer", received_bytes, false},
 };
 
@@ -199,7 +198,7 @@ static void print_peers(const struct facts *f)
     const struct members *members = &f->clients->mesh->members;
     for (size_t i = 0; i < sizeof PEER_METRICS / sizeof PEER_METRICS[0]; i++) {
         const struct peer_metric *metric = &PEER_METRICS[i];
-        metric_begin(f->out, metric->name, metric->help, NULL);
+        metric_begin(f->out, NULL, metric->name, metric->help, NULL);
         for (uint32_t j = 0; j < members->count; j++) {
             const struct member *m = members->list[j];
             if (member_is_active(m) && (mesh_hears(m) || !metric->needs_link))

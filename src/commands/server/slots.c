@@ -446,12 +446,12 @@ void slots_tell(const struct facts *f)
     }
     fact_number(f, "shards_down", down, "shards_down", "Shards of which no node serves clients");
     fact_number(f, "shards_messages_bytes", f->clients->bus.bytes, "shards_messages_bytes",
-                "Memory of the messages of PUBLISH that are kept for other shards");
-    fact_number(
-        f, "shards_messages_dropped", f->clients->bus.dropped, "shards_messages_dropped_total",
-        "Messages of PUBLISH that were dropped before a node of another shard confirmed them");
+                "Memory of Pub/Sub messages kept for other shards");
+    fact_number(f, "shards_messages_dropped", f->clients->bus.dropped,
+                "shards_messages_dropped_total",
+                "Pub/Sub messages dropped before another shard confirmed them");
     fact_number(f, "shards_nodes_disagreeing", disagreeing, "shards_nodes_disagreeing",
-                "Nodes that have another map of the shards, or are not what this node's map says");
+                "Nodes that contradict this node's shard map");
 }
 
 const struct command commands_slots[] = {

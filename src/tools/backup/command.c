@@ -228,25 +228,21 @@ static int run_export(struct tool *t)
 }
 
 #define COPY_USAGE                                                                                 \
-    "  --all-shards   the keys of all shards, not only of the node's own\n"                        \
-    "  -n NODE        read from this node (default: the first one that has the current data)\n"    \
-    "\n"                                                                                           \
-    "The file appears only when it is whole. It is packed if its name ends in .zst; - is "         \
-    "stdout.\n"                                                                                    \
-    "If the new file is clearly a worse copy, the old one is kept as FILE.1.kept.\n"               \
-    "A node that sends nothing for 12 times KV_TIMEOUT counts as unreachable.\n"
+    "  --all-shards   include all shards, not only the node's own\n"                               \
+    "  -n NODE        read from this node (default: the first that is up to date)\n"
 
 const struct subcommand backup_subcommand = {
     .name = "backup",
     .summary = "write a verified backup of all data",
-    .usage =
-        "Usage: simple-kv backup [OPTION]… FILE|-\n"
-        "\n"
-        "Writes a verified backup of all data, while clients keep working.\n"
-        "\n"
-        "  --with-users   also save the users of ACL SETUSER, with the hashes of their passwords\n"
-        "  --strict       save all shards and all writes, or fail and leave FILE as it "
-        "is\n" COPY_USAGE,
+    .usage = "Usage: simple-kv backup [OPTION]… FILE|-\n"
+             "\n"
+             "Writes a verified backup while clients keep working. A FILE that ends in .zst is\n"
+             "compressed; - is stdout. An old FILE is replaced only by a complete backup, and\n"
+             "is kept as FILE.1.kept if the new one may lack data.\n"
+             "\n"
+             "  --with-users   also save the users of ACL SETUSER, with their password hashes\n"
+             "  --strict       save all shards and all writes, or fail and leave FILE as it "
+             "is\n" COPY_USAGE,
     .run = run_backup};
 
 const struct subcommand export_subcommand = {
@@ -254,9 +250,10 @@ const struct subcommand export_subcommand = {
     .summary = "write all keys as JSON lines, or as a dump.rdb for Redis",
     .usage = "Usage: simple-kv export [OPTION]… [FILE|-]\n"
              "\n"
-             "Writes all keys as JSON lines, or for Redis if the name ends in .rdb or .rdb.zst.\n"
-             "TMPDIR needs room for a backup of one node, and for the lines of its largest key.\n"
+             "Writes all keys as JSON lines, by default to stdout. A FILE that ends in .rdb or\n"
+             ".rdb.zst becomes a dump for Redis. Files are compressed and replaced as by\n"
+             "`backup`. TMPDIR needs room for one node's backup, plus the largest key's JSON.\n"
              "\n"
-             "  --for VERSION  leave out what this earlier version cannot import, and say what "
-             "that is\n" COPY_USAGE,
+             "  --for VERSION  omit and report data that this earlier version cannot "
+             "import\n" COPY_USAGE,
     .run = run_export};

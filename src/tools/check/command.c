@@ -8,11 +8,12 @@
 static const char CHECK_USAGE[] =
     "Usage: simple-kv check [OPTION]… PATH\n"
     "\n"
-    "Verifies a data directory, a backup or a dump.rdb, and prints what it holds.\n"
-    "The node of the directory may be running.\n"
+    "Verifies a backup, a dump.rdb or a data directory, even that of a running node,\n"
+    "and prints what it contains.\n"
     "\n"
-    "  --repair-tail       cut off a journal write that a crash left incomplete\n"
-    "  --skip-unsupported  list the unsupported parts of a dump.rdb, instead of failing\n"
+    "  --repair-tail       remove a journal write that a crash left incomplete (a\n"
+    "                      torn tail); stop the node first\n"
+    "  --skip-unsupported  list the unsupported parts of a dump.rdb, and do not fail\n"
     "\n"
     "Exit status: 0 intact, 1 damaged, 2 cannot be read\n";
 

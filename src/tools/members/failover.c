@@ -74,9 +74,9 @@ static int run_failover(struct tool *t)
 const struct subcommand failover_subcommand = {
     .name = "failover",
     .reads_no_keys = true,
-    .summary = "move the lead to another node",
+    .summary = "make another node the leader",
     .usage = "Usage: simple-kv failover [NODE]\n"
              "\n"
-             "Moves the lead to this node, or to the fittest other one, and waits until it leads.\n"
-             "NODE is a name that `simple-kv status` shows. The address of any member is enough.\n",
+             "Makes NODE the leader, and waits until it leads. NODE is a name from `simple-kv\n"
+             "status`; without it, the cluster chooses another healthy node.\n",
     .run = run_failover};

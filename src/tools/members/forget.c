@@ -165,10 +165,13 @@ const struct subcommand forget_subcommand = {
     .summary = "remove nodes from the cluster",
     .usage = "Usage: simple-kv forget NAME…\n"
              "\n"
-             "Removes the members with these names. If there is a leader, they may still run.\n"
-             "Without a leader, forget only nodes that will stay off: they could elect a second\n"
-             "leader, and the writes that only they have are lost.\n"
+             "Removes nodes from the cluster, so that they no longer count toward the\n"
+             "majority. If there is a leader, they may still be running. A forgotten node\n"
+             "rejoins when it starts again.\n"
              "\n"
-             "NAME can also be a HOST:PORT that is no longer in use. Only the nodes that this\n"
-             "command asks forget an address.\n",
+             "WARNING: Without a leader, forget only nodes that are off and will stay off.\n"
+             "They could elect a second leader, and writes that only they have are lost.\n"
+             "\n"
+             "NAME can also be a peer's HOST:PORT that is no longer in use. To make all nodes\n"
+             "forget it, list them all in KV_NODES, or run the command on each.\n",
     .run = run_forget};

@@ -148,11 +148,12 @@ static int run_safe_to_stop(struct tool *t)
 const struct subcommand safe_to_stop_subcommand = {
     .name = "safe-to-stop",
     .reads_no_keys = true,
-    .summary = "wait until the other nodes can keep a leader without a node",
+    .summary = "wait until the cluster can spare a node",
     .usage = "Usage: simple-kv safe-to-stop [NODE]\n"
              "\n"
-             "Waits up to 30 s until the other nodes have answered, have the data, and can keep a\n"
-             "leader without this one. Exits with 1 otherwise. It stops nothing.\n"
-             "NODE is a name that `simple-kv status` shows; by default, the node that is asked.\n"
-             "The address of any member is enough.\n",
+             "Waits until the other nodes have answered, have confirmed all earlier writes,\n"
+             "and can keep a leader without NODE. Exits with 1 if that takes more than 30 s.\n"
+             "It does not stop the node.\n"
+             "\n"
+             "NODE is a name from `simple-kv status` (default: the node that the tool uses).\n",
     .run = run_safe_to_stop};

@@ -10,29 +10,35 @@
 #define STATUS_INTERRUPTED (128 + SIGINT)
 
 static const char MOVE_USAGE[] =
-    "Usage: simple-kv move redis://HOST NODE [OPTION]…    move a running Redis in\n"
-    "       simple-kv move NODE redis://HOST [OPTION]…    move back\n"
+    "Usage: simple-kv move redis://HOST NODE [OPTION]…    from Redis into the cluster\n"
+    "       simple-kv move NODE redis://HOST [OPTION]…    back to Redis\n"
     "\n"
-    "Copies all keys, follows the changes, and switches over when you type \"switch\". Then the "
-    "old\n"
-    "side refuses writes. NODE is any node's name. If anything fails, run the command again.\n"
+    "Copies all databases, and follows their changes until you type \"switch\". The old\n"
+    "server then refuses writes. If the move fails before that, run it again.\n"
     "\n"
-    "  --then COMMAND       run this right after the switch, to redirect the applications\n"
-    "  --switch             do not wait for your request\n"
-    "  --max-pause SECONDS  do not switch if the writes would wait longer (default: 2)\n"
-    "  --skip-replicas      do not send the password to the replicas of Redis, so do not fence "
-    "them\n"
-    "  --skip-user PATTERN  do not copy, compare or delete these users, such as default or '*'\n"
-    "  --flush              first delete the target's keys, and stored users that Redis lacks\n"
-    "  --force              copy a Redis again from which the cluster has moved\n"
-    "  --watch SECONDS      report late writes to the old Redis only so long (default: until it "
-    "stops)\n"
-    "  --retire             only disconnect and watch the old Redis, after an interrupted switch\n"
-    "  --cancel             give up: open both sides again, and delete the cluster's incomplete "
-    "copy\n"
+    "NODE is any name from `simple-kv status`. For the login and TLS of Redis, see\n"
+    "`simple-kv help import`.\n"
     "\n"
-    "The address is redis://[USER:PASSWORD@]HOST[:PORT], or rediss://… for TLS. REDIS_PASSWORD,\n"
-    "REDIS_CA, REDIS_CERT and REDIS_CERT_KEY set the password and the files for TLS.\n";
+    "  --switch             switch as soon as the copy has caught up\n"
+    "  --then COMMAND       run this shell command right after the switch, to\n"
+    "                       redirect the applications\n"
+    "  --max-pause SECONDS  do not switch if writes would wait longer (default: 2)\n"
+    "  --flush              first delete the target's keys; on the cluster, also\n"
+    "                       delete or replace users of ACL SETUSER to match Redis\n"
+    "  --skip-user PATTERN  do not copy, compare or delete these users, such as '*'\n"
+    "  --skip-replicas      do not log in to the replicas of Redis to block writes; a\n"
+    "                       promoted replica may accept writes that the cluster\n"
+    "                       misses\n"
+    "  --force              copy a Redis from which the cluster has moved already\n"
+    "  --watch SECONDS      how long to report late writes to the old Redis (default:\n"
+    "                       until it stops)\n"
+    "  --retire             finish a move that was interrupted after the switch:\n"
+    "                       disconnect the clients of Redis, and report late writes\n"
+    "  --cancel             let both sides accept writes again, and delete the\n"
+    "                       cluster's copy if it is incomplete\n"
+    "\n"
+    "WARNING: --cancel copies nothing back, so the old server lacks all writes since\n"
+    "the switch.\n";
 
 struct order {
     struct tool *tool;
@@ -194,9 +200,8 @@ static int run_move(struct tool *t)
     return status != 0 ? status : redirected;
 }
 
-const struct subcommand move_subcommand = {
-    .name = "move",
-    .summary = "move a running Redis into the cluster, or back, while the applications run",
-    .usage = MOVE_USAGE,
-    .handles_signals = true,
-    .run = run_move};
+const struct subcommand move_subcommand = {.name = "move",
+                                           .summary = "migrate from a running Redis, or back",
+                                           .usage = MOVE_USAGE,
+                                           .handles_signals = true,
+                                           .run = run_move};

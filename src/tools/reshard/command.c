@@ -13,15 +13,19 @@ static const char RESHARD_USAGE[] =
     "       simple-kv reshard copy MAP\n"
     "       simple-kv reshard finish [--keep-new|--drop-strays] MAP\n"
     "\n"
-    "Moves slots to their shards in the new map, while the applications run. The map names the\n"
-    "nodes, so KV_NODES has no effect; - reads it from stdin. If anything fails, run it again.\n"
+    "Moves hash slots between shards while the applications run. MAP is a file with\n"
+    "the new shard map; - is stdin. The nodes' addresses come from MAP, not from -u\n"
+    "or KV_NODES. After a failure, all slots remain usable: run the command again.\n"
     "\n"
-    "  --even               give all shards of MAP the same number of slots, and print that map\n"
-    "  --max-pause SECONDS  give up if the writes would wait longer (default: 1; with finish: 10)\n"
-    "  copy                 only check that the slots can move\n"
-    "  finish               also bring keys that are on the wrong shard to their owners\n"
-    "  --keep-new           if the owner has another value, keep that one\n"
-    "  --drop-strays        only delete such keys, if their owners have them, too\n";
+    "  --even               spread the slots evenly, and print that map on stdout\n"
+    "  --max-pause SECONDS  give up if writes would wait longer (default: 1; with\n"
+    "                       finish: 10)\n"
+    "  copy                 only check that the slots can move; copies nothing\n"
+    "  finish               also move stray keys, which are on the wrong shard\n"
+    "  --keep-new           if the right shard has another value, keep that value,\n"
+    "                       and delete the stray key\n"
+    "  --drop-strays        delete stray keys that the right shard also has, even\n"
+    "                       with another value; only list the others\n";
 
 /* Each word refines one step. Returns false if the word does not apply to *step. */
 static bool refine_step(enum reshard_step *step, const char *word, bool is_first)
@@ -87,10 +91,9 @@ static int run_reshard(struct tool *t)
     return reshard_with_map(t, &request, path);
 }
 
-const struct subcommand reshard_subcommand = {
-    .name = "reshard",
-    .summary = "move slots between shards, while the applications run",
-    .usage = RESHARD_USAGE,
-    .handles_signals = true,
-    .may_need_no_node = true,
-    .run = run_reshard};
+const struct subcommand reshard_subcommand = {.name = "reshard",
+                                              .summary = "move hash slots between shards",
+                                              .usage = RESHARD_USAGE,
+                                              .handles_signals = true,
+                                              .may_need_no_node = true,
+                                              .run = run_reshard};

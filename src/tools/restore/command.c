@@ -343,46 +343,40 @@ static int run_import(struct tool *t)
 
 const struct subcommand restore_subcommand = {
     .name = "restore",
-    .summary = "write the keys of backups over what the cluster holds",
-    .usage =
-        "Usage: simple-kv restore [-n NODE] [OPTION…] FILE…|-\n"
-        "\n"
-        "Writes the keys of a backup, or of a dump.rdb of Redis, over what the cluster holds. "
-        "Other keys\n"
-        "stay. A file may be packed by zstd or gzip; - is stdin. Each key goes to its shard. Of "
-        "several\n"
-        "files, the newest data of each slot counts.\n"
-        "\n"
-        "It checks everything first, shows what it would overwrite, and asks. It succeeds when a "
-        "majority\n"
-        "of the nodes has the keys. Without leader ports, a missing majority only gets a warning.\n"
-        "\n"
-        "  -y, --yes           do not ask\n"
-        "  --try               only check, and show what would be overwritten\n"
-        "  --shard NAME        write only the keys of this shard; may be repeated\n"
-        "  --partial           go on although no file has some of the slots\n"
-        "  --skip-unsupported  leave out what simple-kv lacks, instead of writing nothing\n"
-        "  -n, --node NODE     use this node of KV_NODES (default: the first)\n",
+    .summary = "write a backup into the cluster",
+    .usage = "Usage: simple-kv restore [OPTION]… FILE…|-\n"
+             "\n"
+             "Writes the keys of a backup or dump.rdb into the cluster, and leaves other keys\n"
+             "alone. It first shows what it would overwrite, and asks. FILE may be compressed\n"
+             "with zstd or gzip; - is stdin. Each key goes to its shard. If several files\n"
+             "cover a hash slot, the newest data wins.\n"
+             "\n"
+             "  -y, --yes           do not ask\n"
+             "  --try               only check, and show what would be overwritten\n"
+             "  --shard NAME        write only the keys of this shard; may be repeated\n"
+             "  --partial           continue although the files do not cover all hash slots\n"
+             "  --skip-unsupported  skip unsupported data, instead of writing nothing\n"
+             "  -n, --node NODE     connect to this node\n",
     .run = run_restore};
 
 const struct subcommand import_subcommand = {
     .name = "import",
-    .summary = "write the keys of JSON lines, or of a running Redis",
-    .usage =
-        "Usage: simple-kv import [-n NODE] [OPTION…] [FILE|-|ADDRESS]\n"
-        "\n"
-        "Writes the keys of JSON lines, or of a dump.rdb of Redis, over what the cluster holds. It "
-        "checks\n"
-        "like restore, but does not ask. A file may be packed by zstd or gzip; the default is "
-        "stdin.\n"
-        "\n"
-        "ADDRESS is a running Redis: redis://[USER:PASSWORD@]HOST[:PORT], or rediss://… for TLS. "
-        "With\n"
-        "/NUMBER at the end, only this database is copied. REDIS_PASSWORD can hold the password.\n"
-        "REDIS_CA, REDIS_CERT and REDIS_CERT_KEY are like the variables below.\n"
-        "\n"
-        "  --try               only check, and show what would be overwritten\n"
-        "  --force             copy a Redis although the cluster may have moved from it\n"
-        "  --skip-unsupported  leave out what simple-kv lacks, instead of writing nothing\n"
-        "  -n, --node NODE     use this node of KV_NODES (default: the first)\n",
+    .summary = "copy keys from a file or a running Redis",
+    .usage = "Usage: simple-kv import [OPTION]… [FILE|-|ADDRESS]\n"
+             "\n"
+             "Copies keys from JSON lines, a dump.rdb or a running Redis into the cluster.\n"
+             "FILE may be compressed with zstd or gzip; the default is stdin.\n"
+             "\n"
+             "WARNING: It overwrites keys of the same name without asking.\n"
+             "\n"
+             "  --try               only check, and show what would be overwritten\n"
+             "  --force             copy a Redis from which the cluster may have moved\n"
+             "                      already; its outdated values can overwrite newer ones\n"
+             "  --skip-unsupported  skip unsupported data, instead of writing nothing; also\n"
+             "                      skip the functions if Redis refuses FUNCTION DUMP\n"
+             "  -n, --node NODE     connect to this node\n"
+             "\n"
+             "ADDRESS is redis://[USER:PASSWORD@]HOST[:PORT], or rediss://… for TLS. Append\n"
+             "/NUMBER to copy only one database. REDIS_PASSWORD supplies a missing password.\n"
+             "REDIS_CA, REDIS_CERT and REDIS_CERT_KEY work like their KV_ counterparts.\n",
     .run = run_import};

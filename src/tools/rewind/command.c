@@ -12,25 +12,35 @@
 #include <sys/stat.h>
 
 static const char REWIND_USAGE[] =
-    "Usage: simple-kv rewind [-n NODE] [WHEN|FILE] [OPTION]…\n"
+    "Usage: simple-kv rewind [WHEN|FILE] [OPTION]…\n"
     "\n"
-    "Makes the data as it was at WHEN, or as it is in the backup FILE. Shows what would change,\n"
-    "asks, and saves the present data first, so that you can undo it. Without WHEN, lists how far\n"
-    "back the history goes, and its flushes. Run it on a machine that has a node.\n"
+    "Returns the data to its state at WHEN, or in the backup FILE. It first shows\n"
+    "what would change, asks, and saves the present data, so that you can undo it.\n"
+    "Without arguments, it shows how far back the history reaches, and its flushes.\n"
+    "To read the history, it must run in a node's container or on its machine.\n"
     "\n"
-    "WHEN is before-flush, latest, 10m, 14:15 or '2026-12-28 14:15:07 UTC'.\n"
+    "WHEN is one of:\n"
+    "  before-flush               just before the last FLUSHALL or FLUSHDB\n"
+    "  10m, 1h30m                 this long ago\n"
+    "  14:15                      the most recent 14:15, in the tool's time zone (TZ)\n"
+    "  '2026-12-28 14:15:07 UTC'  a date and time\n"
+    "  @1798467307                a Unix time, in seconds or milliseconds\n"
+    "  latest                     the end of the history, for an off-site copy\n"
     "\n"
-    "  --database N      only the keys of this database; before-flush then means its last flush\n"
-    "  --match PATTERN   only the keys that match, such as 'user:*'; may be repeated\n"
-    "  --keep-new        do not delete keys that were created since\n"
-    "  --try             only show what would change\n"
-    "  --output FILE     only write a backup of that moment; needs no running node\n"
-    "  --from DIRECTORY  read this data directory, or copies of histories; may be repeated\n"
-    "  --save FILE       save the present data there (default: before-rewind-TIME.backup)\n"
+    "Options:\n"
     "  -y, --yes         do not ask\n"
-    "  --force           go on even if almost no key would be left\n"
-    "  --inexact         go on even if some keys are incomplete, or the history may lack writes\n"
-    "  -n NODE           use only the history of this node, and rewind only its shard\n";
+    "  --try             only show what would change\n"
+    "  --database N      rewind only this database; before-flush means its last flush\n"
+    "  --match PATTERN   rewind only matching keys, such as 'user:*'; may be repeated\n"
+    "  --keep-new        keep keys that were created since\n"
+    "  --output FILE     only write a backup of that moment; needs no running node\n"
+    "  --from DIRECTORY  read this data directory or off-site copy; may be repeated\n"
+    "  --save FILE       save the present data there (default:\n"
+    "                    before-rewind-TIME.backup)\n"
+    "  --force           continue even if almost all keys would be deleted\n"
+    "  --inexact         continue even if some keys would be incomplete, or the\n"
+    "                    history may lack writes\n"
+    "  -n NODE           read only this node's history, and rewind only its shard\n";
 
 /* The matching keys are what an empty cluster lacks. */
 static int write_matching(struct rewinding *w, struct output *o)
@@ -92,7 +102,7 @@ static int run_rewind(struct tool *t)
 
 const struct subcommand rewind_subcommand = {
     .name = "rewind",
-    .summary = "make the data as it was at an earlier moment, or as it is in a backup",
+    .summary = "undo a flush or other writes (point-in-time recovery)",
     .usage = REWIND_USAGE,
     .may_need_no_node = true,
     .run = run_rewind};

@@ -9,12 +9,13 @@
 
 extern char **environ;
 
-static const char GATEWAY_USAGE[] = "Usage: simple-kv gateway HOST:PORT,… [OPTION]…\n"
-                                    "\n"
-                                    "Serves clients on --port, 6379 by default, and carries their "
-                                    "connections from leader to leader.\n"
-                                    "List the leader ports of all nodes, here or in KV_GATEWAY.\n"
-                                    "\n";
+static const char GATEWAY_USAGE[] =
+    "Usage: simple-kv gateway HOST:PORT,… [OPTION]…\n"
+    "\n"
+    "Runs a proxy that forwards its clients to the current leader. It listens on\n"
+    "--port, 6379 by default. List the leader ports of all nodes, here or in\n"
+    "KV_GATEWAY.\n"
+    "\n";
 
 static const char GATEWAY_USAGE_END[] =
     "\n"
@@ -25,14 +26,14 @@ static const char GATEWAY_USAGE_END[] =
 static const char HEALTHCHECK_USAGE[] =
     "Usage: simple-kv healthcheck [OPTION]…\n"
     "\n"
-    "Asks the node or gateway on this machine whether it is ready. It needs no password.\n"
-    "In a container or with sudo, it needs no option. It also reads a node's variables and "
-    "--config.\n"
+    "Asks the node or gateway on this machine whether it is ready. It needs no\n"
+    "password, and a node needs no leader. In a container or with sudo, it finds the\n"
+    "node. Otherwise, give it the node's KV_ variables, --config, or these options:\n"
     "\n"
-    "  --port N        the node's local port [8080]\n"
-    "  --bind ADDRESS  the node's address [127.0.0.1]\n"
+    "  --port N        the node's local port (default: 8080)\n"
+    "  --bind ADDRESS  the node's address (default: 127.0.0.1)\n"
     "\n"
-    "Exit status: 0 ready, 1 not ready, 2 usage\n";
+    "Exit status: 0 ready, 1 not ready or no answer, 2 invalid option\n";
 
 /* Reads the tool's words as options, with `flag` before the word of this number. Returns the exit status. */
 static int read_service_options(struct tool *t, char *flag, size_t place, struct options *o)
@@ -121,12 +122,12 @@ static int run_healthcheck(struct tool *t)
     return target_require_one(t) != 0 ? STATUS_FAILED : healthcheck_run(&o);
 }
 
-const struct subcommand gateway_subcommand = {
-    .name = "gateway",
-    .summary = "keep the connections of local clients through failovers",
-    .run = run_gateway};
+const struct subcommand gateway_subcommand = {.name = "gateway",
+                                              .summary =
+                                                  "keep client connections open during failovers",
+                                              .run = run_gateway};
 
-const struct subcommand healthcheck_subcommand = {
-    .name = "healthcheck",
-    .summary = "exit with 0 if the node or gateway on this machine is ready",
-    .run = run_healthcheck};
+const struct subcommand healthcheck_subcommand = {.name = "healthcheck",
+                                                  .summary =
+                                                      "test whether a node or gateway is ready",
+                                                  .run = run_healthcheck};

@@ -14,25 +14,28 @@
 #define SETUP_LEADER_PORT 6379
 #define SETUP_COMMON_USAGE                                                                         \
     "  --address HOST  this machine's address, if NAT or a container hides it\n"                   \
-    "  --dir DIR       write the files there instead of /etc/simple-kv, and restart nothing\n"     \
+    "  --dir DIR       write to DIR instead of /etc/simple-kv, and restart nothing\n"              \
     "  --try           only show the changes\n"
 
 static const char INIT_USAGE[] =
     "Usage: simple-kv init [OPTION]… HOST[:PORT]…\n"
-    "  or:  simple-kv init --token\n"
+    "       simple-kv init --token\n"
     "\n"
-    "Begins a cluster of these machines; run it on the first one. Adds a password, a leader port\n"
-    "and nightly backups to the configuration, and restarts the service. Prints a secret token\n"
-    "for `simple-kv join`, and the application's URL.\n"
+    "Begins a cluster of these machines. Run it on the first one, which keeps its\n"
+    "keys. It adds a password, a leader port and nightly backups to the\n"
+    "configuration, and restarts the service. Then it prints a secret token for\n"
+    "`simple-kv join`, and the application's URL.\n"
     "\n"
-    "  --tls           also make a certificate, so that clients need TLS\n"
+    "  --tls           also require TLS, with a self-signed cluster.crt for these\n"
+    "                  hosts and localhost, valid for ten years\n"
     "  --token         only print the token again, on any member\n" SETUP_COMMON_USAGE;
 
 static const char JOIN_USAGE[] =
     "Usage: simple-kv join [OPTION]…\n"
     "\n"
-    "Reads the token of `simple-kv init` from the standard input, adds the cluster to this\n"
-    "machine's configuration, and restarts the service. Also replaces a dead machine.\n"
+    "Reads the token of `simple-kv init` from stdin, adds the cluster to this\n"
+    "machine's configuration, and restarts the service. The same token lets a new\n"
+    "machine replace a dead one.\n"
     "\n"
     "  --replace HOST  the dead machine, if this one has a new --address\n" SETUP_COMMON_USAGE;
 

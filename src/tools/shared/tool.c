@@ -6,22 +6,25 @@
 static const char COMMON_USAGE[] =
     "\n"
     "Connection:\n"
-    "  -u URL            redis://[USER:PASSWORD@]HOST[:PORT] of any node, or rediss://… for TLS\n"
+    "  -u URL            any node: redis://[USER:PASSWORD@]HOST[:PORT], or rediss://…\n"
+    "                    for TLS; overrides the variables (default port: 6379)\n"
     "\n"
     "Environment:\n"
-    "  KV_NODES          the cluster: node1=host:port,node2=host:port… or host:port,host:port…\n"
-    "                    (default: the node of this container or machine, with its password and "
-    "TLS;\n"
-    "                    else localhost:8080)\n"
+    "  KV_NODES          the nodes: [NAME=]HOST:PORT,… (default: the node of this\n"
+    "                    container or machine, else localhost:8080)\n"
     "  KV_PASSWORD_FILE  file with the password\n"
     "  KV_USER           user to log in as (default: default)\n"
-    "  KV_CA             certificate of the nodes' authority; if set, all connections use TLS\n"
-    "  KV_CERT           certificate of this client, followed by its private key\n"
-    "  KV_CERT_KEY       the private key of KV_CERT, if it is in another file\n"
+    "  KV_CA             CA certificate that verifies the nodes; turns TLS on\n"
+    "  KV_CERT           client certificate, followed by its private key\n"
+    "  KV_CERT_KEY       that private key, if it is in another file\n"
     "  KV_TIMEOUT        seconds that a node may take to answer (default: 5)\n"
     "\n"
-    "Exit status: 0 ok, 1 refused or failed, 2 usage, 3 cannot connect, 4 a server answered with "
-    "an error\n";
+    "Exit status:\n"
+    "  0  success\n"
+    "  1  the operation was refused, or failed\n"
+    "  2  an argument is invalid\n"
+    "  3  cannot connect\n"
+    "  4  a server answered with an error, or refused the login\n";
 
 /* Beside -p or -a, -h means a host, as for redis-cli. */
 static bool asks_for_help(char **arguments)

@@ -12,13 +12,11 @@ static const char STATUS_HELP[] =
     "Usage: simple-kv status [-n NODE] [--json] [--history] [NAME…]\n"
     "       simple-kv status [-n NODE] --events\n"
     "\n"
-    "Shows all nodes of the cluster, or those with these names: state, keys, peers linked of\n"
-    "expected, the lag of the slowest peer, version, leader port, and which node leads. Then the\n"
-    "problems of each node, the voters, and how many may fail. Exits with 1 unless all are up\n"
-    "and, if they have leader ports, have a leader.\n"
+    "Shows all nodes of all shards, or the named ones, and their problems. Exits with\n"
+    "1 if a node is not up, or if the leader ports have no leader.\n"
     "\n"
     "  -n NODE    ask only this node for its view of the cluster\n"
-    "  --events   list what one node has seen: failovers, restarts, crashes, OOM and more\n"
+    "  --events   list the failovers, restarts and other events that one node saw\n"
     "  --json     print JSON, with the load of each node\n"
     "  --history  show how far back each node can rewind (default on a terminal)\n";
 

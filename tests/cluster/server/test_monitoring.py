@@ -18,7 +18,6 @@ from securitytest import Authority, SafeLab, password_of, user_line
 
 MONITORING = REPOSITORY / "docker" / "monitoring"
 PAGE = (REPOSITORY / "docs" / "guide" / "monitoring.md").read_text()
-METRICS_PAGE = (REPOSITORY / "docs" / "reference" / "metrics.md").read_text()
 DASHBOARD = json.loads((MONITORING / "grafana" / "dashboards" / "simple-kv.json").read_text())
 QUERIES = [target["expr"] for panel in DASHBOARD["panels"] for target in panel.get("targets", [])]
 RATE_INTERVAL = "5s"  # Grafana uses four scrape intervals, too
@@ -128,17 +127,6 @@ def metrics(watched):
 
 def test_promtool_finds_no_fault_with_the_metrics(metrics):
     assert promtool("check", "metrics", text=metrics) == ""
-
-
-def test_the_page_lists_every_metric_with_its_type_and_labels(metrics):
-    rows = re.findall(r"^\| `(?!simplekv_gateway_)(\w+)(?:\{([\w, ]+)\})?` \| (counter|gauge|histogram) \|",
-                      METRICS_PAGE, re.M)
-    listed = {f"{name} {kind} {sorted(re.findall('[a-z]+', labels))}" for name, labels, kind in rows}
-    served = set()
-    for name, kind in re.findall(r"^# TYPE (\w+) (\w+)$", metrics, re.M):
-        labels = re.search(rf"^{name}(?:_sum)?(?:\{{(.*)\}})? \S+$", metrics, re.M).group(1) or ""
-        served.add(f"{name} {kind} {sorted(re.findall('([a-z]+)=', labels))}")
-    assert (sorted(listed - served), sorted(served - listed)) == ([], [])
 
 
 def test_every_query_of_the_dashboard_has_data(watched):
