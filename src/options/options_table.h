@@ -41,11 +41,11 @@ enum option_kind {
     X(PORT, "port", NUMBER, 0, UINT16_MAX, OPTION_AT(port), "8080", "N",                           \
       "local port, for clients and peers; 0 picks a free port")                                    \
     X(LEADER_PORT, "leader-port", NUMBER, 0, UINT16_MAX, OPTION_AT(leader_port), "0", "N",         \
-      "linearizable port; 0 = none, auto = 6379 if possible")                                      \
+      "leader port; 0 = none, auto = 6379 if free and --port is 8080")                             \
     X(LEADER_TIMEOUT, "leader-timeout", TIME, 500, 600000, OPTION_AT(leader_timeout_ms), "2s",     \
       "TIME", "time that the leader may be unreachable before a failover")                         \
     X(LEADER_PRIORITY, "leader-priority", NUMBER, 0, 1000, OPTION_AT(leader_priority), "0", "N",   \
-      "the healthy node with the highest number leads")                                            \
+      "0 to 1000; the healthy node with the highest number leads")                                 \
     X(LEADER_PUBLISH, "leader-publish", ADDRESS, 0, 0, OPTION_AT(leader_publish), NULL,            \
       "HOST:PORT", "address that SENTINEL gives to clients outside the container network")         \
     X(BIND, "bind", BIND, 0, 0, OPTION_AT(bind), "127.0.0.1", "ADDRESS",                           \
@@ -53,11 +53,11 @@ enum option_kind {
     X(NAME, "name", NAME, 0, 0, OPTION_AT(name), NULL, "NAME",                                     \
       "name of this node, unique in the cluster (default: host name:port)")                        \
     X(BOOTSTRAP_EXPECT, "bootstrap-expect", NUMBER, 0, 128, OPTION_AT(bootstrap_expect), "0", "N", \
-      "nodes that a new cluster waits for; 0 = most of those listed")                              \
+      "number of nodes that a new cluster waits for; 0 = most of --peers")                         \
     X(BOOTSTRAP_FILE, "bootstrap-file", PATH, 0, 0, OPTION_AT(bootstrap_file), NULL, "FILE",       \
-      "file with the N of --bootstrap-expect; it may change at run time")                          \
+      "file whose number overrides --bootstrap-expect; read every 10 s")                           \
     X(PEERS, "peers", PEERS, 0, 0, OPTION_AT(peers), NULL, "HOST:PORT,…",                          \
-      "nodes to join; one is enough, and the list may contain this node")                          \
+      "nodes to join, which may include this one; srv:NAME uses SRV records")                      \
     X(DISCOVER, "discover", ETCD, 0, 0, OPTION_AT(discover), NULL, "etcd://HOST:PORT/PREFIX",      \
       "etcd prefix for service discovery; etcds:// uses TLS")                                      \
     X(DISCOVER_LOGIN, "discover-login", PATH, 0, 0, OPTION_AT(discover_login), NULL, "FILE",       \
@@ -71,33 +71,33 @@ enum option_kind {
     X(ADVERTISE, "advertise", ADDRESS, 0, 0, OPTION_AT(advertise), NULL, "HOST:PORT",              \
       "address that peers connect to (default: --bind, or the source IP)")                         \
     X(CLUSTER, "cluster", NAME, 0, 0, OPTION_AT(cluster), "simple-kv", "NAME",                     \
-      "name of the cluster; nodes of other clusters are refused")                                  \
+      "name of the cluster, and master name for Sentinel clients")                                 \
     X(REALM, "realm", NAME, 0, 0, OPTION_AT(realm), NULL, "NAME",                                  \
-      "keeps clusters of one name apart; nodes of other realms are refused")                       \
+      "second name of the cluster; nodes of other realms are refused")                             \
     X(REGION, "region", NAME, 0, 0, OPTION_AT(region), NULL, "NAME",                               \
       "name of this node's region or zone, for displays and warnings")                             \
     X(LINK_COMPRESSION, "link-compression", CHOICE, 0, 0, OPTION_AT(link_compression), "auto",     \
-      "off|on|auto", "compress data for peers; auto: from 10 ms of round trip")                    \
+      "off|on|auto", "compress traffic to peers; auto = from a round trip of 10 ms")               \
     X(SHARDS, "shards", PATH, 0, 0, OPTION_AT(shards_file), NULL, "FILE",                          \
       "file with the slots and nodes of all shards, for cluster clients")                          \
     X(SHARD, "shard", NAME, 0, 0, OPTION_AT(shard), NULL, "NAME",                                  \
       "name of this node's shard in the file of --shards")                                         \
     X(PASSWORD_FILE, "password-file", PATH, 1, 0, OPTION_AT(password_file), NULL, "FILE|none",     \
-      "file with the password of clients and peers; none = no password")                           \
+      "file with the cluster password; none = run without a password")                             \
     X(CLIENT_PASSWORD_FILE, "client-password-file", PATH, 1, 0, OPTION_AT(client_password_file),   \
-      NULL, "FILE", "file with an extra password for clients only, which may be short")            \
+      NULL, "FILE", "file with the application password, for clients only; it may be short")       \
     X(ACL_FILE, "acl-file", PATH, 1, 0, OPTION_AT(acl_file), NULL, "FILE",                         \
       "file with users and their rights, as ACL rules of Redis")                                   \
     X(USERS_FILE, "users-file", PATH, 1, 0, OPTION_AT(users_file), NULL, "FILE",                   \
-      "file with additional users and their permissions")                                          \
+      "file with users and their rights, in a short form")                                         \
     X(TLS_CERT, "tls-cert", PATH, 1, 0, OPTION_AT(tls_cert), NULL, "FILE",                         \
-      "certificate of this node; remote clients must then use TLS")                                \
+      "PEM certificate of this node; remote clients must then use TLS")                            \
     X(TLS_KEY, "tls-key", PATH, 1, 0, OPTION_AT(tls_key), NULL, "FILE",                            \
       "private key of --tls-cert")                                                                 \
     X(TLS_CA, "tls-ca", PATH, 1, 0, OPTION_AT(tls_ca), NULL, "FILE",                               \
-      "CA that must have signed client certificates (default: none needed)")                       \
+      "require client certificates that this CA has signed (mutual TLS)")                          \
     X(PUBLISH, "publish", BIND, 0, 0, OPTION_AT(publish), NULL, "ADDRESS",                         \
-      "host address on which the container's port is published")                                   \
+      "host address of the container's ports; 127.0.0.1 needs no password")                        \
     X(LOGIN_TIMEOUT, "login-timeout", TIME, 100, OPTIONS_DAY_MS, OPTION_AT(login_timeout_ms),      \
       "60s", "TIME", "time that a client has to log in before it is disconnected")                 \
     X(GATEWAY, "gateway", NODES, 0, 0, OPTION_AT(gateway.nodes), NULL, "HOST:PORT,…",              \
@@ -118,7 +118,7 @@ enum option_kind {
     X(HTTP_BIND, "http-bind", BIND, 0, 0, OPTION_AT(http_bind), "127.0.0.1", "ADDRESS",            \
       "numeric address on which --http-port listens")                                              \
     X(DATA_DIR, "data-dir", PATH, 0, 0, OPTION_AT(data_dir), NULL, "PATH",                         \
-      "directory for this node's data (default: none, data is in memory only)")                    \
+      "directory for this node's data; without it, data is in memory only")                        \
     X(FSYNC, "fsync", CHOICE, 0, 0, OPTION_AT(fsync), "everysec", "always|everysec|no",            \
       "when writes are synced to disk; always: before the reply")                                  \
     X(SEGMENT_SIZE, "segment-size", SIZE, 64 * OPTIONS_KIB, OPTIONS_TIB, OPTION_AT(segment_bytes), \
@@ -129,30 +129,35 @@ enum option_kind {
     X(SNAPSHOT_PERCENT, "snapshot-percent", NUMBER, 0, 100000, OPTION_AT(snapshot_percent), "150", \
       "N", "snapshot only if the files exceed N percent of the data")                              \
     X(HISTORY, "history", TIME, 0, 3650 * OPTIONS_DAY_MS, OPTION_AT(history_ms), "1h", "TIME",     \
-      "how far back a rewind can go; 0 = keep no history")                                         \
+      "how far back a rewind can go; 0 deletes the history")                                       \
     X(HISTORY_SIZE, "history-size", SIZE, OPTIONS_KIB, OPTIONS_TIB, OPTION_AT(history_bytes),      \
-      "auto", "SIZE", "history limit; auto = a tenth of the disk, 1GiB as redis-server")           \
+      "auto", "SIZE", "disk space for the history; auto depends on the disk's size")               \
     X(BACKUP_DIR, "backup-dir", PATH, 0, 0, OPTION_AT(backup_dir), NULL, "PATH",                   \
-      "directory for periodic backups (default: none are made)")                                   \
+      "directory for periodic backups; nodes can share it (default: none)")                        \
     X(BACKUP_AT, "backup-at", TIME_OF_DAY, 0, 0, OPTION_AT(backup_at_minute), NULL, "HH:MM",       \
-      "local time of the daily backup; TZ sets the time zone")                                     \
+      "local time of a daily backup, instead of --backup-interval")                                \
     X(BACKUP_INTERVAL, "backup-interval", TIME, 1000, 3650 * OPTIONS_DAY_MS,                       \
       OPTION_AT(backup_interval_ms), "1d", "TIME", "time between two periodic backups")            \
     X(BACKUP_KEEP, "backup-keep", NUMBER, 1, 1000000, OPTION_AT(backup_keep), "7", "N",            \
       "number of this node's periodic backups to keep")                                            \
     X(OFFSITE_FILE, "offsite-file", PATH, 0, 0, OPTION_AT(offsite_file), NULL, "PATH",             \
-      "file that each off-site copy touches, for the metric")                                      \
+      "file whose modification time is reported as the last off-site copy")                        \
     X(MIN_ACKS, "min-acks", NUMBER, 0, OPTIONS_PEERS_MAX, OPTION_AT(min_acks), "0", "N",           \
       "number of peers that must confirm a write before its reply")                                \
     X(ACK_TIMEOUT, "ack-timeout", TIME, 1, OPTIONS_DAY_MS, OPTION_AT(ack_timeout_ms), "1000ms",    \
       "TIME", "maximum time that a reply waits for --min-acks")                                    \
+    X(RMW, "rmw", CHOICE, 0, 0, OPTION_AT(rmw), "local", "local|reject",                           \
+      "run or refuse read-modify-write commands on the local port")                                \
     X(JOIN_TIMEOUT, "join-timeout", TIME, 100, OPTIONS_DAY_MS, OPTION_AT(join_timeout_ms), "5s",   \
       "TIME", "time that a starting node waits for a stalled peer's data")                         \
     X(MAX_CLOCK_DRIFT, "max-clock-drift", TIME, 10, OPTIONS_DAY_MS, OPTION_AT(max_clock_drift_ms), \
       "5000ms", "TIME", "maximum clock difference; peers further ahead are refused")               \
+    X(REPLICATION_BACKLOG, "replication-backlog", SIZE, OPTIONS_MIB, OPTIONS_TIB,                  \
+      OPTION_AT(replication_backlog_bytes), "auto", "SIZE",                                        \
+      "memory for recent writes that peers may still need")                                        \
     X(TOMBSTONE_MEMORY, "tombstone-memory", SIZE, OPTIONS_KIB, OPTIONS_TIB,                        \
       OPTION_AT(tombstone_memory_bytes), "auto", "SIZE",                                           \
-      "maximum memory for tombstones (unconfirmed deletes)")                                       \
+      "maximum memory for tombstones, which mark deleted keys")                                    \
     X(FORGET_AFTER, "forget-after", TIME, 1000, 3650 * OPTIONS_DAY_MS, OPTION_AT(forget_after_ms), \
       "7d", "TIME", "time for which tombstones are kept for an absent node")                       \
     X(MAX_MEMORY, "max-memory", SIZE, 0, OPTIONS_TIB, OPTION_AT(max_memory_bytes), "0", "SIZE",    \
@@ -165,28 +170,23 @@ enum option_kind {
     X(MAX_VALUE, "max-value", SIZE, 1, 512 * OPTIONS_MIB, OPTION_AT(max_value_bytes), "16MiB",     \
       "SIZE", "maximum size of a value, up to 512MiB")                                             \
     X(MAX_QUERY, "max-query", SIZE, 64 * OPTIONS_KIB, OPTIONS_TIB, OPTION_AT(max_query_bytes),     \
-      "1GiB", "SIZE", "maximum size of one command from a Redis client")                           \
+      "1GiB", "SIZE", "maximum size of a command or transaction")                                  \
     X(MAX_REPLY, "max-reply", SIZE, 64 * OPTIONS_KIB, OPTIONS_TIB, OPTION_AT(max_reply_bytes),     \
       "auto", "SIZE", "maximum size of an array reply; auto = 64MiB + twice the data")             \
     X(MAX_ARGUMENTS, "max-arguments", NUMBER, 8, UINT32_MAX, OPTION_AT(max_arguments),             \
       "2147483647", "N", "maximum number of arguments of a command, with its name")                \
-    X(RMW, "rmw", CHOICE, 0, 0, OPTION_AT(rmw), "local", "local|reject",                           \
-      "run or refuse read-modify-write commands on the local port")                                \
     X(INLINE, "inline", CHOICE, 0, 0, OPTION_AT(inline_commands), "line", "line|redis",            \
       "answer plain text in the line protocol, or as Redis does")                                  \
     X(EVENTS, "notify-keyspace-events", EVENTS, 0, 0, OPTION_AT(events), NULL, "LETTERS",          \
-      "keyspace events to publish, as in Redis (default: none)")                                   \
+      "events to publish, as in Redis, except m and n (default: none)")                            \
     X(SCRIPT_TIMEOUT, "script-timeout", TIME, 1, OPTIONS_DAY_MS, OPTION_AT(script_timeout_ms),     \
       "5s", "TIME", "time after which other clients get BUSY while a Lua script runs")             \
     X(MAX_CLIENTS, "max-clients", NUMBER, 1, 1000000, OPTION_AT(max_clients), "10000", "N",        \
       "maximum number of client connections")                                                      \
     X(IO_THREADS, "io-threads", NUMBER, 0, OPTIONS_IO_THREADS_MAX, OPTION_AT(io_threads), "0",     \
-      "N", "number of extra threads for client I/O and TLS")                                       \
-    X(REPLICATION_BACKLOG, "replication-backlog", SIZE, OPTIONS_MIB, OPTIONS_TIB,                  \
-      OPTION_AT(replication_backlog_bytes), "auto", "SIZE",                                        \
-      "memory for recent writes that peers may still need")                                        \
+      "N", "number of extra threads for client I/O and TLS, up to 15")                             \
     X(DATABASES, "databases", NUMBER, 1, 256, OPTION_AT(databases), "16", "N",                     \
-      "number of databases that SELECT chooses from")                                              \
+      "number of databases, up to 256")                                                            \
     X(KEYS_LIMIT, "keys-limit", NUMBER, 0, UINT32_MAX, OPTION_AT(keys_limit), "none", "N",         \
       "number of keys in a database above which KEYS is refused")                                  \
     X(TRACKED_KEYS, "tracking-table-max-keys", NUMBER, 0, UINT32_MAX, OPTION_AT(tracked_keys_max), \
@@ -200,7 +200,7 @@ enum option_kind {
       "60s", "TIME", "time after which a client that reads no replies is disconnected")            \
     X(SHUTDOWN_TIMEOUT, "shutdown-timeout", TIME, 0, OPTIONS_DAY_MS,                               \
       OPTION_AT(shutdown_timeout_ms), "5s", "TIME",                                                \
-      "time to send replies and sync writes before exiting")                                       \
+      "time that a stopping node waits for its clients, peers and disk")                           \
     X(LOG_LEVEL, "log-level", CHOICE, 0, 0, OPTION_AT(log_level), "info", "debug|info|warn|error", \
       "lowest severity that is logged")                                                            \
     X(LOG_FORMAT, "log-format", CHOICE, 0, 0, OPTION_AT(log_format), "text", "text|json",          \
@@ -208,7 +208,7 @@ enum option_kind {
     X(CONFIG, "config", CONFIG, 0, 0, OPTION_NOWHERE, NULL, "FILE",                                \
       "INI file with options, such as: port = 8080")                                               \
     X(SALVAGE, "salvage", SWITCH, 0, 0, OPTION_AT(salvage), NULL, "",                              \
-      "start with the intact part of a damaged --data-dir")                                        \
+      "load the intact part of a damaged --data-dir; deleted keys may return")                     \
     X(SKIP_UNSUPPORTED, "skip-unsupported", SWITCH, 0, 0, OPTION_AT(skip_unsupported), NULL, "",   \
       "skip and list the unsupported parts of a dump.rdb")                                         \
     X(CHECK, "check", PATH, 1, 0, OPTION_AT(check), NULL, "PATH",                                  \
@@ -244,7 +244,8 @@ enum option_kind {
     X(CHANGES, "changes", SWITCH, 0, 0, OPTION_AT(changes), NULL, "",                              \
       "with arguments after it: compare two backups, for kv-cli")                                  \
     X(VERSION, "version", SWITCH, 0, 0, OPTION_AT(show_version), NULL, "", "print the version")    \
-    X(HELP, "help", SWITCH, 0, 0, OPTION_AT(show_help), NULL, "", "print this text")
+    X(HELP, "help", SWITCH, 0, 0, OPTION_AT(show_help), NULL, "",                                  \
+      "list the subcommands and options")
 
 enum option_id {
 #define OPTION_ID(id, ...) OPTION_##id##_ID,

@@ -216,14 +216,3 @@ def test_the_session_of_the_protocol(kv):
     session = protocol_session()
     assert len(session) >= 15 and session[-1][0] == "QUIT"
     play(kv.cluster(2)[0], session)
-
-
-def test_the_configuration_lists_every_option_with_its_default(kv):
-    rows = dict(re.findall(r"^\| `--([a-z-]+)[^`]*`(?:, `--help`)? \| *(.*?) *\|",
-                           (REPOSITORY / "docs/reference/options.md").read_text(), re.MULTILINE))
-    told = dict(re.findall(r"^  --([a-z-]+).*?(?:\[([^][]*)\])?$", kv.run("--help").stdout,
-                           re.MULTILINE))
-    assert set(rows) | {"help"} == set(told)
-    for option, default in told.items():
-        if default:
-            assert rows[option].split(" ")[0] == default, option

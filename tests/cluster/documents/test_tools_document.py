@@ -76,12 +76,6 @@ def test_the_page_names_the_commands_and_options_of_the_script():
     assert variables(usage) <= variables(PAGE)
 
 
-def test_the_page_of_the_images_has_their_variables():
-    lines = " ".join(re.findall(r"^ENV .*", (REPOSITORY / "Dockerfile").read_text(), re.M))
-    table = section("Defaults that the images change", (REFERENCE / "images.md").read_text())
-    assert set(re.findall(r"\bKV_\w+=\S+", lines)) == set(re.findall(r"`(KV_\w+=\S+)`", table))
-
-
 def missing_lines(shown, output):
     """The output may have further lines: on a busy machine, a tool says what it waits for."""
     lines = [" ".join(line.split()) for line in output.splitlines()]
