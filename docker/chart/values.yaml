@@ -1,4 +1,7 @@
 # The values of the chart, with their defaults. docs/guide/kubernetes.md has examples.
+#
+# Many names are the same as in the charts of Valkey and Bitnami. But existingSecret, serviceMonitor and prometheusRule
+# are at the top level, not under auth or metrics, and persistence is called storage.
 
 # The name of the service, and the beginning of all other names. The default is RELEASE-simple-kv, or the name of the
 # release if it contains "simple-kv". With another name, the nodes get new, empty disks.
@@ -17,10 +20,15 @@ image:
   pullSecrets: []         # names of secrets
 
 # The number of nodes; with shards, in each shard. Three survive the loss of one.
+# When you lower it, the job NAME-shrink first removes the surplus pods from the quorum:
+# - Do not change the password or tls in the same upgrade. The job would use the new settings with the old pods.
+# - A surplus pod that restarts after the job votes again. Remove it with `simple-kv forget`.
+# - If you cancel the upgrade after the job, the surplus pods restart after about five minutes, and rejoin.
 nodes: 3
 
 # leader: a pod is ready if both of its ports serve. local: the port 8080 is enough; for applications that use only this port.
 # "": a release keeps what its pods have, which is local if 0.3.0 installed it. A new release gets leader.
+# `helm template` and Argo CD cannot see the pods, so for them "" always means leader.
 readiness: ""
 
 # Each probe also takes initialDelaySeconds, periodSeconds, timeoutSeconds, failureThreshold and successThreshold.
@@ -33,9 +41,12 @@ readinessProbe:
   periodSeconds: 2
 
 # How long a new pod must be ready before an update replaces the next one.
+# With shards: if your DNS caches addresses for longer than 30 s, set this to the extra seconds.
 minReadySeconds: 0
 
 # Of each cluster or shard. By default, `kubectl drain` takes one pod at a time, and none of two.
+# With backup.remote or without storage, the pods have an emptyDir, so a drain needs --delete-emptydir-data.
+# An evicted pod stays Pending until `kubectl uncordon` if no other machine can take it, as with a local disk.
 podDisruptionBudget:
   enabled: true
   maxUnavailable: null    # a number or a percentage
@@ -43,6 +54,7 @@ podDisruptionBudget:
   unhealthyPodEvictionPolicy: ""
 
 # As in the spec of a service. With IPv6 or two families, the nodes also listen on IPv6.
+# Turn on TLS before you expose the service outside Kubernetes.
 service:
   type: ""                # ClusterIP, NodePort or LoadBalancer. The services NAME-local and NAME-nodes stay internal
   annotations: {}         # also only of the service for applications
@@ -75,6 +87,9 @@ users: []
 acl:
   existingSecret: ""      # a secret with the key "users.acl": an ACL file of Redis, without the names in users
 
+# The chart's test and jobs are TLS clients. They need ca.crt in the secret, or the whole chain in tls.crt.
+# For the rewind job, the certificate must name the service or the pods. With clientCertificates, the jobs present
+# the nodes' certificate, so it must be valid for both server and client authentication.
 tls:
   existingSecret: ""          # a secret with tls.crt and tls.key. Clients must then use TLS
   clientCertificates: false   # true: clients need a certificate that ca.crt of this secret has signed
@@ -83,6 +98,9 @@ tls:
 options: {}
 
 # Off-site backups: a second container in each pod copies the node's history to a bucket.
+# If your network policies restrict egress, let the pods reach the bucket.
+# With "history: 0" in options, the container uploads backups instead, and each disk needs room for three of them.
+# To restore one, list the files with rewind.from=bucket, and set rewind.to to one of them.
 backup:
   remote: ""              # as rclone names it, such as s3:bucket/production
   existingSecret: ""      # a secret with the key "rclone.conf". Without it, s3: uses the role of the service account
@@ -93,12 +111,13 @@ backup:
 # Of the pods. With annotations, the chart creates the account; its default name is that of the service.
 serviceAccount:
   name: ""
-  annotations: {}
+  annotations: {}         # on AWS, an IAM role here can replace backup.existingSecret
 
 # Of all pods. simple-kv needs no token, so false is enough. By default, the service account decides.
 automountServiceAccountToken: null
 
 # The job that rewinds the data. Only `helm template -a rewind` renders it: see docs/guide/kubernetes.md.
+# To read a node's disk, the job runs on that node's machine.
 rewind:
   to: ""                  # before-flush, 10m, a time or latest. Without it, the job lists the range and the flushes
   confirm: false          # false: the job only shows what would change
@@ -146,9 +165,10 @@ affinity: {}
 priorityClassName: ""
 
 # The nodes of a cluster or shard are spread evenly over each of these labels of the machines.
+# By default, this is only a preference, so that you can drain one of three machines without a fourth.
 spread:
   topologyKeys: [kubernetes.io/hostname]
-  whenUnsatisfiable: ScheduleAnyway   # or DoNotSchedule
+  whenUnsatisfiable: ScheduleAnyway   # DoNotSchedule enforces the spread
 
 podAnnotations: {}
 podLabels: {}

@@ -1,5 +1,5 @@
 """No command ends a node: each one that writes gets a key that fills half of --max-memory. The containers have the
-memory that guide/sizing.md asks for, and the kernel enforces it."""
+memory that guide/deploy.md asks for, and the kernel enforces it."""
 
 import json
 import os

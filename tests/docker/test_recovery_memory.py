@@ -1,5 +1,5 @@
 """What a node has held, it gets back in the same container. The tools run beside the node, the container has the
-memory that guide/sizing.md asks for, and the kernel enforces it."""
+memory that guide/deploy.md asks for, and the kernel enforces it."""
 
 import hashlib
 import json

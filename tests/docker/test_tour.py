@@ -16,11 +16,10 @@ TREE = "/root/simple-kv"
 
 
 def commands():
-    """The blocks of the tour. Its first two lines build the package, as test_package.py does."""
+    """The blocks of the tour. The package is already built, as in test_package.py."""
     page = (kv.REPOSITORY / "docs/guide/deploy.md").read_text()
     tour = page[page.index("## On several machines"):page.index("## Production checklist")]
-    blocks = re.findall(r"^```sh\n(.*?)^```", tour, re.M | re.S)
-    return [blocks[0].split("\n", 2)[2], *blocks[1:]]
+    return re.findall(r"^```sh\n(.*?)^```", tour, re.M | re.S)
 
 
 @pytest.fixture(scope="module", autouse=True)

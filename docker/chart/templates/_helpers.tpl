@@ -82,7 +82,7 @@ first, unless another chart gives it another form. */}}
 {{- range $key, $value := pick (.Values.service | default dict) "ipFamilies" "ipFamilyPolicy" }}{{ with $value }}{{ dict $key . | toYaml | nindent 2 }}{{ end }}{{ end -}}
 {{- end -}}
 
-{{/* The --max-memory for a container's limit. "Plan the memory" in docs/guide/sizing.md explains the numbers. */}}
+{{/* The --max-memory for a container's limit. "Plan the memory" in docs/guide/deploy.md explains the numbers. */}}
 {{- define "simple-kv.maxMemory" -}}
 {{- $limit := include "simple-kv.text" . -}}
 {{- $number := regexFind "^[0-9.]+" $limit -}}
