@@ -676,6 +676,29 @@ static int use_other_than_aof(struct finding *f, enum arrival arrival, struct lo
     return hides_dump && f->backups == 1 && f->has_named_dump ? 0 : use_backup(f, log);
 }
 
+/* True if the append-only files lie as the node has left them, while an operator has brought a dump or a backup. */
+static bool aof_is_superseded(const struct finding *f)
+{
+    if (f->backups == 0 || !aof_is_known(f) || f->own_aof.written_ns != f->own_aof.saved_ns)
+        return false;
+    const struct arrivals_dump *noted = &f->arrivals.note.dump;
+    const struct arrivals_dump found = arrivals_look_at(f->disk->directory, f->options->dump_name);
+    return !f->has_named_dump ||
+           (f->arrivals.has_note &&
+            (found.hash != noted->hash || found.file.written_ns != noted->file.written_ns));
+}
+
+/* Without a journal, the append-only files may be the only copy of their keys, so the next save must keep them. */
+static int use_instead_of_aof(struct finding *f, struct log *log)
+{
+    f->own_aof.kind = OWN_AOF_SEEN;
+    int error = own_aof_note(f->disk->directory, &f->own_aof);
+    if (error != 0)
+        return initial_backup_tell(log, error, f->aof.name, "note", NULL);
+    tell_unused_aof(f->aof.name, "a dump or a backup was put beside it", log);
+    return use_backup(f, log);
+}
+
 /* Without the settings of Redis, no script expects that each start loads the first dump again. */
 static enum arrival dump_arrival(const struct finding *f)
 {
@@ -717,6 +740,8 @@ static int use_files(struct finding *f, struct log *log)
     if (aof_is_known(f) && buffer_size(&f->data) > 0 && f->other_aof[0] == 0)
         return use_other_than_aof(f, arrival, log);
     bool blank = data_is_blank(f);
+    if (blank && aof_is_superseded(f))
+        return use_instead_of_aof(f, log);
     if (blank && aof_counts(f))
         return use_aof(f, log);
     const char *why = !blank                                         ? "the node has data already"

@@ -10,8 +10,8 @@
 static const char STRAYS_ADVICE[] =
     ", which the leader port did not show. They may be the only copies. On a running shard, "
     "simple-kv reshard finish moves them to their owners. From a file, simple-kv --export <FILE "
-    "prints all keys, for simple-kv import; see \"Keys on the wrong shard\" in "
-    "docs/guide/sharding.md\n";
+    "prints all keys, for simple-kv import; see "
+    "docs/guide/runbook.md#keys-on-the-wrong-shard\n";
 
 static int open_source(struct flat_file *f, const struct source *s, struct allocator *allocator)
 {

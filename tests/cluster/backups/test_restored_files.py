@@ -183,9 +183,33 @@ def test_with_appendonly_a_dump_is_ignored(kv, how):
     node.options["appendonly"] = "no"  # the way of Redis
     assert order_after_start(node) == "saved"
     remove_data_files(other)  # the way that the log names
-    shutil.rmtree(other / "appendonlydir")
     node.stop().options.update(data_dir=other, appendonly="yes")
     assert order_after_start(node) == "saved"
+
+
+@pytest.mark.parametrize("name", ["dump.rdb", "all.backup"])
+def test_without_a_journal_a_new_file_wins_and_the_last_save_is_kept(kv, name):
+    node, path = used_node(kv, appendonly="yes")
+    node.cmd("SET order given")
+    given = dump_with("given") if name == "dump.rdb" else backup_of(node)
+    node.cmd("SET order newest")
+    node.stop()
+    remove_data_files(path)
+    (path / "dump.rdb").unlink()
+    (path / name).write_bytes(given[:-20])
+    assert [kv.run(*node.arguments()).returncode for _ in range(2)] == [1, 1]
+    (path / name).write_bytes(given)
+    assert order_after_start(node) == order_after_start(node.kill()) == order_after_start(node.stop()) == "given"
+    assert any(b"newest" in file.read_bytes() for file in path.glob("appendonlydir.*.kept/*"))
+
+
+@pytest.mark.parametrize("command", ["mv data copy", "cp -a data copy", "cp -r data copy"])
+def test_without_a_journal_the_last_save_wins_over_a_dump_that_was_left_there(kv, command):
+    node, _ = used_node(kv, appendonly="yes")
+    node.stop().options["data_dir"] = kv.directory / "copy"
+    subprocess.run(command.split(), cwd=kv.directory, check=True)
+    remove_data_files(kv.directory / "copy")
+    assert order_after_start(node) == "newer"
 
 
 def test_an_ignored_dump_is_kept_once_however_often_it_comes(kv):
