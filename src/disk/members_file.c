@@ -59,7 +59,7 @@ static void members_file_fail(struct storage *s, int error, struct moment now)
     if (!m->failing)
         notice_add(&s->replica->notices, NOTICE_WARN,
                    "disk: cannot write the list of members: %s; trying again every %u s. Until "
-                   "then, a restart may not know which peers to wait for",
+                   "then, a restart may forget peers, and changes by CONFIG SET",
                    s->disk->error_text(s->disk, error), STORAGE_RETRY_MS / 1000);
     note_unwritten(s);
     m->failing = true;

@@ -7,7 +7,7 @@ static const char COMMON_USAGE[] =
     "\n"
     "Connection:\n"
     "  -u URL            any node: redis://[USER:PASSWORD@]HOST[:PORT], or rediss://…\n"
-    "                    for TLS; overrides the variables (default port: 6379)\n"
+    "                    for TLS; overrides KV_NODES (default port: 6379)\n"
     "\n"
     "Environment:\n"
     "  KV_NODES          the nodes: [NAME=]HOST:PORT,… (default: the node of this\n"
