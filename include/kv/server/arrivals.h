@@ -71,6 +71,9 @@ enum arrival arrivals_judge_dump(const struct arrivals *a, const char *name, boo
 /* True if the file has certainly come while the node was stopped. */
 bool arrivals_has_come(const struct arrivals *a, const char *path);
 
+/* True if the file was neither replaced nor changed since the last start, or the last save of append-only files. */
+bool arrivals_has_stayed(const struct arrivals *a, const char *path);
+
 /* True if the directory remembers other nodes. */
 bool arrivals_has_members(int directory);
 

@@ -199,6 +199,13 @@ bool arrivals_has_come(const struct arrivals *a, const char *path)
            came_after_last_write(a, &status) && ns_of(status.st_ctim) > a->note.started_ns;
 }
 
+bool arrivals_has_stayed(const struct arrivals *a, const char *path)
+{
+    struct stat status;
+    return a->has_note && fstatat(a->directory, path, &status, 0) == 0 &&
+           ns_of(status.st_ctim) <= a->note.started_ns;
+}
+
 /* Members come first in the file, and only their lines have a blank before any "=": see members_file.c. */
 bool arrivals_has_members(int directory)
 {

@@ -676,11 +676,16 @@ static int use_other_than_aof(struct finding *f, enum arrival arrival, struct lo
     return hides_dump && f->backups == 1 && f->has_named_dump ? 0 : use_backup(f, log);
 }
 
-/* True if the append-only files lie as the node has left them, while an operator has brought a dump or a backup. */
+/* True if the append-only files lie as the node has left them, while an operator has brought a dump or a backup.
+ * In a cluster, that file can be on another node. */
 static bool aof_is_superseded(const struct finding *f)
 {
-    if (f->backups == 0 || !aof_is_known(f) || f->own_aof.written_ns != f->own_aof.saved_ns)
+    if (!aof_is_known(f) || f->own_aof.saved_ns == 0 ||
+        f->own_aof.written_ns != f->own_aof.saved_ns)
         return false;
+    if (f->backups == 0)
+        return !initial_choice_is_lone(f->disk, f->options) &&
+               arrivals_has_stayed(&f->arrivals, aof_list_path(&f->aof, 0));
     const struct arrivals_dump *noted = &f->arrivals.note.dump;
     const struct arrivals_dump found = arrivals_look_at(f->disk->directory, f->options->dump_name);
     return !f->has_named_dump ||
@@ -695,7 +700,10 @@ static int use_instead_of_aof(struct finding *f, struct log *log)
     int error = own_aof_note(f->disk->directory, &f->own_aof);
     if (error != 0)
         return initial_backup_tell(log, error, f->aof.name, "note", NULL);
-    tell_unused_aof(f->aof.name, "a dump or a backup was put beside it", log);
+    tell_unused_aof(f->aof.name,
+                    f->backups > 0 ? "a dump or a backup was put beside it"
+                                   : "the node gets its data from its peers",
+                    log);
     return use_backup(f, log);
 }
 

@@ -6,7 +6,7 @@
 #include "kv/server/arrivals.h"
 #include "kv/server/last_member.h"
 
-static bool choice_is_lone(const struct file_disk *d, const struct options *o)
+bool initial_choice_is_lone(const struct file_disk *d, const struct options *o)
 {
     return o->peer_count == 0 && o->discover[0] == 0 && o->shards_file[0] == 0 &&
            o->bootstrap_expect <= 1 &&
@@ -21,15 +21,16 @@ void initial_choice_tell_ignored(const struct file_disk *d, const struct options
         "%s in the data directory is ignored, as in Redis, because appendonly is yes; the node "
         "keeps its data. To load the file, %s",
         o->dump_name,
-        choice_is_lone(d, o) ? "stop the node, put the file there, and move the files "
-                               "journal-* and snapshot-* and the append-only files elsewhere"
-                             : "use simple-kv restore");
+        initial_choice_is_lone(d, o)
+            ? "stop the node, put the file there, and move the files "
+              "journal-* and snapshot-* and the append-only files elsewhere"
+            : "use simple-kv restore");
 }
 
 bool initial_choice_may_replace(const struct file_disk *d, const struct options *o,
                                 const char *name, bool is_meant, struct log *log)
 {
-    bool is_lone = choice_is_lone(d, o);
+    bool is_lone = initial_choice_is_lone(d, o);
     if (is_lone && is_meant)
         return true;
     bool is_dump = strcmp(name, o->dump_name) == 0;

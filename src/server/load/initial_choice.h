@@ -6,6 +6,9 @@
 
 #include <stdio.h>
 
+/* True if neither the options nor the directory know of other nodes. */
+bool initial_choice_is_lone(const struct file_disk *d, const struct options *o);
+
 /* For a file that has come into a directory with data. Returns true if it may replace the data; otherwise logs why not.
  * is_meant: it is the dump that Redis would load, and the operator has certainly put it there. */
 bool initial_choice_may_replace(const struct file_disk *d, const struct options *o,

@@ -3,6 +3,7 @@
 import os
 import shutil
 import subprocess
+import time
 from itertools import count
 
 import pytest
@@ -201,6 +202,36 @@ def test_without_a_journal_a_new_file_wins_and_the_last_save_is_kept(kv, name):
     (path / name).write_bytes(given)
     assert order_after_start(node) == order_after_start(node.kill()) == order_after_start(node.stop()) == "given"
     assert any(b"newest" in file.read_bytes() for file in path.glob("appendonlydir.*.kept/*"))
+
+
+def test_members_without_a_journal_do_not_merge_their_last_save_into_a_restore(kv):
+    cluster = start_cluster(kv, appendonly="yes", save="")
+    assert cluster[0].cmd("SET", "later", "wrong") == "OK"
+    cluster.wait_equal()
+    for node in cluster:
+        remove_data_files(node.stop().options["data_dir"])
+    (cluster[0].options["data_dir"] / "dump.rdb").write_bytes(dump_with("given"))
+    for node in cluster:
+        node.start()
+    cluster.wait_linked().wait_everywhere("order", "given")
+    cluster.wait_equal()
+    assert cluster[1].cmd("GET", "later") == "NOT_FOUND"
+    kept = cluster[1].stop().options["data_dir"].glob("appendonlydir.*.kept/*")
+    assert any(b"wrong" in file.read_bytes() for file in kept)
+
+
+def test_a_member_without_a_journal_loads_a_copy_of_its_last_save(kv):
+    cluster = start_cluster(kv, appendonly="yes", save="")
+    assert cluster[0].cmd("SET", "order", "saved") == "OK"
+    for node in cluster:
+        remove_data_files(node.stop().options["data_dir"])
+    folder = cluster[0].options["data_dir"] / "appendonlydir"
+    copy, stopped_s = folder.rename(kv.directory / "copy"), time.time()
+    eventually(lambda: copy.touch() or copy.stat().st_mtime > stopped_s, 30, "the times of files have advanced")
+    shutil.copytree(copy, folder)
+    for node in cluster:
+        node.start()
+    cluster.wait_linked().wait_everywhere("order", "saved")
 
 
 @pytest.mark.parametrize("command", ["mv data copy", "cp -a data copy", "cp -r data copy"])
