@@ -25,10 +25,16 @@ def stream_on(node):
         return conn.value("XINFO", "STREAM", "jobs", "FULL", "COUNT", 0)
 
 
+def records_written(leader):
+    """If the leader rolls its tail back before the commit, it counts these records once more, as received ones."""
+    info = leader.info()
+    return int(info["rdb_changes_since_last_save"]) - int(info["records_received"])
+
+
 def records_of(leader, *words):
-    before = leader.number("rdb_changes_since_last_save")
+    before = records_written(leader)
     ask(leader, *words)
-    return leader.number("rdb_changes_since_last_save") - before
+    return records_written(leader) - before
 
 
 def fill_jobs(leader):
