@@ -676,8 +676,7 @@ static int use_other_than_aof(struct finding *f, enum arrival arrival, struct lo
     return hides_dump && f->backups == 1 && f->has_named_dump ? 0 : use_backup(f, log);
 }
 
-/* True if the append-only files lie as the node has left them, while an operator has brought a dump or a backup.
- * In a cluster, that file can be on another node. */
+/* True if the node's own append-only files are unchanged, and it has another source: a backup, a new dump, or its peers. */
 static bool aof_is_superseded(const struct finding *f)
 {
     if (!aof_is_known(f) || f->own_aof.saved_ns == 0 ||
