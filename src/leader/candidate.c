@@ -203,21 +203,29 @@ static void start_election(struct mesh *mesh, struct moment now)
 /* Takes the voter's entries if its log is newer than this node's. Returns like replica_accept(). */
 static int adopt_newer_log(struct link *l, struct moment now)
 {
-    struct oplog_position end = {0, 0};
+    struct entry_flow *f = &l->entries;
+    struct oplog_position end = f->skipped;
     struct oplog_entry e;
-    struct bytes all = buffer_bytes(&l->entries.in), rest;
-    for (rest = all; entries_read(l, now, rest, &e); rest = bytes_after(rest, e.whole.size))
+    struct bytes rest = buffer_bytes(&f->in);
+    for (; entries_read(l, now, rest, &e); rest = bytes_after(rest, e.whole.size))
         end = e.at;
-    if (rest.size > 0) {
+    if (rest.size > 0 || f->skipped_rest_bytes > 0) {
         link_fail(l, "its log ends within an entry");
         return -EBADMSG;
     }
-    int error = 0;
     if (!oplog_is_before(l->replica->log.now.end, end))
         return 0;
-    for (rest = all; error == 0 && oplog_read(rest, &e); rest = bytes_after(rest, e.whole.size))
-        error = replica_accept(l->replica, &e, NULL);
-    return error;
+    if (!oplog_knows(&l->replica->log, f->skipped)) { /* another log has replaced these entries */
+        link_fail(l, "the election needs its log once more");
+        return -EAGAIN;
+    }
+    while (oplog_read(buffer_bytes(&f->in), &e)) {
+        int error = replica_accept(l->replica, &e, &f->in);
+        if (error != 0)
+            return error;
+        f->skipped = e.at;
+    }
+    return 0;
 }
 
 /* The voter's entries usually bring all that it has merged of the log. Otherwise a delta does. If entries still do not
@@ -241,7 +249,7 @@ static void adopt_report(struct link *l, struct moment now)
     l->mesh->election.progress_mono_ms = now.mono_ms;
     v->came = requests_next_round(&l->mesh->election, true);
     vector_close(&v->vector);
-    buffer_close(&l->entries.in);
+    entries_discard_input(l);
 }
 
 static uint64_t confirmed_after_report(const struct vote *v)

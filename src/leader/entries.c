@@ -115,6 +115,36 @@ static bool is_expected(const struct link *l, uint64_t session)
     return !election_is_leader(e) && session == session_of(e->term, l->vote.answer.number);
 }
 
+void entries_discard_input(struct link *l)
+{
+    buffer_close(&l->entries.in);
+    l->entries.skipped = (struct oplog_position){0, 0};
+    l->entries.skipped_rest_bytes = 0;
+}
+
+static void skip_rest(struct entry_flow *f)
+{
+    size_t size = buffer_size(&f->in);
+    size = size < f->skipped_rest_bytes ? size : (size_t)f->skipped_rest_bytes;
+    buffer_consume(&f->in, size);
+    f->skipped_rest_bytes -= size;
+}
+
+/* Each election sends the tail again. A node may have the memory for only one copy of it. */
+bool entries_skip_known(struct link *l)
+{
+    struct entry_flow *f = &l->entries;
+    struct oplog_entry head;
+    for (bool has_skipped = false;; has_skipped = true) {
+        uint64_t size = oplog_read_head(buffer_bytes(&f->in), &head);
+        if (size == 0 || !oplog_is_valid(&head) || !oplog_knows(&l->replica->log, head.at))
+            return has_skipped;
+        f->skipped = head.at;
+        f->skipped_rest_bytes = size;
+        skip_rest(f);
+    }
+}
+
 void link_on_entries(struct link *l, struct moment now, struct frame_reader *payload)
 {
     uint64_t session = frame_read_u64(payload);
@@ -123,10 +153,13 @@ void link_on_entries(struct link *l, struct moment now, struct frame_reader *pay
     if (payload->failed || !is_expected(l, session))
         return;
     if (begins)
-        buffer_close(&l->entries.in);
+        entries_discard_input(l);
     buffer_append(&l->entries.in, payload->rest);
+    skip_rest(&l->entries);
     if (buffer_failed(&l->entries.in))
         link_fail(l, "out of memory");
+    else if (l->role == LINK_SENDER) /* a candidate reads a report only at its end */
+        entries_skip_known(l);
     l->mesh->election.due = true;
 }
 

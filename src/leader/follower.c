@@ -138,6 +138,8 @@ static int append_entries(struct link *l, struct moment now)
             return error == -EAGAIN ? 0 : error;
         c->matched = e.at;
     }
+    if (!c->has_gap && l->state != LINK_CLOSED && entries_skip_known(l))
+        c->matched = l->entries.skipped;
     if (buffer_size(in) == 0 && in->capacity > INPUT_KEPT_BYTES)
         buffer_close(in);
     return 0;
@@ -196,5 +198,5 @@ void follower_reset(struct link *l)
     end_gap(&l->candidacy);
     l->candidacy.matched = (struct oplog_position){0, 0};
     l->candidacy.promise = l->entries.session = 0;
-    buffer_close(&l->entries.in);
+    entries_discard_input(l);
 }

@@ -172,7 +172,7 @@ void requests_forget_vote(struct link *l)
     v->goal = v->fit_mono_ms = v->better_mono_ms = 0;
     v->is_adopted = v->is_pair = v->is_spare = v->has_caught_up = false;
     vector_close(&v->vector);
-    buffer_close(&l->entries.in);
+    entries_discard_input(l);
 }
 
 static void read_report(struct link *l, struct moment now, struct frame_reader *payload)

@@ -269,14 +269,15 @@ struct vote_answer scene_lead(struct scene *s, uint32_t peer, uint64_t term,
 static void put_entry(struct buffer *out, const struct scene_entry *e)
 {
     uint8_t body[ROSTER_BYTES_MAX];
-    size_t size;
+    size_t size = 0;
     if (e->key != NULL) {
-        struct record rec = {.key = bytes_text(e->key),
-                             .value = bytes_text("v"),
-                             .stamp = e->at.stamp,
-                             .origin = e->at.term};
-        record_encode(&rec, body);
-        size = record_size_at(body);
+        struct record rec = {
+            .key = bytes_text(e->key), .value = bytes_text("v"), .origin = e->at.term};
+        for (rec.stamp = e->at.stamp - e->earlier_writes; rec.stamp <= e->at.stamp; rec.stamp++) {
+            assert_true(size + record_bytes(&rec) <= sizeof body);
+            record_encode(&rec, body + size);
+            size += record_bytes(&rec);
+        }
     } else {
         size = roster_encode(e->roster, body);
     }

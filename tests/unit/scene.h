@@ -90,6 +90,7 @@ struct scene_entry {
     const char *key; /* that it sets; NULL = it is a voters entry with … */
     const struct roster *roster;
     uint64_t vote; /* the number of the vote for which it is sent; 0 = the current one */
+    uint32_t earlier_writes; /* of the key, in the same entry */
     size_t missing_bytes; /* of its end */
     bool begins_flow;
 };

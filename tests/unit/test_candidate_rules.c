@@ -140,6 +140,21 @@ PAIR_TEST(5, leader_rule_3_a_newer_log_replaces_an_older_one)
     assert_later_term_is_adopted(state, D, C);
 }
 
+PAIR_TEST(5, leader_rule_3_a_report_does_not_count_if_its_skipped_entries_were_replaced)
+{
+    struct scene s = candidate_of_five(state);
+    scene_vote(&s, E);
+    scene_send_write(&s, scene_link_to(&s, E), s.start, scene_at(&s, 0, 1), "shared");
+    scene_report(&s, E);
+    scene_send_write(&s, scene_link_to(&s, C), s.start, scene_at(&s, 0, 1), "shared");
+    assert_int_equal(buffer_size(&scene_link_to(&s, C)->entries.in), 0);
+    scene_send_write(&s, scene_link_to(&s, C), scene_at(&s, 0, 1), scene_at(&s, 2, 3), "newest");
+    scene_send_write(&s, scene_link_to(&s, D), s.start, scene_at(&s, 1, 2), "other");
+    scene_report(&s, D);
+    scene_report(&s, C);
+    assert_null(scene_link_to(&s, C));
+}
+
 PAIR_TEST(5, leader_rule_3_a_candidate_commits_only_entries_that_its_voter_has_merged)
 {
     struct scene s = candidate_of_five(state);

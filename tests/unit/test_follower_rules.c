@@ -78,6 +78,21 @@ PAIR_TEST(3, leader_rule_4_a_new_flow_or_term_discards_half_an_entry)
     assert_position_equal(s.log->now.end, scene_at(&s, 1, 4));
 }
 
+PAIR_TEST(3, leader_rule_4_a_follower_needs_only_the_head_of_an_entry_that_it_has)
+{
+    struct scene s = follower_with_tail(state);
+    struct oplog_position at = s.log->now.end, next = scene_at(&s, 1, 2);
+    struct link *l = scene_link_from(&s, B);
+    scene_lead(&s, B, next.term, at);
+    scene_send_entry(
+        &s, l, (struct scene_entry){.after = s.start, .at = at, .key = "k", .missing_bytes = 3});
+    assert_int_equal(buffer_size(&l->entries.in), 0);
+    assert_true(scene_shows(&s, "k"));
+    scene_send_entry(
+        &s, l, (struct scene_entry){.after = at, .at = next, .key = "next", .begins_flow = true});
+    assert_position_equal(s.log->now.end, next);
+}
+
 PAIR_TEST(3, leader_rule_4_a_follower_refuses_an_entry_that_goes_back_or_is_far_ahead)
 {
     struct scene s = follower_with_tail(state);
@@ -273,6 +288,27 @@ PAIR_TEST(3, leader_rule_6_a_start_does_not_merge_what_a_running_delta_has_refus
     scene_start(&s);
     assert_false(oplog_has_tail(s.log));
     assert_int_equal(store_live_count(s.replica->store), 0);
+}
+
+PAIR_TEST(3, leader_rule_6_a_large_entry_goes_to_the_journal_in_parts_during_a_delta)
+{
+    struct scene s = scene_of(state, C);
+    struct oplog_position at = scene_at(&s, 0, 40);
+    struct vector claimed = {.entries = &(struct vector_entry){at.term, at.stamp}, .count = 1};
+    s.replica->config.large_request_records = 1;
+    scene_send_entry(
+        &s, scene_link_from(&s, A),
+        (struct scene_entry){.after = s.start, .at = at, .key = "k", .earlier_writes = 39});
+    s.replica->claim = (struct claim){.vector = &claimed};
+    follower_apply(s.mesh, pair_now(s.pair, C), at);
+    s.replica->claim.vector = NULL;
+    assert_in_range(s.replica->outbox.records, 1, 10);
+    pair_run(s.pair, 500);
+    pair_stop(s.pair, C);
+    scene_start(&s);
+    struct record rec;
+    assert_true(store_find_in(s.replica->store, 0, bytes_text("k"), &rec));
+    assert_int_equal(rec.stamp, at.stamp);
 }
 
 PAIR_TEST(3, leader_rule_6_a_start_keeps_what_was_committed_during_a_delta)

@@ -84,6 +84,9 @@ struct oplog_entry {
 /* Reads the entry at the front of `from`. Returns false if it is not complete. */
 bool oplog_read(struct bytes from, struct oplog_entry *e);
 
+/* Reads only its positions and flags. Returns the size of the whole entry, or 0 if the head is not complete. */
+uint64_t oplog_read_head(struct bytes from, struct oplog_entry *e);
+
 /* Checks an entry from a peer or a disk. Does not verify the checksums of its records. */
 bool oplog_is_valid(const struct oplog_entry *e);
 
@@ -195,6 +198,9 @@ uint64_t oplog_tail_stamp(const struct oplog *log);
 
 /* True if the log has an entry with this position in its tail. */
 bool oplog_has(const struct oplog *log, struct oplog_position at);
+
+/* The same, or the node has merged the log at least up to there. */
+bool oplog_knows(const struct oplog *log, struct oplog_position at);
 
 /* --- changes. They are not in the journal: see replica_log.h --- */
 

@@ -67,6 +67,9 @@ static inline bool outbox_next_piece(struct record *rec, struct bytes *rest)
  * rec: of a key, without a value. If this returns false, nothing has changed, and the caller must append the pieces. */
 bool outbox_write_through(struct outbox *o, const struct record *rec, struct bytes value);
 
+/* Writes the batch to the journal now. If this returns false, nothing has changed. */
+bool outbox_write(struct outbox *o);
+
 /* Removes the record that outbox_append() has just returned. */
 void outbox_take_back(struct outbox *o, struct bytes last);
 

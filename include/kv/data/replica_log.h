@@ -89,6 +89,9 @@ static inline uint64_t replica_resume_ms(const struct replica *r)
     return 3 * r->config.leader_timeout_ms;
 }
 
+/* True if so many bytes of an entry should not be in memory twice. */
+bool replica_is_large(const struct replica *r, size_t bytes);
+
 /* Adds a valid entry to the tail, unless the log has it. Also returns -ENOENT if the node lacks what comes before it.
  * from: NULL, or a buffer that begins with the entry. If this returns 0, the buffer has lost the entry, and its bytes are not valid. */
 int replica_accept(struct replica *r, const struct oplog_entry *e, struct buffer *from);

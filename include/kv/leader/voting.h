@@ -214,6 +214,9 @@ bool entries_can_step(const struct link *l);
 /* Reads and checks the entry at the front of bytes that the link has brought. Returns false if it is not complete, or if
  * the link has failed. */
 bool entries_read(struct link *l, struct moment now, struct bytes from, struct oplog_entry *e);
+/* Drops the first entries of the input if the log has them, also an incomplete one. Returns true if there was any. */
+bool entries_skip_known(struct link *l);
+void entries_discard_input(struct link *l);
 /* Frees merged entries that no link has to send. */
 void entries_trim(struct mesh *mesh, struct moment now);
 void entries_note_merged(struct replica *r, struct moment now, const struct oplog_entry *e);

@@ -72,6 +72,8 @@ struct entry_flow {
     uint64_t offset; /* in the log, of the next byte to send */
     bool begins; /* the next frame begins the flow, or begins it again */
     struct buffer in; /* entries that have arrived. The last one can be incomplete */
+    struct oplog_position skipped; /* of the last entry that left `in` because the log had it */
+    uint64_t skipped_rest_bytes; /* of that entry, which are still to come */
 };
 
 /* A candidate, as a voter sees it: in the link from the candidate. */

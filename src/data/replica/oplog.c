@@ -53,21 +53,26 @@ static struct bytes split_memos(struct oplog_entry *e, struct bytes body)
     return bytes_of(body.data, end - size);
 }
 
-bool oplog_read(struct bytes from, struct oplog_entry *e)
+uint64_t oplog_read_head(struct bytes from, struct oplog_entry *e)
 {
     if (from.size < OPLOG_HEAD_BYTES)
-        return false;
+        return 0;
     uint64_t marked = get_u64(from.data + 32);
-    uint64_t size = marked & ~(VOTERS_MARK | COMPLETE_MARK | MEMOS_MARK);
-    if (from.size - OPLOG_HEAD_BYTES < size)
-        return false;
     *e = (struct oplog_entry){.after = {get_u64(from.data), get_u64(from.data + 8)},
                               .at = {get_u64(from.data + 16), get_u64(from.data + 24)},
-                              .whole = bytes_of(from.data, OPLOG_HEAD_BYTES + (size_t)size),
                               .is_complete = (marked & COMPLETE_MARK) != 0,
                               .has_memos = (marked & MEMOS_MARK) != 0};
+    return OPLOG_HEAD_BYTES + (marked & ~(VOTERS_MARK | COMPLETE_MARK | MEMOS_MARK));
+}
+
+bool oplog_read(struct bytes from, struct oplog_entry *e)
+{
+    uint64_t size = oplog_read_head(from, e);
+    if (size == 0 || size > from.size)
+        return false;
+    e->whole = bytes_of(from.data, (size_t)size);
     struct bytes body = bytes_after(e->whole, OPLOG_HEAD_BYTES);
-    *((marked & VOTERS_MARK) == 0 ? &e->records : &e->roster) =
+    *((get_u64(from.data + 32) & VOTERS_MARK) == 0 ? &e->records : &e->roster) =
         e->has_memos ? split_memos(e, body) : body;
     return true;
 }
@@ -159,6 +164,11 @@ bool oplog_has(const struct oplog *log, struct oplog_position at)
     if (oplog_is_before(log->now.end, at))
         return false;
     return find_after(log, log->tail_at, at, &last) > log->tail_at && oplog_is_same(last, at);
+}
+
+bool oplog_knows(const struct oplog *log, struct oplog_position at)
+{
+    return !oplog_is_before(log->merged, at) || oplog_has(log, at);
 }
 
 /* --- the voters ---------------------------------------------------------------------------- */

@@ -56,15 +56,18 @@ struct bytes outbox_append(struct outbox *o, const struct record *rec)
     return bytes_of(at, size);
 }
 
+bool outbox_write(struct outbox *o)
+{
+    CHECK(o->withheld_records == 0);
+    return o->write != NULL && !o->blocked && o->write(o->owner);
+}
+
 bool outbox_write_through(struct outbox *o, const struct record *rec, struct bytes value)
 {
     size_t pieces = (value.size + OUTBOX_PIECE_BYTES - 1) / OUTBOX_PIECE_BYTES;
-    CHECK(o->withheld_records == 0);
-    if (o->write == NULL || o->blocked)
-        return false;
     o->loan = (struct outbox_loan){*rec, value, pieces * record_bytes(rec) + value.size};
     o->records += pieces;
-    bool is_written = o->write(o->owner);
+    bool is_written = outbox_write(o);
     o->records -= is_written ? 0 : pieces;
     o->loan = (struct outbox_loan){.bytes = 0};
     return is_written;

@@ -28,6 +28,11 @@ enum state_flag { STATE_INTACT = 1, STATE_LEGACY = 2, STATE_SYNCS_ALL = 4 };
 
 /* --- writing notes ------------------------------------------------------------------------- */
 
+bool replica_is_large(const struct replica *r, size_t bytes)
+{
+    return bytes / LARGE_BYTES_PER_RECORD >= r->config.large_request_records;
+}
+
 /* Makes room for the notes of a value. */
 static int reserve(struct replica *r, size_t value_bytes)
 {
@@ -40,7 +45,7 @@ static void note(struct replica *r, enum note kind, struct bytes value)
 {
     uint8_t letter = (uint8_t)kind;
     struct record rec = {.key = bytes_of(&letter, 1), .stamp = 1, .origin = REPLICA_NOTE_ORIGIN};
-    bool is_large = value.size / LARGE_BYTES_PER_RECORD >= r->config.large_request_records;
+    bool is_large = replica_is_large(r, value.size);
     if (!r->outbox.open || (is_large && outbox_write_through(&r->outbox, &rec, value)))
         return;
     while (outbox_next_piece(&rec, &value))
@@ -241,15 +246,10 @@ bool replica_resign(struct replica *r)
 
 /* --- every node ---------------------------------------------------------------------------- */
 
-static bool is_known(const struct oplog *log, struct oplog_position at)
-{
-    return !oplog_is_before(log->merged, at) || oplog_has(log, at);
-}
-
 int replica_accept(struct replica *r, const struct oplog_entry *e, struct buffer *from)
 {
     struct oplog *log = &r->log;
-    if (is_known(log, e->at)) {
+    if (oplog_knows(log, e->at)) {
         if (from != NULL)
             buffer_consume(from, e->whole.size);
         return 0;
@@ -374,7 +374,7 @@ static int restore_entries(struct oplog *log, struct buffer *pending, struct byt
     size_t parsed = 0;
     int error = 0;
     for (; error == 0 && oplog_read(bytes_after(joined, parsed), &e); parsed += e.whole.size) {
-        if (!oplog_is_valid(&e) || is_known(log, e.at))
+        if (!oplog_is_valid(&e) || oplog_knows(log, e.at))
             continue;
         if (e.whole.size == buffer_size(pending)) /* a large entry must not be in memory twice */
             return oplog_append(log, &e, pending);

@@ -1,14 +1,19 @@
 """A command with many elements runs if it fits into the smallest node, and gets OOM otherwise."""
 
+import os
 import re
+import struct
 from pathlib import Path
+
+import pytest
 
 from cgroupfiles import container
 from kvtest import PLAIN_BINARY, eventually
-from leadertest import connect, prepare_nodes, wait_voters
+from leadertest import ask, connect, prepare_nodes, wait_leader, wait_voters
 from resp import Resp
 
 LIMIT_MIB = 105  # for --max-memory 64MiB
+VECTOR_MARK = b"\0\0\x80\x01"  # after its size: see docs/internals/files.md
 FILL = "for i = ARGV[1] + 1, ARGV[1] + 5000 do redis.call('ZADD', 'next', i * 7919 % 1000003, ('%099d'):format(i)) end"
 COPIES = "for i = 1, 9 do redis.call('COPY', 'ranking', i) end"
 
@@ -56,6 +61,48 @@ def test_a_node_has_the_memory_to_start_after_a_large_request(kv):
     for node in nodes:
         eventually(lambda node=node: node.wait_ready().cmd("LLEN", name) == "55000", 60, "the node has the list")
         assert peak_mib(node) < LIMIT_MIB
+
+
+def cut_journal_after(node, text):
+    """As if the node had been killed right after the last batch that has the text."""
+    for path in sorted(Path(node.options["data_dir"]).glob("journal-*"), reverse=True):
+        data = path.read_bytes()
+        if text in data:
+            mark = data.index(VECTOR_MARK, data.rindex(text))
+            os.truncate(path, mark + len(VECTOR_MARK) + struct.unpack_from("<I", data, mark - 4)[0])
+            return
+        path.unlink()
+
+
+@pytest.mark.parametrize("states", ["committed committed stored", "stored stored stored", "missed stored lost"])
+def test_an_election_needs_no_memory_for_a_second_copy_of_a_large_request(kv, states):
+    """states: how far each node has got with the request. A lost node does not start again."""
+    nodes = [node.start() for node in prepare_nodes(kv, max_memory="64MiB", snapshot_size="1GiB",
+                                                    **container(LIMIT_MIB))]
+    state, name = dict(zip(nodes, states.split())), "long" * 250
+
+    def wait_list(nodes, key):
+        eventually(lambda: all(node.cmd("LLEN", key) == "55000" for node in nodes), 60, "the nodes have the list")
+
+    ask(wait_voters(nodes, 60), "RPUSH", "short", *range(55000))
+    wait_list(nodes, "short")
+    if state[nodes[0]] == "missed":
+        nodes[0].stop()
+    running = [node for node in nodes if node.running]
+    with connect(wait_leader(running), timeout_s=60) as conn:
+        conn.value("RENAME", "short", name)
+    wait_list(running, name)
+    for node in running:
+        node.pause()
+    for node in running:
+        node.kill()
+        if state[node] == "stored":
+            cut_journal_after(node, name.encode())
+    running = [node.start() for node in nodes if state[node] != "lost"]
+    wait_list(running, name)
+    ask(wait_leader(running, 60), "RENAME", name, "short")
+    wait_list(running, "short")
+    assert max(map(peak_mib, running)) < LIMIT_MIB
 
 
 def test_the_values_of_a_script_stay_within_the_memory_of_a_small_container(kv):
