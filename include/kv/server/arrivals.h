@@ -65,6 +65,9 @@ struct arrivals_dump arrivals_look_at(int directory, const char *path);
 /* Overwrites and syncs a file of less than a sector. Returns 0 or an error. */
 int arrivals_write_note(int directory, const char *name, const void *at, size_t size);
 
+/* For a dump with the noted bytes: true if it is not the noted file itself. */
+bool arrivals_is_copy(const struct arrivals *a, const struct arrivals_dump *found);
+
 /* is_own: own_dump_is() says so. */
 enum arrival arrivals_judge_dump(const struct arrivals *a, const char *name, bool is_own);
 

@@ -154,6 +154,13 @@ static bool came_after_last_write(const struct arrivals *a, const struct stat *s
            ns_of(a->is_untouched ? status->st_ctim : status->st_mtim) >= a->written_ns;
 }
 
+bool arrivals_is_copy(const struct arrivals *a, const struct arrivals_dump *found)
+{
+    const struct arrivals_dump *noted = &a->note.dump;
+    return found->file.inode != noted->file.inode ||
+           (noted->spare_bytes != 0 && found->spare_bytes == 0);
+}
+
 /* For the node's own last dump. If the node has saved it after its last write, nothing is to be restored. */
 static enum arrival judge_own_dump(const struct arrivals *a, const struct arrivals_dump *found,
                                    bool is_late)
@@ -161,8 +168,7 @@ static enum arrival judge_own_dump(const struct arrivals *a, const struct arriva
     const struct arrivals_dump *noted = &a->note.dump;
     if (!a->is_in_place || (noted->is_saved != 0 && noted->file.written_ns > a->written_ns))
         return ARRIVAL_NONE;
-    bool is_copy = found->file.inode != noted->file.inode ||
-                   (noted->spare_bytes != 0 && found->spare_bytes == 0);
+    bool is_copy = arrivals_is_copy(a, found);
     if (found->file.written_ns == noted->file.written_ns && !(is_copy && a->is_untouched))
         return ARRIVAL_NONE;
     if (is_copy)

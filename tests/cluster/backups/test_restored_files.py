@@ -243,6 +243,29 @@ def test_without_a_journal_the_last_save_wins_over_a_dump_that_was_left_there(kv
     assert order_after_start(node) == "newer"
 
 
+@pytest.mark.parametrize("command", ["cp -r data copy", "mkdir copy && tar -cC data . | tar -xC copy"])
+def test_without_a_journal_a_new_dump_also_wins_in_a_copy_of_the_directory(kv, command):
+    node, _ = used_node(kv, appendonly="yes")
+    node.stop().options["data_dir"] = path = kv.directory / "copy"
+    subprocess.run(command, shell=True, cwd=kv.directory, check=True)
+    remove_data_files(path)
+    (path / "dump.rdb").write_bytes(dump_with("given"))
+    assert order_after_start(node) == order_after_start(node.stop()) == "given"
+    assert any(b"newer" in file.read_bytes() for file in path.glob("appendonlydir.*.kept/*"))
+
+
+@pytest.mark.parametrize("command, order", [("cp -a old/dump.rdb data", "saved"), ("chmod 600 data/dump.rdb", "newer"),
+                                            ("cp -a old/dump.rdb old/appendonlydir data", "newer")])
+def test_without_a_journal_the_last_dump_wins_if_only_it_is_put_back(kv, command, order):
+    node, path = used_node(kv, appendonly="yes")
+    node.stop()
+    copy, stopped_s = shutil.copytree(path, kv.directory / "old"), time.time()
+    eventually(lambda: copy.touch() or copy.stat().st_mtime > stopped_s, 30, "the times of files have advanced")
+    remove_data_files(path)
+    subprocess.run(command.split(), cwd=kv.directory, check=True)
+    assert order_after_start(node) == order
+
+
 def test_an_ignored_dump_is_kept_once_however_often_it_comes(kv):
     node, path = used_node(kv, appendonly="yes")
     dumps = [dump_with("first"), dump_with("other")]
