@@ -1,318 +1,33 @@
-/* Looks through the data directory before the storage does. */
+/* Chooses the file from which the node starts, and prepares it for the storage. */
 #define _GNU_SOURCE /* O_NOFOLLOW */
 #include "kv/server/initial_backup.h"
 
 #include "aof_descent.h"
+#include "finding.h"
 #include "initial_choice.h"
 #include "initial_dump.h"
 #include "initial_users.h"
 
-#include "kv/data/replica_log.h"
-#include "kv/disk/other_files.h"
 #include "kv/disk/storage.h"
 #include "kv/formats/segment_file.h"
-#include "kv/rdb/read_file.h"
 #include "kv/server/arrivals.h"
 #include "kv/server/given_file.h"
 #include "kv/server/own_aof.h"
 #include "kv/server/own_dump.h"
 #include "kv/server/replace_data.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <fnmatch.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define NAME_BYTES 256u
 #define FILE_MODE  0640
 #define COPY_BYTES (1u << 20)
 
 /* At most this many files are named in the log. */
 #define OTHERS_TOLD 10u
-
-struct finding {
-    struct progress *progress;
-    struct file_disk *disk;
-    const struct options *options;
-    const struct shard_map *map; /* NULL = there are no shards */
-    struct arrivals arrivals;
-    bool replaces; /* the files of Redis replace the node's data */
-    bool is_saved; /* see struct replacement */
-    bool defers_dump; /* it would without appendonly yes, or the start would fail */
-    struct buffer data; /* names of segments and snapshots, NAME_BYTES each */
-    uint32_t backups;
-    char backup[NAME_BYTES]; /* name of the last one */
-    bool plain; /* the storage can read it as it is */
-    bool packed;
-    bool of_redis; /* it is a dump.rdb */
-    uint32_t dumps; /* how many of the backups are */
-    bool has_named_dump; /* one of them has the name under which Redis would load it */
-    struct aof_list aof; /* the append-only files of Redis */
-    struct own_aof own_aof; /* whose they are */
-    enum aof_descent descent; /* if they have changed, and appendonly is yes */
-    char other_aof[NAME_BYTES]; /* name of a further one, or of their directory; "" = none */
-    struct buffer others; /* names of files that may contain keys in another form */
-    char unreadable[NAME_BYTES]; /* name of a file, or of a link that leads to none; "" = none */
-    int error; /* of this file */
-    char directory[NAME_BYTES]; /* name of one that contains data of a node; "" = none */
-    char misplaced[2 * NAME_BYTES]; /* path of a hidden backup, or one in a directory; "" = none */
-};
-
-/* --- one file ------------------------------------------------------------------------------ */
-
-/* Returns S_IFREG, S_IFLNK or another type; 0 after an error. */
-static mode_t type_of(const struct file_disk *d, const char *name)
-{
-    struct stat status;
-    return fstatat(d->directory, name, &status, AT_SYMLINK_NOFOLLOW) == 0 ? status.st_mode & S_IFMT
-                                                                          : 0;
-}
-
-/* Returns NULL if it is no regular file, or a link to one, or if there is an error. */
-static FILE *initial_backup_open_file(const struct file_disk *d, const char *name, int *error)
-{
-    struct stat status;
-    int fd = openat(d->directory, name, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
-    bool regular = fd >= 0 && fstat(fd, &status) == 0 && S_ISREG(status.st_mode);
-    *error = fd < 0 ? -errno : 0;
-    FILE *file = regular ? fdopen(fd, "rb") : NULL;
-    if (file == NULL && fd >= 0)
-        close(fd);
-    return file;
-}
-
-static bool has_dropped(const struct mark *m, struct allocator *allocator)
-{
-    struct vector vector, dropped;
-    vector_init(&vector, allocator);
-    vector_init(&dropped, allocator);
-    bool result = mark_vectors(m, &vector, &dropped) != 0 || dropped.count > 0;
-    vector_close(&vector);
-    vector_close(&dropped);
-    return result;
-}
-
-/* True if a segment or snapshot says that the node has never had a key. */
-static bool initial_backup_is_blank(const struct file_disk *d, const char *name)
-{
-    struct segment_file f;
-    struct segment_entry e;
-    int more;
-    FILE *file = initial_backup_open_file(d, name, &more);
-    if (file == NULL)
-        return false;
-    more = segment_file_open(&f, file, d->allocator);
-    if (more == 0)
-        more = segment_file_header(&f);
-    if (more == -EBADMSG && bytes_are_zero(buffer_bytes(&f.in))) {
-        /* It was created ahead, if nothing but zeros follows. */
-        f.reader = (struct segment_reader){
-            .header.kind = SEGMENT_JOURNAL, .offset = SEGMENT_HEADER_BYTES, .zeros = true};
-        more = 0;
-    }
-    bool blank = more == 0;
-    while (blank && (more = segment_file_next(&f, &e)) > 0)
-        blank = e.kind == ENTRY_RECORD
-                    ? replica_record_is_blank(&e.record)
-                    : e.kind == ENTRY_ZEROS || !has_dropped(&e.mark, d->allocator);
-    segment_file_close(&f);
-    fclose(file);
-    return blank && more == 0;
-}
-
-static bool data_is_blank(const struct finding *f)
-{
-    const char *names = (const char *)buffer_bytes(&f->data).data;
-    for (size_t at = 0; at < buffer_size(&f->data); at += NAME_BYTES) {
-        if (!initial_backup_is_blank(f->disk, names + at))
-            return false;
-    }
-    return true;
-}
-
-/* --- the directory ------------------------------------------------------------------------- */
-
-/* After segment_file_header(). */
-static bool is_of_redis(const struct segment_file *f)
-{
-    return rdb_is_file(buffer_bytes(&f->in));
-}
-
-/* True for a backup, a dump.rdb, or a packed file that is damaged: unpacking it then says so. */
-static bool is_backup(struct segment_file *f)
-{
-    int error = segment_file_header(f);
-    if (is_of_redis(f))
-        return true;
-    return error == 0 ? f->reader.header.kind != SEGMENT_JOURNAL : f->plain.damage != NULL;
-}
-
-/* Opens a directory in the data directory, or "." for itself. NULL: errno says why. */
-static DIR *open_listing(const struct file_disk *d, const char *name)
-{
-    int fd = openat(d->directory, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    DIR *listing = fd < 0 ? NULL : fdopendir(fd);
-    int error = errno;
-    if (listing == NULL && fd >= 0)
-        close(fd);
-    errno = error;
-    return listing;
-}
-
-/* True for a directory with a file whose name is wanted. */
-static bool holds(const struct file_disk *d, const char *name, bool (*is_wanted)(const char *))
-{
-    bool found = false;
-    DIR *listing = open_listing(d, name);
-    struct dirent *entry;
-    while (listing != NULL && !found && (entry = readdir(listing)) != NULL)
-        found = is_wanted(entry->d_name);
-    if (listing != NULL)
-        closedir(listing);
-    return found;
-}
-
-static void note_if_backup(struct finding *f, const char *path)
-{
-    struct segment_file segment;
-    int error;
-    FILE *file = initial_backup_open_file(f->disk, path, &error);
-    if (file == NULL)
-        return;
-    if (segment_file_open(&segment, file, f->disk->allocator) == 0 && is_backup(&segment))
-        snprintf(f->misplaced, sizeof f->misplaced, "%s", path);
-    segment_file_close(&segment);
-    fclose(file);
-}
-
-/* Looks for a backup in a directory. */
-static void look_into(struct finding *f, const char *name)
-{
-    DIR *listing = open_listing(f->disk, name);
-    struct dirent *entry;
-    while (listing != NULL && f->misplaced[0] == 0 && (entry = readdir(listing)) != NULL) {
-        char path[sizeof f->misplaced];
-        snprintf(path, sizeof path, "%s/%s", name, entry->d_name);
-        note_if_backup(f, path);
-    }
-    if (listing != NULL)
-        closedir(listing);
-}
-
-static void initial_backup_look_at(struct finding *f, const char *name)
-{
-    struct segment_file segment;
-    int error;
-    mode_t type = type_of(f->disk, name);
-    FILE *file = initial_backup_open_file(f->disk, name, &error);
-    if (file == NULL) {
-        if (error != 0 && !other_file_is_harmless(name) && (type == S_IFREG || type == S_IFLNK)) {
-            snprintf(f->unreadable, sizeof f->unreadable, "%s", name);
-            f->error = error;
-        } else if (holds(f->disk, name, storage_is_data_name)) {
-            snprintf(f->directory, sizeof f->directory, "%s", name);
-        } else {
-            look_into(f, name);
-        }
-        return;
-    }
-    bool backup = segment_file_open(&segment, file, f->disk->allocator) == 0 && is_backup(&segment);
-    if (backup && storage_may_be_backup(name) && !initial_dump_is_unfinished(name)) {
-        f->backups++;
-        snprintf(f->backup, sizeof f->backup, "%s", name);
-        f->of_redis = is_of_redis(&segment);
-        f->dumps += f->of_redis;
-        f->has_named_dump |= f->of_redis && strcmp(name, f->options->dump_name) == 0;
-        f->packed = segment.plain.zstd != NULL;
-        f->plain = type == S_IFREG && !f->packed && segment.taken == SEGMENT_HEADER_BYTES &&
-                   strlen(name) < DISK_NAME_BYTES;
-    } else if (backup && storage_is_kept_name(name)) {
-        /* The node has kept it, so it needs no warning at each start. */
-    } else if (backup || other_file_may_have_keys(name, buffer_bytes(&segment.in))) {
-        char padded[NAME_BYTES] = "";
-        snprintf(padded, sizeof padded, "%s", name);
-        buffer_append(&f->others, bytes_of(padded, sizeof padded));
-    }
-    segment_file_close(&segment);
-    fclose(file);
-}
-
-static bool is_of_aof(const struct finding *f, const char *name)
-{
-    return (initial_dump_is_aof_name(name) && !initial_dump_is_unfinished(name)) ||
-           holds(f->disk, name, initial_dump_is_aof_name);
-}
-
-/* A save has logged these files, so they need no warning at each start. */
-static bool is_kept_aof(const struct finding *f, const char *name)
-{
-    return storage_is_kept_name(name) && f->aof.name[0] != 0 &&
-           (strncmp(name, f->aof.file, strlen(f->aof.file)) == 0 || is_of_aof(f, name));
-}
-
-/* The node's own dump is never newer than its journal, even if that has no keys. */
-static bool is_outdated(const struct finding *f, const char *name)
-{
-    return strcmp(name, f->options->dump_name) == 0 && own_dump_is(f->disk->directory, name) &&
-           holds(f->disk, ".", storage_is_data_name);
-}
-
-/* In a container, `rewind` saves the present data in the data directory, because that is its working directory. */
-static bool is_saved_by_rewind(const char *name)
-{
-    return fnmatch("before-rewind-[0-9]*.backup", name, 0) == 0;
-}
-
-/* Beside keys, such a file needs no warning at each start. Without keys, it is a backup like any other. */
-static void look_at_saved(struct finding *f, DIR *directory)
-{
-    rewinddir(directory);
-    for (const struct dirent *entry; (entry = readdir(directory)) != NULL;) {
-        if (!is_saved_by_rewind(entry->d_name))
-            continue;
-        if (!data_is_blank(f))
-            return;
-        initial_backup_look_at(f, entry->d_name);
-    }
-}
-
-static int look_through(struct finding *f)
-{
-    DIR *directory = open_listing(f->disk, ".");
-    struct dirent *entry;
-    if (directory == NULL)
-        return -errno;
-    while (errno = 0, (entry = readdir(directory)) != NULL) {
-        char name[NAME_BYTES] = "";
-        snprintf(name, sizeof name, "%s", entry->d_name);
-        if (storage_is_data_name(name))
-            buffer_append(&f->data, bytes_of(name, sizeof name));
-        else if (strcmp(name, f->aof.name) == 0 || is_outdated(f, name) ||
-                 is_saved_by_rewind(name) || is_kept_aof(f, name) ||
-                 strcmp(name, REPLACE_DATA_LAST) == 0)
-            continue;
-        else if (!storage_is_own_name(name) && is_of_aof(f, name))
-            snprintf(f->other_aof, sizeof f->other_aof, "%s", name);
-        else if (!storage_is_own_name(name))
-            initial_backup_look_at(f, name);
-        else if (name[0] == '.' && strcmp(name, INITIAL_BACKUP_NAME) != 0 &&
-                 strcmp(name, OWN_DUMP_UNFINISHED) != 0)
-            note_if_backup(f, name);
-    }
-    int error = -errno;
-    look_at_saved(f, directory);
-    error = buffer_failed(&f->data) || buffer_failed(&f->others) ? -ENOMEM : error;
-    closedir(directory);
-    if (f->has_named_dump && f->backups == f->dumps) { /* Redis ignores the others, too */
-        f->backups = f->dumps = 1;
-        snprintf(f->backup, sizeof f->backup, "%s", f->options->dump_name);
-    }
-    return error;
-}
 
 /* Removes the journal of a node that has never had a key, because the storage starts from a backup
  * only if there is no other data. Returns 1 if there is a key. */
@@ -320,9 +35,9 @@ static int remove_blank_data(struct finding *f)
 {
     const char *names = (const char *)buffer_bytes(&f->data).data;
     int error = 0;
-    if (!data_is_blank(f))
+    if (!finding_is_blank(f))
         return 1;
-    for (size_t at = 0; error == 0 && at < buffer_size(&f->data); at += NAME_BYTES)
+    for (size_t at = 0; error == 0 && at < buffer_size(&f->data); at += FINDING_NAME_BYTES)
         error = f->disk->disk.remove_now(&f->disk->disk, names + at);
     return error;
 }
@@ -371,7 +86,7 @@ static int make_plain(const struct finding *f, const char **what)
     char name[DISK_NAME_BYTES], kept[GIVEN_FILE_NAME_BYTES];
     struct file_disk *d = f->disk;
     int error;
-    FILE *file = initial_backup_open_file(d, f->backup, &error);
+    FILE *file = finding_open_file(d, f->backup, &error);
     if (file == NULL)
         return error;
     int to = openat(d->directory, INITIAL_BACKUP_NAME, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC,
@@ -392,7 +107,7 @@ static int make_plain(const struct finding *f, const char **what)
         error = given_file_keep(d->directory, f->backup, true, kept);
     if (error == 0)
         error = d->disk.rename_now(&d->disk, INITIAL_BACKUP_NAME, name);
-    if (error == 0 && strcmp(name, f->backup) != 0 && type_of(d, f->backup) != 0)
+    if (error == 0 && strcmp(name, f->backup) != 0 && finding_type_of(d, f->backup) != 0)
         error = d->disk.remove_now(&d->disk, f->backup);
     (void)disk_made_room(&d->disk, error);
     if (error != 0)
@@ -415,7 +130,7 @@ static int initial_backup_tell(struct log *log, int error, const char *name, con
 static bool fits_shard(const struct finding *f, const char *path, const char *name)
 {
     int error;
-    FILE *file = f->map == NULL ? NULL : initial_backup_open_file(f->disk, path, &error);
+    FILE *file = f->map == NULL ? NULL : finding_open_file(f->disk, path, &error);
     if (file == NULL)
         return true;
     progress_step(f->progress, "checking the slots", file);
@@ -453,9 +168,9 @@ static const struct record *users_to_keep(const struct finding *f, struct initia
                                           struct log *log)
 {
     const char *names = (const char *)buffer_bytes(&f->data).data;
-    for (size_t at = 0; at < buffer_size(&f->data); at += NAME_BYTES) {
+    for (size_t at = 0; at < buffer_size(&f->data); at += FINDING_NAME_BYTES) {
         int error;
-        FILE *file = initial_backup_open_file(f->disk, names + at, &error);
+        FILE *file = finding_open_file(f->disk, names + at, &error);
         if (file != NULL)
             progress_step(f->progress, "looking for stored users", file);
         initial_users_read(users, file);
@@ -474,7 +189,7 @@ static int use_dump(struct finding *f, struct log *log)
 {
     struct initial_users users;
     int error;
-    FILE *file = initial_backup_open_file(f->disk, f->backup, &error);
+    FILE *file = finding_open_file(f->disk, f->backup, &error);
     if (file == NULL)
         return initial_backup_tell(log, error != 0 ? error : -EIO, f->backup, "read", NULL);
     if (!f->has_named_dump)
@@ -508,9 +223,9 @@ static int use_backup(struct finding *f, struct log *log)
     if (f->backups > 1 && !data)
         return initial_backup_tell(log, -EEXIST, f->backup, "choose",
                                    "there are others; leave only the one to start from");
-    if (f->backups == 1 && f->of_redis && data_is_blank(f))
+    if (f->backups == 1 && f->of_redis && finding_is_blank(f))
         return use_dump(f, log);
-    if (f->backups == 1 && data_is_blank(f) && !fits_shard(f, f->backup, f->backup))
+    if (f->backups == 1 && finding_is_blank(f) && !fits_shard(f, f->backup, f->backup))
         return -EINVAL;
     int kept = f->backups > 1 ? 1 : remove_blank_data(f);
     if (kept > 0)
@@ -536,7 +251,7 @@ static bool dump_is_newer(const struct finding *f)
 {
     int error;
     FILE *file = f->backups == 1 && f->aof.reason[0] == 0
-                     ? initial_backup_open_file(f->disk, f->backup, &error)
+                     ? finding_open_file(f->disk, f->backup, &error)
                      : NULL;
     if (file == NULL)
         return false;
@@ -617,8 +332,7 @@ static int adopt_files_of_redis(struct finding *f, struct log *log)
 {
     const struct options *o = f->options;
     int error;
-    FILE *dump =
-        o->skip_unsupported ? NULL : initial_backup_open_file(f->disk, o->dump_name, &error);
+    FILE *dump = o->skip_unsupported ? NULL : finding_open_file(f->disk, o->dump_name, &error);
     if (dump != NULL) {
         if (initial_dump_begun_s(dump, f->disk->allocator) >=
             (int64_t)(f->own_aof.saved_ns / 1000000000))
@@ -736,14 +450,14 @@ static int use_files(struct finding *f, struct log *log)
 {
     const enum options_append_only appends = f->options->append_only;
     const enum arrival arrival = dump_arrival(f);
-    if (appends == OPTIONS_APPEND_YES && f->own_aof.kind == OWN_AOF_CHANGED && !data_is_blank(f))
+    if (appends == OPTIONS_APPEND_YES && f->own_aof.kind == OWN_AOF_CHANGED && !finding_is_blank(f))
         judge_changed_aof(f, log);
     const bool has_changed = f->own_aof.kind == OWN_AOF_CHANGED;
     const bool has_new_aof =
         appends != OPTIONS_APPEND_NO && !aof_is_known(f) && (has_changed || aof_has_come(f));
-    if (appends == OPTIONS_APPEND_YES && has_new_aof && !data_is_blank(f))
+    if (appends == OPTIONS_APPEND_YES && has_new_aof && !finding_is_blank(f))
         return has_changed ? use_changed_aof(f, log) : use_arrival(f, f->aof.name, false, log);
-    if (arrival != ARRIVAL_NONE && !data_is_blank(f)) {
+    if (arrival != ARRIVAL_NONE && !finding_is_blank(f)) {
         if (appends != OPTIONS_APPEND_YES)
             return use_arrival(f, f->options->dump_name, arrival == ARRIVAL_CERTAIN && !has_new_aof,
                                log);
@@ -754,7 +468,7 @@ static int use_files(struct finding *f, struct log *log)
         return use_backup(f, log);
     if (aof_is_known(f) && buffer_size(&f->data) > 0 && f->other_aof[0] == 0)
         return use_other_than_aof(f, arrival, log);
-    bool blank = data_is_blank(f);
+    bool blank = finding_is_blank(f);
     if (blank && aof_is_superseded(f))
         return use_instead_of_aof(f, log);
     if (blank && aof_counts(f))
@@ -775,7 +489,7 @@ static void tell_others(const struct finding *f, struct log *log)
                   "the directory %s in the data directory contains data of a node, which is not "
                   "loaded; to start from it, name this directory with --data-dir",
                   f->directory);
-    if (f->misplaced[0] != 0 && f->backups == 0 && data_is_blank(f))
+    if (f->misplaced[0] != 0 && f->backups == 0 && finding_is_blank(f))
         log_write(
             log, LOG_LEVEL_WARN,
             "the backup %s in the data directory is not loaded; to start from it, move it into "
@@ -787,12 +501,12 @@ static void tell_others(const struct finding *f, struct log *log)
     if (f->unreadable[0] != 0)
         log_write(log, LOG_LEVEL_WARN, "cannot read the file %s in the data directory: %s",
                   f->unreadable, strerror(-f->error));
-    for (size_t i = 0; i < OTHERS_TOLD && i < buffer_size(&f->others) / NAME_BYTES; i++)
+    for (size_t i = 0; i < OTHERS_TOLD && i < buffer_size(&f->others) / FINDING_NAME_BYTES; i++)
         log_write(
             log, LOG_LEVEL_WARN,
             "the file %s in the data directory is not loaded; if it contains keys, unpack it, "
             "and use simple-kv restore or import; otherwise move it elsewhere",
-            names + i * NAME_BYTES);
+            names + i * FINDING_NAME_BYTES);
 }
 
 bool initial_backup_prepare(struct file_disk *d, const struct options *o,
@@ -808,7 +522,7 @@ bool initial_backup_prepare(struct file_disk *d, const struct options *o,
     buffer_init(&f.others, d->allocator);
     aof_list_find(&f.aof, d->directory, o->append_dir, o->append_name, d->allocator);
     f.own_aof = own_aof_look(&f.aof);
-    int error = look_through(&f);
+    int error = finding_look_through(&f);
     if (error != 0)
         log_write(log, LOG_LEVEL_ERROR, "cannot list the data directory: %s", strerror(-error));
     else
