@@ -33,15 +33,13 @@ struct finding {
     struct aof_list aof; /* the append-only files of Redis */
     struct own_aof own_aof; /* whose they are */
     enum aof_descent descent; /* if they have changed, and appendonly is yes */
-    char
-        other_aof[FINDING_NAME_BYTES]; /* name of a further one, or of their directory; "" = none */
     struct buffer others; /* names of files that may contain keys in another form */
-    char unreadable
-        [FINDING_NAME_BYTES]; /* name of a file, or of a link that leads to none; "" = none */
+    /* In these names, "" = none. */
+    char other_aof[FINDING_NAME_BYTES]; /* a further append-only file, or its directory */
+    char unreadable[FINDING_NAME_BYTES]; /* a file, or a link that leads to none */
     int error; /* of this file */
-    char directory[FINDING_NAME_BYTES]; /* name of one that contains data of a node; "" = none */
-    char misplaced
-        [2 * FINDING_NAME_BYTES]; /* path of a hidden backup, or one in a directory; "" = none */
+    char directory[FINDING_NAME_BYTES]; /* a directory with the data of a node */
+    char misplaced[2 * FINDING_NAME_BYTES]; /* path of a hidden backup, or of one in a directory */
 };
 
 /* Notes the files of the directory. Returns 0 or an error. */

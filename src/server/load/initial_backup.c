@@ -390,28 +390,25 @@ static int use_other_than_aof(struct finding *f, enum arrival arrival, struct lo
     return hides_dump && f->backups == 1 && f->has_named_dump ? 0 : use_backup(f, log);
 }
 
-static bool aof_has_stayed(const struct finding *f)
-{
-    return arrivals_has_stayed(&f->arrivals, aof_list_path(&f->aof, 0));
-}
-
 /* True if the node's own append-only files were not put back, and it has another source: a backup, a new dump, or its peers.
- * If a copy of the directory has changed the times, only a dump with other bytes is certainly new. */
+ * In a copy of the whole directory, times prove nothing, so only a dump with other bytes is new. */
 static bool aof_is_superseded(const struct finding *f)
 {
     const struct arrivals *a = &f->arrivals;
-    const char *name = f->options->dump_name;
     if (!aof_is_known(f) || f->own_aof.saved_ns == 0)
         return false;
-    const struct arrivals_dump found = arrivals_look_at(f->disk->directory, name);
-    bool is_other_dump = f->has_named_dump && a->has_note && found.hash != a->note.dump.hash;
-    if (f->own_aof.written_ns != f->own_aof.saved_ns)
-        return !a->is_in_place && is_other_dump;
+    bool is_copy = a->has_note && !a->is_in_place && !arrivals_has_stayed(a, OWN_AOF_NOTE);
+    bool has_stayed = arrivals_has_stayed(a, aof_list_path(&f->aof, 0));
+    bool has_own_time = f->own_aof.written_ns == f->own_aof.saved_ns;
+    if (!is_copy && !has_own_time)
+        return false;
     if (f->backups == 0)
-        return !initial_choice_is_lone(f->disk, f->options) && aof_has_stayed(f);
-    bool is_put_back = (a->has_note && found.file.written_ns != a->note.dump.file.written_ns) ||
-                       (a->is_in_place && aof_has_stayed(f) && arrivals_is_copy(a, &found));
-    return !f->has_named_dump || is_other_dump || is_put_back;
+        return !initial_choice_is_lone(f->disk, f->options) && (is_copy || has_stayed);
+    const struct arrivals_dump found = arrivals_look_at(f->disk->directory, f->options->dump_name);
+    bool is_new = found.hash != a->note.dump.hash ||
+                  (has_own_time && found.file.written_ns != a->note.dump.file.written_ns) ||
+                  (a->is_in_place && has_stayed && arrivals_is_copy(a, &found));
+    return !f->has_named_dump || (a->has_note && is_new);
 }
 
 /* Without a journal, the append-only files may be the only copy of their keys, so the next save must keep them. */

@@ -56,6 +56,11 @@ def set_order_after(node, file, value):
                "the journal is newer")
 
 
+def wait_file_times(kv):
+    probe, now_s = kv.directory / "probe", time.time()
+    eventually(lambda: probe.touch() or probe.stat().st_mtime > now_s, 30, "the times of files have advanced")
+
+
 def remove_data_files(path):
     for file in [*path.glob("journal-*"), *path.glob("snapshot-*")]:
         file.unlink()
@@ -204,12 +209,15 @@ def test_without_a_journal_a_new_file_wins_and_the_last_save_is_kept(kv, name):
     assert any(b"newest" in file.read_bytes() for file in path.glob("appendonlydir.*.kept/*"))
 
 
-def test_members_without_a_journal_do_not_merge_their_last_save_into_a_restore(kv):
+@pytest.mark.parametrize("move", [shutil.move, shutil.copytree])
+def test_members_without_a_journal_do_not_merge_their_last_save_into_a_restore(kv, move):
     cluster = start_cluster(kv, appendonly="yes", save="")
     assert cluster[0].cmd("SET", "later", "wrong") == "OK"
     cluster.wait_equal()
     for node in cluster:
         remove_data_files(node.stop().options["data_dir"])
+        wait_file_times(kv)
+        node.options["data_dir"] = move(node.options["data_dir"], kv.directory / f"{node.name}.moved")
     (cluster[0].options["data_dir"] / "dump.rdb").write_bytes(dump_with("given"))
     for node in cluster:
         node.start()
@@ -226,8 +234,8 @@ def test_a_member_without_a_journal_loads_a_copy_of_its_last_save(kv):
     for node in cluster:
         remove_data_files(node.stop().options["data_dir"])
     folder = cluster[0].options["data_dir"] / "appendonlydir"
-    copy, stopped_s = folder.rename(kv.directory / "copy"), time.time()
-    eventually(lambda: copy.touch() or copy.stat().st_mtime > stopped_s, 30, "the times of files have advanced")
+    copy = folder.rename(kv.directory / "copy")
+    wait_file_times(kv)
     shutil.copytree(copy, folder)
     for node in cluster:
         node.start()
@@ -247,6 +255,7 @@ def test_without_a_journal_the_last_save_wins_over_a_dump_that_was_left_there(kv
 def test_without_a_journal_a_new_dump_also_wins_in_a_copy_of_the_directory(kv, command):
     node, _ = used_node(kv, appendonly="yes")
     node.stop().options["data_dir"] = path = kv.directory / "copy"
+    wait_file_times(kv)
     subprocess.run(command, shell=True, cwd=kv.directory, check=True)
     remove_data_files(path)
     (path / "dump.rdb").write_bytes(dump_with("given"))
@@ -259,8 +268,8 @@ def test_without_a_journal_a_new_dump_also_wins_in_a_copy_of_the_directory(kv, c
 def test_without_a_journal_the_last_dump_wins_if_only_it_is_put_back(kv, command, order):
     node, path = used_node(kv, appendonly="yes")
     node.stop()
-    copy, stopped_s = shutil.copytree(path, kv.directory / "old"), time.time()
-    eventually(lambda: copy.touch() or copy.stat().st_mtime > stopped_s, 30, "the times of files have advanced")
+    shutil.copytree(path, kv.directory / "old")
+    wait_file_times(kv)
     remove_data_files(path)
     subprocess.run(command.split(), cwd=kv.directory, check=True)
     assert order_after_start(node) == order
