@@ -131,6 +131,8 @@ struct replica {
     struct replica_request request;
     struct list walks; /* of struct walk: snapshots and backups in progress */
     struct list collectors; /* the walks of backups, which collect changes */
+    bool (*has_memory)(void *owner, uint64_t bytes); /* for more of these changes; NULL = always */
+    void *memory_owner;
     struct key_changes changes; /* hears of every key that changes */
     struct wrong_port wrong_port;
     struct eviction eviction;

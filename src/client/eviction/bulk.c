@@ -156,10 +156,15 @@ bool bulk_admits_more(struct command_call *call)
 
 /* --- scratch memory -------------------------------------------------------------------------- */
 
+static bool bulk_fits_here(void *owner, uint64_t bytes)
+{
+    const struct clients *clients = owner;
+    return bulk_has_room(clients, bytes, clients->mesh->settings.process_bytes);
+}
+
 bool bulk_fits_scratch(struct clients *clients, uint64_t bytes)
 {
-    if (bytes < BULK_SMALL_BYTES ||
-        bulk_has_room(clients, bytes, clients->mesh->settings.process_bytes))
+    if (bytes < BULK_SMALL_BYTES || bulk_fits_here(clients, bytes))
         return true;
     clients->bulk.refused_bytes = bytes;
     clients->bulk.has_refused = true;
@@ -183,6 +188,8 @@ static void bulk_scratch_release(struct allocator *allocator, void *pointer)
 
 void bulk_init(struct clients *clients)
 {
+    clients->replica->has_memory = bulk_fits_here;
+    clients->replica->memory_owner = clients;
     clients->bulk.scratch =
         (struct allocator){.resize = bulk_scratch_resize, .release = bulk_scratch_release};
 }

@@ -7,6 +7,9 @@
 
 #include <errno.h>
 
+/* A walk checks the free memory once for so many bytes of changes. */
+#define WALK_MEMORY_STEP_BYTES (1u << 20)
+
 void walk_init(struct walk *w, struct allocator *allocator)
 {
     *w = (struct walk){.partition = 0};
@@ -78,13 +81,22 @@ uint64_t walks_moving_bytes(const struct replica *r)
     return bytes;
 }
 
+/* Slowing the writers keeps the changes within the headroom, but cannot split one large request. */
+static bool walk_has_memory(const struct walk *w, const struct replica *r, size_t bytes)
+{
+    size_t size = buffer_size(&w->changes);
+    return size % WALK_MEMORY_STEP_BYTES + bytes < WALK_MEMORY_STEP_BYTES ||
+           size <= 2 * headroom_waiting_bytes(&r->config) || r->has_memory == NULL ||
+           r->has_memory(r->memory_owner, bytes + WALK_MEMORY_STEP_BYTES);
+}
+
 static void walk_note(struct walk *w, struct replica *r, const struct record *rec)
 {
     size_t size = record_bytes(rec);
     if (w->change_count == 0)
         w->stamp_changed = rec->stamp > r->clock.stamps.last ? rec->stamp : r->clock.stamps.last;
     bool full = walk_is_full(w, r);
-    uint8_t *at = full ? NULL : buffer_reserve(&w->changes, size);
+    uint8_t *at = full || !walk_has_memory(w, r, size) ? NULL : buffer_reserve(&w->changes, size);
     if (at == NULL) {
         walk_fail(w, r, full ? -ENOBUFS : -ENOMEM);
         return;

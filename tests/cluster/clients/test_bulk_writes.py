@@ -3,13 +3,15 @@
 import os
 import re
 import struct
+from itertools import count
 from pathlib import Path
 
 import pytest
 
 from cgroupfiles import container
+from documentpeer import partition
 from kvtest import PLAIN_BINARY, eventually
-from leadertest import ask, connect, prepare_nodes, wait_leader, wait_voters
+from leadertest import ask, connect, followers, prepare_nodes, wait_leader, wait_voters
 from resp import Resp
 
 LIMIT_MIB = 105  # for --max-memory 64MiB
@@ -103,6 +105,24 @@ def test_an_election_needs_no_memory_for_a_second_copy_of_a_large_request(kv, st
     ask(wait_leader(running, 60), "RENAME", name, "short")
     wait_list(running, "short")
     assert max(map(peak_mib, running)) < LIMIT_MIB
+
+
+@pytest.mark.parametrize("limit_mib, fails", [(LIMIT_MIB + 15, True), (4 * LIMIT_MIB, False)])
+def test_a_backup_fails_instead_of_its_node_if_a_large_request_fills_the_memory(kv, limit_mib, fails):
+    nodes = [node.start() for node in prepare_nodes(kv, max_memory="64MiB", **container(limit_mib))]
+    leader = wait_voters(nodes, 60)
+    node, name = followers(nodes)[0], next(key for n in count() if partition(key := b"%01000d" % n) == 0)
+    for number in range(150):  # more than the sockets hold, so that the backup waits
+        ask(leader, "SET", number, "x" * 100000)
+    ask(leader, "RPUSH", "short", *range(55000))
+    eventually(lambda: node.cmd("LLEN", "short") == "55000", 60, "the follower has the data")
+    with node.connect(receive_bytes=4096, timeout_s=60) as backup, connect(leader, timeout_s=60) as conn:
+        backup.send(b"BACKUP\n")
+        assert backup.sock.recv(1)
+        conn.value("RENAME", "short", name)
+        eventually(lambda: node.cmd("LLEN", name.decode()) == "55000", 60, "the follower has the new key")
+        assert peak_mib(node) < limit_mib
+    assert ("a backup failed: out of memory" in node.stop().log()) == fails
 
 
 def test_the_values_of_a_script_stay_within_the_memory_of_a_small_container(kv):
