@@ -160,7 +160,9 @@ static int list_names(struct disk *d, struct buffer *names)
     struct dirent *entry;
     while (errno = 0, (entry = readdir(directory)) != NULL) {
         char name[DISK_NAME_BYTES] = "";
-        if (strlen(entry->d_name) >= sizeof name || !is_plain(disk->directory, entry->d_name))
+        /* A file that a running node has just removed stays listed, so that a tool notices the change. */
+        bool is_file = entry->d_type == DT_REG || is_plain(disk->directory, entry->d_name);
+        if (strlen(entry->d_name) >= sizeof name || !is_file)
             continue;
         memcpy(name, entry->d_name, strlen(entry->d_name));
         buffer_append(names, bytes_of(name, sizeof name));
