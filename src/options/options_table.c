@@ -8,8 +8,8 @@
 #define PREFIX_BYTES_MIN  3 /* shortest prefix that suggests an option */
 
 const struct option OPTION_TABLE[OPTION_COUNT] = {
-#define OPTION_ROW(id, name, kind, min, max, field, default_text, placeholder, help)               \
-    [OPTION_##id##_ID] = {name, OPTION_##kind, min, max, field, default_text, placeholder, help},
+#define OPTION_ROW(id, name, scope, kind, ...)                                                     \
+    [OPTION_##id##_ID] = {name, OPTION_##scope, OPTION_##kind, __VA_ARGS__},
     OPTIONS(OPTION_ROW)
 #undef OPTION_ROW
 };

@@ -33,218 +33,236 @@ enum option_kind {
     OPTION_CONFIG /* path of the configuration file; not allowed in that file */
 };
 
+enum option_scope {
+    OPTION_OWN, /* each machine has its own value */
+    OPTION_SHARED, /* the token of `init` carries it; for a path, it carries the file */
+    OPTION_COMPARED /* shared, and an application would notice a difference after a failover */
+};
+
 #define OPTION_AT(field) offsetof(struct options, field), sizeof(((struct options *)0)->field)
 #define OPTION_NOWHERE   0, 0
 
-/* X(id, name, kind, min, max, field, default, placeholder, help) */
+/* X(id, name, scope, kind, min, max, field, default, placeholder, help) */
 #define OPTIONS(X)                                                                                 \
-    X(PORT, "port", NUMBER, 0, UINT16_MAX, OPTION_AT(port), "8080", "N",                           \
+    X(PORT, "port", OWN, NUMBER, 0, UINT16_MAX, OPTION_AT(port), "8080", "N",                      \
       "local port, for clients and peers; 0 picks a free port")                                    \
-    X(LEADER_PORT, "leader-port", NUMBER, 0, UINT16_MAX, OPTION_AT(leader_port), "0", "N",         \
+    X(LEADER_PORT, "leader-port", SHARED, NUMBER, 0, UINT16_MAX, OPTION_AT(leader_port), "0", "N", \
       "leader port; 0 = none, auto = 6379 if free and --port is 8080")                             \
-    X(LEADER_TIMEOUT, "leader-timeout", TIME, 500, 600000, OPTION_AT(leader_timeout_ms), "2s",     \
-      "TIME", "time that the leader may be unreachable before a failover")                         \
-    X(LEADER_PRIORITY, "leader-priority", NUMBER, 0, 1000, OPTION_AT(leader_priority), "0", "N",   \
-      "0 to 1000; the healthy node with the highest number leads")                                 \
-    X(LEADER_PUBLISH, "leader-publish", ADDRESS, 0, 0, OPTION_AT(leader_publish), NULL,            \
+    X(LEADER_TIMEOUT, "leader-timeout", SHARED, TIME, 500, 600000, OPTION_AT(leader_timeout_ms),   \
+      "2s", "TIME", "time that the leader may be unreachable before a failover")                   \
+    X(LEADER_PRIORITY, "leader-priority", OWN, NUMBER, 0, 1000, OPTION_AT(leader_priority), "0",   \
+      "N", "0 to 1000; the healthy node with the highest number leads")                            \
+    X(LEADER_PUBLISH, "leader-publish", OWN, ADDRESS, 0, 0, OPTION_AT(leader_publish), NULL,       \
       "HOST:PORT", "address that SENTINEL gives to clients outside the container network")         \
-    X(BIND, "bind", BIND, 0, 0, OPTION_AT(bind), "127.0.0.1", "ADDRESS",                           \
+    X(BIND, "bind", OWN, BIND, 0, 0, OPTION_AT(bind), "127.0.0.1", "ADDRESS",                      \
       "numeric address to listen on; 0.0.0.0 or :: listens on all")                                \
-    X(NAME, "name", NAME, 0, 0, OPTION_AT(name), NULL, "NAME",                                     \
+    X(NAME, "name", OWN, NAME, 0, 0, OPTION_AT(name), NULL, "NAME",                                \
       "name of this node, unique in the cluster (default: host name:port)")                        \
-    X(BOOTSTRAP_EXPECT, "bootstrap-expect", NUMBER, 0, 128, OPTION_AT(bootstrap_expect), "0", "N", \
-      "number of nodes that a new cluster waits for; 0 = most of --peers")                         \
-    X(BOOTSTRAP_FILE, "bootstrap-file", PATH, 0, 0, OPTION_AT(bootstrap_file), NULL, "FILE",       \
+    X(BOOTSTRAP_EXPECT, "bootstrap-expect", OWN, NUMBER, 0, 128, OPTION_AT(bootstrap_expect), "0", \
+      "N", "number of nodes that a new cluster waits for; 0 = most of --peers")                    \
+    X(BOOTSTRAP_FILE, "bootstrap-file", OWN, PATH, 0, 0, OPTION_AT(bootstrap_file), NULL, "FILE",  \
       "file whose number overrides --bootstrap-expect; read every 10 s")                           \
-    X(PEERS, "peers", PEERS, 0, 0, OPTION_AT(peers), NULL, "HOST:PORT,…",                          \
+    X(PEERS, "peers", OWN, PEERS, 0, 0, OPTION_AT(peers), NULL, "HOST:PORT,…",                     \
       "nodes to join, which may include this one; srv:NAME uses SRV records")                      \
-    X(DISCOVER, "discover", ETCD, 0, 0, OPTION_AT(discover), NULL, "etcd://HOST:PORT/PREFIX",      \
+    X(DISCOVER, "discover", OWN, ETCD, 0, 0, OPTION_AT(discover), NULL, "etcd://HOST:PORT/PREFIX", \
       "etcd prefix for service discovery; etcds:// uses TLS")                                      \
-    X(DISCOVER_LOGIN, "discover-login", PATH, 0, 0, OPTION_AT(discover_login), NULL, "FILE",       \
+    X(DISCOVER_LOGIN, "discover-login", OWN, PATH, 0, 0, OPTION_AT(discover_login), NULL, "FILE",  \
       "file with the line user:password for etcd")                                                 \
-    X(DISCOVER_CA, "discover-ca", PATH, 0, 0, OPTION_AT(discover_ca), NULL, "FILE",                \
+    X(DISCOVER_CA, "discover-ca", OWN, PATH, 0, 0, OPTION_AT(discover_ca), NULL, "FILE",           \
       "CA certificate that verifies etcd (default: the system's CAs)")                             \
-    X(DISCOVER_CERT, "discover-cert", PATH, 0, 0, OPTION_AT(discover_cert), NULL, "FILE",          \
+    X(DISCOVER_CERT, "discover-cert", OWN, PATH, 0, 0, OPTION_AT(discover_cert), NULL, "FILE",     \
       "client certificate for etcd, if etcd requires one")                                         \
-    X(DISCOVER_KEY, "discover-key", PATH, 0, 0, OPTION_AT(discover_key), NULL, "FILE",             \
+    X(DISCOVER_KEY, "discover-key", OWN, PATH, 0, 0, OPTION_AT(discover_key), NULL, "FILE",        \
       "private key of --discover-cert")                                                            \
-    X(ADVERTISE, "advertise", ADDRESS, 0, 0, OPTION_AT(advertise), NULL, "HOST:PORT",              \
+    X(ADVERTISE, "advertise", OWN, ADDRESS, 0, 0, OPTION_AT(advertise), NULL, "HOST:PORT",         \
       "address that peers connect to (default: --bind, or the source IP)")                         \
-    X(CLUSTER, "cluster", NAME, 0, 0, OPTION_AT(cluster), "simple-kv", "NAME",                     \
+    X(CLUSTER, "cluster", SHARED, NAME, 0, 0, OPTION_AT(cluster), "simple-kv", "NAME",             \
       "name of the cluster, and master name for Sentinel clients")                                 \
-    X(REALM, "realm", NAME, 0, 0, OPTION_AT(realm), NULL, "NAME",                                  \
+    X(REALM, "realm", SHARED, NAME, 0, 0, OPTION_AT(realm), NULL, "NAME",                          \
       "second name of the cluster; nodes of other realms are refused")                             \
-    X(REGION, "region", NAME, 0, 0, OPTION_AT(region), NULL, "NAME",                               \
+    X(REGION, "region", OWN, NAME, 0, 0, OPTION_AT(region), NULL, "NAME",                          \
       "name of this node's region or zone, for displays and warnings")                             \
-    X(LINK_COMPRESSION, "link-compression", CHOICE, 0, 0, OPTION_AT(link_compression), "auto",     \
-      "off|on|auto", "compress traffic to peers; auto = from a round trip of 10 ms")               \
-    X(SHARDS, "shards", PATH, 0, 0, OPTION_AT(shards_file), NULL, "FILE",                          \
+    X(LINK_COMPRESSION, "link-compression", SHARED, CHOICE, 0, 0, OPTION_AT(link_compression),     \
+      "auto", "off|on|auto", "compress traffic to peers; auto = from a round trip of 10 ms")       \
+    X(SHARDS, "shards", SHARED, PATH, 0, 0, OPTION_AT(shards_file), NULL, "FILE",                  \
       "file with the slots and nodes of all shards, for cluster clients")                          \
-    X(SHARD, "shard", NAME, 0, 0, OPTION_AT(shard), NULL, "NAME",                                  \
+    X(SHARD, "shard", SHARED, NAME, 0, 0, OPTION_AT(shard), NULL, "NAME",                          \
       "name of this node's shard in the file of --shards")                                         \
-    X(PASSWORD_FILE, "password-file", PATH, 1, 0, OPTION_AT(password_file), NULL, "FILE|none",     \
-      "file with the cluster password; none = run without a password")                             \
-    X(CLIENT_PASSWORD_FILE, "client-password-file", PATH, 1, 0, OPTION_AT(client_password_file),   \
-      NULL, "FILE", "file with the application password, for clients only; it may be short")       \
-    X(ACL_FILE, "acl-file", PATH, 1, 0, OPTION_AT(acl_file), NULL, "FILE",                         \
+    X(PASSWORD_FILE, "password-file", SHARED, PATH, 1, 0, OPTION_AT(password_file), NULL,          \
+      "FILE|none", "file with the cluster password; none = run without a password")                \
+    X(CLIENT_PASSWORD_FILE, "client-password-file", COMPARED, PATH, 1, 0,                          \
+      OPTION_AT(client_password_file), NULL, "FILE",                                               \
+      "file with the application password, for clients only; it may be short")                     \
+    X(ACL_FILE, "acl-file", COMPARED, PATH, 1, 0, OPTION_AT(acl_file), NULL, "FILE",               \
       "file with users and their rights, as ACL rules of Redis")                                   \
-    X(USERS_FILE, "users-file", PATH, 1, 0, OPTION_AT(users_file), NULL, "FILE",                   \
+    X(USERS_FILE, "users-file", COMPARED, PATH, 1, 0, OPTION_AT(users_file), NULL, "FILE",         \
       "file with users and their rights, in a short form")                                         \
-    X(TLS_CERT, "tls-cert", PATH, 1, 0, OPTION_AT(tls_cert), NULL, "FILE",                         \
+    X(TLS_CERT, "tls-cert", OWN, PATH, 1, 0, OPTION_AT(tls_cert), NULL, "FILE",                    \
       "PEM certificate of this node; remote clients must then use TLS")                            \
-    X(TLS_KEY, "tls-key", PATH, 1, 0, OPTION_AT(tls_key), NULL, "FILE",                            \
+    X(TLS_KEY, "tls-key", OWN, PATH, 1, 0, OPTION_AT(tls_key), NULL, "FILE",                       \
       "private key of --tls-cert")                                                                 \
-    X(TLS_CA, "tls-ca", PATH, 1, 0, OPTION_AT(tls_ca), NULL, "FILE",                               \
+    X(TLS_CA, "tls-ca", SHARED, PATH, 1, 0, OPTION_AT(tls_ca), NULL, "FILE",                       \
       "require client certificates that this CA has signed (mutual TLS)")                          \
-    X(PUBLISH, "publish", BIND, 0, 0, OPTION_AT(publish), NULL, "ADDRESS",                         \
+    X(PUBLISH, "publish", OWN, BIND, 0, 0, OPTION_AT(publish), NULL, "ADDRESS",                    \
       "host address of the container's ports; 127.0.0.1 needs no password")                        \
-    X(LOGIN_TIMEOUT, "login-timeout", TIME, 100, OPTIONS_DAY_MS, OPTION_AT(login_timeout_ms),      \
-      "60s", "TIME", "time that a client has to log in before it is disconnected")                 \
-    X(GATEWAY, "gateway", NODES, 0, 0, OPTION_AT(gateway.nodes), NULL, "HOST:PORT,…",              \
+    X(LOGIN_TIMEOUT, "login-timeout", SHARED, TIME, 100, OPTIONS_DAY_MS,                           \
+      OPTION_AT(login_timeout_ms), "60s", "TIME",                                                  \
+      "time that a client has to log in before it is disconnected")                                \
+    X(GATEWAY, "gateway", OWN, NODES, 0, 0, OPTION_AT(gateway.nodes), NULL, "HOST:PORT,…",         \
       "be a gateway to these leader ports instead of a node; --port is 6379")                      \
-    X(GATEWAY_USER, "gateway-user", NAME, 0, 0, OPTION_AT(gateway.user), NULL, "NAME",             \
+    X(GATEWAY_USER, "gateway-user", OWN, NAME, 0, 0, OPTION_AT(gateway.user), NULL, "NAME",        \
       "user as which the gateway logs in at the nodes (default: \"default\")")                     \
-    X(GATEWAY_PASSWORD_FILE, "gateway-password-file", PATH, 1, 0,                                  \
+    X(GATEWAY_PASSWORD_FILE, "gateway-password-file", OWN, PATH, 1, 0,                             \
       OPTION_AT(gateway.password_file), NULL, "FILE",                                              \
       "file with the password of --gateway-user (default: no login)")                              \
-    X(GATEWAY_CA, "gateway-ca", PATH, 1, 0, OPTION_AT(gateway.ca), NULL, "FILE",                   \
+    X(GATEWAY_CA, "gateway-ca", OWN, PATH, 1, 0, OPTION_AT(gateway.ca), NULL, "FILE",              \
       "CA certificate that verifies the nodes; the gateway then uses TLS")                         \
-    X(GATEWAY_CERT, "gateway-cert", PATH, 1, 0, OPTION_AT(gateway.cert), NULL, "FILE",             \
+    X(GATEWAY_CERT, "gateway-cert", OWN, PATH, 1, 0, OPTION_AT(gateway.cert), NULL, "FILE",        \
       "client certificate of the gateway, if the nodes require one")                               \
-    X(GATEWAY_KEY, "gateway-key", PATH, 1, 0, OPTION_AT(gateway.key), NULL, "FILE",                \
+    X(GATEWAY_KEY, "gateway-key", OWN, PATH, 1, 0, OPTION_AT(gateway.key), NULL, "FILE",           \
       "private key of --gateway-cert")                                                             \
-    X(HTTP_PORT, "http-port", NUMBER, 0, UINT16_MAX, OPTION_AT(http_port), "0", "N",               \
+    X(HTTP_PORT, "http-port", OWN, NUMBER, 0, UINT16_MAX, OPTION_AT(http_port), "0", "N",          \
       "TCP port for the status page, metrics and health checks; 0 = none")                         \
-    X(HTTP_BIND, "http-bind", BIND, 0, 0, OPTION_AT(http_bind), "127.0.0.1", "ADDRESS",            \
+    X(HTTP_BIND, "http-bind", OWN, BIND, 0, 0, OPTION_AT(http_bind), "127.0.0.1", "ADDRESS",       \
       "numeric address on which --http-port listens")                                              \
-    X(DATA_DIR, "data-dir", PATH, 0, 0, OPTION_AT(data_dir), NULL, "PATH",                         \
+    X(DATA_DIR, "data-dir", OWN, PATH, 0, 0, OPTION_AT(data_dir), NULL, "PATH",                    \
       "directory for this node's data; without it, data is in memory only")                        \
-    X(FSYNC, "fsync", CHOICE, 0, 0, OPTION_AT(fsync), "everysec", "always|everysec|no",            \
+    X(FSYNC, "fsync", COMPARED, CHOICE, 0, 0, OPTION_AT(fsync), "everysec", "always|everysec|no",  \
       "when writes are synced to disk; always: before the reply")                                  \
-    X(SEGMENT_SIZE, "segment-size", SIZE, 64 * OPTIONS_KIB, OPTIONS_TIB, OPTION_AT(segment_bytes), \
-      "64MiB", "SIZE", "maximum size of a journal file in --data-dir")                             \
-    X(SNAPSHOT_SIZE, "snapshot-size", SIZE, 64 * OPTIONS_KIB, OPTIONS_TIB,                         \
+    X(SEGMENT_SIZE, "segment-size", SHARED, SIZE, 64 * OPTIONS_KIB, OPTIONS_TIB,                   \
+      OPTION_AT(segment_bytes), "64MiB", "SIZE", "maximum size of a journal file in --data-dir")   \
+    X(SNAPSHOT_SIZE, "snapshot-size", SHARED, SIZE, 64 * OPTIONS_KIB, OPTIONS_TIB,                 \
       OPTION_AT(snapshot_bytes), "64MiB", "SIZE",                                                  \
       "minimum journal size for an automatic snapshot")                                            \
-    X(SNAPSHOT_PERCENT, "snapshot-percent", NUMBER, 0, 100000, OPTION_AT(snapshot_percent), "150", \
-      "N", "snapshot only if the files exceed N percent of the data")                              \
-    X(HISTORY, "history", TIME, 0, 3650 * OPTIONS_DAY_MS, OPTION_AT(history_ms), "1h", "TIME",     \
-      "how far back a rewind can go; 0 deletes the history")                                       \
-    X(HISTORY_SIZE, "history-size", SIZE, OPTIONS_KIB, OPTIONS_TIB, OPTION_AT(history_bytes),      \
-      "auto", "SIZE", "disk space for the history; auto depends on the disk's size")               \
-    X(BACKUP_DIR, "backup-dir", PATH, 0, 0, OPTION_AT(backup_dir), NULL, "PATH",                   \
+    X(SNAPSHOT_PERCENT, "snapshot-percent", SHARED, NUMBER, 0, 100000,                             \
+      OPTION_AT(snapshot_percent), "150", "N",                                                     \
+      "snapshot only if the files exceed N percent of the data")                                   \
+    X(HISTORY, "history", SHARED, TIME, 0, 3650 * OPTIONS_DAY_MS, OPTION_AT(history_ms), "1h",     \
+      "TIME", "how far back a rewind can go; 0 deletes the history")                               \
+    X(HISTORY_SIZE, "history-size", SHARED, SIZE, OPTIONS_KIB, OPTIONS_TIB,                        \
+      OPTION_AT(history_bytes), "auto", "SIZE",                                                    \
+      "disk space for the history; auto depends on the disk's size")                               \
+    X(BACKUP_DIR, "backup-dir", OWN, PATH, 0, 0, OPTION_AT(backup_dir), NULL, "PATH",              \
       "directory for periodic backups; nodes can share it (default: none)")                        \
-    X(BACKUP_AT, "backup-at", TIME_OF_DAY, 0, 0, OPTION_AT(backup_at_minute), NULL, "HH:MM",       \
-      "local time of a daily backup, instead of --backup-interval")                                \
-    X(BACKUP_INTERVAL, "backup-interval", TIME, 1000, 3650 * OPTIONS_DAY_MS,                       \
+    X(BACKUP_AT, "backup-at", SHARED, TIME_OF_DAY, 0, 0, OPTION_AT(backup_at_minute), NULL,        \
+      "HH:MM", "local time of a daily backup, instead of --backup-interval")                       \
+    X(BACKUP_INTERVAL, "backup-interval", SHARED, TIME, 1000, 3650 * OPTIONS_DAY_MS,               \
       OPTION_AT(backup_interval_ms), "1d", "TIME", "time between two periodic backups")            \
-    X(BACKUP_KEEP, "backup-keep", NUMBER, 1, 1000000, OPTION_AT(backup_keep), "7", "N",            \
+    X(BACKUP_KEEP, "backup-keep", SHARED, NUMBER, 1, 1000000, OPTION_AT(backup_keep), "7", "N",    \
       "number of this node's periodic backups to keep")                                            \
-    X(OFFSITE_FILE, "offsite-file", PATH, 0, 0, OPTION_AT(offsite_file), NULL, "PATH",             \
+    X(OFFSITE_FILE, "offsite-file", OWN, PATH, 0, 0, OPTION_AT(offsite_file), NULL, "PATH",        \
       "file whose modification time is reported as the last off-site copy")                        \
-    X(MIN_ACKS, "min-acks", NUMBER, 0, OPTIONS_PEERS_MAX, OPTION_AT(min_acks), "0", "N",           \
+    X(MIN_ACKS, "min-acks", SHARED, NUMBER, 0, OPTIONS_PEERS_MAX, OPTION_AT(min_acks), "0", "N",   \
       "number of peers that must confirm a write before its reply")                                \
-    X(ACK_TIMEOUT, "ack-timeout", TIME, 1, OPTIONS_DAY_MS, OPTION_AT(ack_timeout_ms), "1000ms",    \
-      "TIME", "maximum time that a reply waits for --min-acks")                                    \
-    X(RMW, "rmw", CHOICE, 0, 0, OPTION_AT(rmw), "local", "local|reject",                           \
+    X(ACK_TIMEOUT, "ack-timeout", SHARED, TIME, 1, OPTIONS_DAY_MS, OPTION_AT(ack_timeout_ms),      \
+      "1000ms", "TIME", "maximum time that a reply waits for --min-acks")                          \
+    X(RMW, "rmw", SHARED, CHOICE, 0, 0, OPTION_AT(rmw), "local", "local|reject",                   \
       "run or refuse read-modify-write commands on the local port")                                \
-    X(JOIN_TIMEOUT, "join-timeout", TIME, 100, OPTIONS_DAY_MS, OPTION_AT(join_timeout_ms), "5s",   \
-      "TIME", "time that a starting node waits for a stalled peer's data")                         \
-    X(MAX_CLOCK_DRIFT, "max-clock-drift", TIME, 10, OPTIONS_DAY_MS, OPTION_AT(max_clock_drift_ms), \
-      "5000ms", "TIME", "maximum clock difference; peers further ahead are refused")               \
-    X(REPLICATION_BACKLOG, "replication-backlog", SIZE, OPTIONS_MIB, OPTIONS_TIB,                  \
+    X(JOIN_TIMEOUT, "join-timeout", SHARED, TIME, 100, OPTIONS_DAY_MS, OPTION_AT(join_timeout_ms), \
+      "5s", "TIME", "time that a starting node waits for a stalled peer's data")                   \
+    X(MAX_CLOCK_DRIFT, "max-clock-drift", SHARED, TIME, 10, OPTIONS_DAY_MS,                        \
+      OPTION_AT(max_clock_drift_ms), "5000ms", "TIME",                                             \
+      "maximum clock difference; peers further ahead are refused")                                 \
+    X(REPLICATION_BACKLOG, "replication-backlog", SHARED, SIZE, OPTIONS_MIB, OPTIONS_TIB,          \
       OPTION_AT(replication_backlog_bytes), "auto", "SIZE",                                        \
       "memory for recent writes that peers may still need")                                        \
-    X(TOMBSTONE_MEMORY, "tombstone-memory", SIZE, OPTIONS_KIB, OPTIONS_TIB,                        \
+    X(TOMBSTONE_MEMORY, "tombstone-memory", SHARED, SIZE, OPTIONS_KIB, OPTIONS_TIB,                \
       OPTION_AT(tombstone_memory_bytes), "auto", "SIZE",                                           \
       "maximum memory for tombstones, which mark deleted keys")                                    \
-    X(FORGET_AFTER, "forget-after", TIME, 1000, 3650 * OPTIONS_DAY_MS, OPTION_AT(forget_after_ms), \
-      "7d", "TIME", "time for which tombstones are kept for an absent node")                       \
-    X(MAX_MEMORY, "max-memory", SIZE, 0, OPTIONS_TIB, OPTION_AT(max_memory_bytes), "0", "SIZE",    \
-      "maximum memory for data; 0 = no limit")                                                     \
-    X(MAX_MEMORY_POLICY, "max-memory-policy", WORD, 0, 0, OPTION_AT(max_memory_policy),            \
+    X(FORGET_AFTER, "forget-after", SHARED, TIME, 1000, 3650 * OPTIONS_DAY_MS,                     \
+      OPTION_AT(forget_after_ms), "7d", "TIME",                                                    \
+      "time for which tombstones are kept for an absent node")                                     \
+    X(MAX_MEMORY, "max-memory", OWN, SIZE, 0, OPTIONS_TIB, OPTION_AT(max_memory_bytes), "0",       \
+      "SIZE", "maximum memory for data; 0 = no limit")                                             \
+    X(MAX_MEMORY_POLICY, "max-memory-policy", COMPARED, WORD, 0, 0, OPTION_AT(max_memory_policy),  \
       "noeviction",                                                                                \
       "noeviction|allkeys-lru|allkeys-lfu|allkeys-random|volatile-lru|volatile-lfu|"               \
       "volatile-random|volatile-ttl",                                                              \
       "eviction policy at --max-memory, as in Redis")                                              \
-    X(MAX_VALUE, "max-value", SIZE, 1, 512 * OPTIONS_MIB, OPTION_AT(max_value_bytes), "16MiB",     \
-      "SIZE", "maximum size of a value, up to 512MiB")                                             \
-    X(MAX_QUERY, "max-query", SIZE, 64 * OPTIONS_KIB, OPTIONS_TIB, OPTION_AT(max_query_bytes),     \
-      "1GiB", "SIZE", "maximum size of a command or transaction")                                  \
-    X(MAX_REPLY, "max-reply", SIZE, 64 * OPTIONS_KIB, OPTIONS_TIB, OPTION_AT(max_reply_bytes),     \
-      "auto", "SIZE", "maximum size of an array reply; auto = 64MiB + twice the data")             \
-    X(MAX_ARGUMENTS, "max-arguments", NUMBER, 8, UINT32_MAX, OPTION_AT(max_arguments),             \
+    X(MAX_VALUE, "max-value", COMPARED, SIZE, 1, 512 * OPTIONS_MIB, OPTION_AT(max_value_bytes),    \
+      "16MiB", "SIZE", "maximum size of a value, up to 512MiB")                                    \
+    X(MAX_QUERY, "max-query", COMPARED, SIZE, 64 * OPTIONS_KIB, OPTIONS_TIB,                       \
+      OPTION_AT(max_query_bytes), "1GiB", "SIZE", "maximum size of a command or transaction")      \
+    X(MAX_REPLY, "max-reply", COMPARED, SIZE, 64 * OPTIONS_KIB, OPTIONS_TIB,                       \
+      OPTION_AT(max_reply_bytes), "auto", "SIZE",                                                  \
+      "maximum size of an array reply; auto = 64MiB + twice the data")                             \
+    X(MAX_ARGUMENTS, "max-arguments", COMPARED, NUMBER, 8, UINT32_MAX, OPTION_AT(max_arguments),   \
       "2147483647", "N", "maximum number of arguments of a command, with its name")                \
-    X(INLINE, "inline", CHOICE, 0, 0, OPTION_AT(inline_commands), "line", "line|redis",            \
+    X(INLINE, "inline", COMPARED, CHOICE, 0, 0, OPTION_AT(inline_commands), "line", "line|redis",  \
       "answer plain text in the line protocol, or as Redis does")                                  \
-    X(EVENTS, "notify-keyspace-events", EVENTS, 0, 0, OPTION_AT(events), NULL, "LETTERS",          \
-      "events to publish, as in Redis, except m and n (default: none)")                            \
-    X(SCRIPT_TIMEOUT, "script-timeout", TIME, 1, OPTIONS_DAY_MS, OPTION_AT(script_timeout_ms),     \
-      "5s", "TIME", "time after which other clients get BUSY while a Lua script runs")             \
-    X(MAX_CLIENTS, "max-clients", NUMBER, 1, 1000000, OPTION_AT(max_clients), "10000", "N",        \
-      "maximum number of client connections")                                                      \
-    X(IO_THREADS, "io-threads", NUMBER, 0, OPTIONS_IO_THREADS_MAX, OPTION_AT(io_threads), "0",     \
-      "N", "number of extra threads for client I/O and TLS, up to 15")                             \
-    X(DATABASES, "databases", NUMBER, 1, 256, OPTION_AT(databases), "16", "N",                     \
+    X(EVENTS, "notify-keyspace-events", COMPARED, EVENTS, 0, 0, OPTION_AT(events), NULL,           \
+      "LETTERS", "events to publish, as in Redis, except m and n (default: none)")                 \
+    X(SCRIPT_TIMEOUT, "script-timeout", SHARED, TIME, 1, OPTIONS_DAY_MS,                           \
+      OPTION_AT(script_timeout_ms), "5s", "TIME",                                                  \
+      "time after which other clients get BUSY while a Lua script runs")                           \
+    X(MAX_CLIENTS, "max-clients", SHARED, NUMBER, 1, 1000000, OPTION_AT(max_clients), "10000",     \
+      "N", "maximum number of client connections")                                                 \
+    X(IO_THREADS, "io-threads", OWN, NUMBER, 0, OPTIONS_IO_THREADS_MAX, OPTION_AT(io_threads),     \
+      "0", "N", "number of extra threads for client I/O and TLS, up to 15")                        \
+    X(DATABASES, "databases", COMPARED, NUMBER, 1, 256, OPTION_AT(databases), "16", "N",           \
       "number of databases, up to 256")                                                            \
-    X(KEYS_LIMIT, "keys-limit", NUMBER, 0, UINT32_MAX, OPTION_AT(keys_limit), "none", "N",         \
-      "number of keys in a database above which KEYS is refused")                                  \
-    X(TRACKED_KEYS, "tracking-table-max-keys", NUMBER, 0, UINT32_MAX, OPTION_AT(tracked_keys_max), \
-      "1000000", "N", "maximum keys for client-side caching; 0 = no limit")                        \
-    X(MAX_OUTPUT, "max-output", SIZE, OPTIONS_KIB, OPTIONS_TIB, OPTION_AT(max_output_bytes),       \
-      "1MiB", "SIZE", "size of a client's unsent replies that pauses its commands")                \
-    X(MAX_OUTPUT_TOTAL, "max-output-total", SIZE, OPTIONS_MIB, OPTIONS_TIB,                        \
+    X(KEYS_LIMIT, "keys-limit", COMPARED, NUMBER, 0, UINT32_MAX, OPTION_AT(keys_limit), "none",    \
+      "N", "number of keys in a database above which KEYS is refused")                             \
+    X(TRACKED_KEYS, "tracking-table-max-keys", SHARED, NUMBER, 0, UINT32_MAX,                      \
+      OPTION_AT(tracked_keys_max), "1000000", "N",                                                 \
+      "maximum keys for client-side caching; 0 = no limit")                                        \
+    X(MAX_OUTPUT, "max-output", SHARED, SIZE, OPTIONS_KIB, OPTIONS_TIB,                            \
+      OPTION_AT(max_output_bytes), "1MiB", "SIZE",                                                 \
+      "size of a client's unsent replies that pauses its commands")                                \
+    X(MAX_OUTPUT_TOTAL, "max-output-total", SHARED, SIZE, OPTIONS_MIB, OPTIONS_TIB,                \
       OPTION_AT(max_output_total_bytes), "256MiB", "SIZE",                                         \
       "maximum memory for the unsent replies of all clients")                                      \
-    X(OUTPUT_TIMEOUT, "output-timeout", TIME, 1, OPTIONS_DAY_MS, OPTION_AT(output_timeout_ms),     \
-      "60s", "TIME", "time after which a client that reads no replies is disconnected")            \
-    X(SHUTDOWN_TIMEOUT, "shutdown-timeout", TIME, 0, OPTIONS_DAY_MS,                               \
+    X(OUTPUT_TIMEOUT, "output-timeout", SHARED, TIME, 1, OPTIONS_DAY_MS,                           \
+      OPTION_AT(output_timeout_ms), "60s", "TIME",                                                 \
+      "time after which a client that reads no replies is disconnected")                           \
+    X(SHUTDOWN_TIMEOUT, "shutdown-timeout", SHARED, TIME, 0, OPTIONS_DAY_MS,                       \
       OPTION_AT(shutdown_timeout_ms), "5s", "TIME",                                                \
       "time that a stopping node waits for its clients, peers and disk")                           \
-    X(LOG_LEVEL, "log-level", CHOICE, 0, 0, OPTION_AT(log_level), "info", "debug|info|warn|error", \
-      "lowest severity that is logged")                                                            \
-    X(LOG_FORMAT, "log-format", CHOICE, 0, 0, OPTION_AT(log_format), "text", "text|json",          \
+    X(LOG_LEVEL, "log-level", SHARED, CHOICE, 0, 0, OPTION_AT(log_level), "info",                  \
+      "debug|info|warn|error", "lowest severity that is logged")                                   \
+    X(LOG_FORMAT, "log-format", SHARED, CHOICE, 0, 0, OPTION_AT(log_format), "text", "text|json",  \
       "format of the log on standard error")                                                       \
-    X(CONFIG, "config", CONFIG, 0, 0, OPTION_NOWHERE, NULL, "FILE",                                \
+    X(CONFIG, "config", OWN, CONFIG, 0, 0, OPTION_NOWHERE, NULL, "FILE",                           \
       "INI file with options, such as: port = 8080")                                               \
-    X(SALVAGE, "salvage", SWITCH, 0, 0, OPTION_AT(salvage), NULL, "",                              \
+    X(SALVAGE, "salvage", OWN, SWITCH, 0, 0, OPTION_AT(salvage), NULL, "",                         \
       "load the intact part of a damaged --data-dir; deleted keys may return")                     \
-    X(SKIP_UNSUPPORTED, "skip-unsupported", SWITCH, 0, 0, OPTION_AT(skip_unsupported), NULL, "",   \
-      "skip and list the unsupported parts of a dump.rdb")                                         \
-    X(CHECK, "check", PATH, 1, 0, OPTION_AT(check), NULL, "PATH",                                  \
+    X(SKIP_UNSUPPORTED, "skip-unsupported", OWN, SWITCH, 0, 0, OPTION_AT(skip_unsupported), NULL,  \
+      "", "skip and list the unsupported parts of a dump.rdb")                                     \
+    X(CHECK, "check", OWN, PATH, 1, 0, OPTION_AT(check), NULL, "PATH",                             \
       "verify a data directory or backup; exit 0 intact, 1 damaged, 2 error")                      \
-    X(REPAIR_TAIL, "repair-tail", SWITCH, 0, 0, OPTION_AT(repair_tail), NULL, "",                  \
+    X(REPAIR_TAIL, "repair-tail", OWN, SWITCH, 0, 0, OPTION_AT(repair_tail), NULL, "",             \
       "with --check: truncate a journal write that a crash left incomplete")                       \
-    X(REWIND, "rewind", PATH, 1, 0, OPTION_AT(rewind), NULL, "PATH",                               \
+    X(REWIND, "rewind", OWN, PATH, 1, 0, OPTION_AT(rewind), NULL, "PATH",                          \
       "list the times and flushes in a data directory or a copy of its history")                   \
-    X(TO, "to", PATH, 1, 0, OPTION_AT(rewind_to), NULL, "WHEN",                                    \
+    X(TO, "to", OWN, PATH, 1, 0, OPTION_AT(rewind_to), NULL, "WHEN",                               \
       "with --rewind: write a backup as of before-flush, 10m, 14:15 or latest")                    \
-    X(INEXACT, "inexact", SWITCH, 0, 0, OPTION_AT(inexact), NULL, "",                              \
+    X(INEXACT, "inexact", OWN, SWITCH, 0, 0, OPTION_AT(inexact), NULL, "",                         \
       "with --rewind: also accept a state that may have parts of requests")                        \
-    X(TRY, "try", SWITCH, 0, 0, OPTION_AT(rewind_try), NULL, "",                                   \
+    X(TRY, "try", OWN, SWITCH, 0, 0, OPTION_AT(rewind_try), NULL, "",                              \
       "with --to: only say which moment it would reach")                                           \
-    X(HEALTHCHECK, "healthcheck", SWITCH, 0, 0, OPTION_AT(healthcheck), NULL, "",                  \
+    X(HEALTHCHECK, "healthcheck", OWN, SWITCH, 0, 0, OPTION_AT(healthcheck), NULL, "",             \
       "exit 0 if the node at --bind and --port is ready, otherwise 1")                             \
-    X(EXPORT, "export", SWITCH, 0, 0, OPTION_AT(export_json), NULL, "",                            \
+    X(EXPORT, "export", OWN, SWITCH, 0, 0, OPTION_AT(export_json), NULL, "",                       \
       "convert a backup on standard input to JSON lines on standard output")                       \
-    X(EXPORT_RDB, "export-rdb", SWITCH, 0, 0, OPTION_AT(export_rdb), NULL, "",                     \
+    X(EXPORT_RDB, "export-rdb", OWN, SWITCH, 0, 0, OPTION_AT(export_rdb), NULL, "",                \
       "convert a backup on standard input to a dump.rdb on standard output")                       \
-    X(IMPORT, "import", SWITCH, 0, 0, OPTION_AT(import_json), NULL, "",                            \
+    X(IMPORT, "import", OWN, SWITCH, 0, 0, OPTION_AT(import_json), NULL, "",                       \
       "convert JSON lines or a dump.rdb on standard input to a backup")                            \
-    X(UNPACK, "unpack", SWITCH, 0, 0, OPTION_AT(unpack), NULL, "",                                 \
+    X(UNPACK, "unpack", OWN, SWITCH, 0, 0, OPTION_AT(unpack), NULL, "",                            \
       "verify a backup or dump.rdb on standard input; write a plain backup")                       \
-    X(MOVE, "move", SWITCH, 0, 0, OPTION_AT(move), NULL, "",                                       \
+    X(MOVE, "move", OWN, SWITCH, 0, 0, OPTION_AT(move), NULL, "",                                  \
       "with FROM and TO after it: move a running Redis in, or back")                               \
-    X(FETCH, "fetch", PATH, 1, 0, OPTION_AT(fetch), NULL, "ADDRESS",                               \
+    X(FETCH, "fetch", OWN, PATH, 1, 0, OPTION_AT(fetch), NULL, "ADDRESS",                          \
       "copy the Redis at redis://HOST into a dump.rdb on standard output")                         \
-    X(RESHARD, "reshard", PATH, 1, 0, OPTION_AT(reshard), NULL, "STEP",                            \
+    X(RESHARD, "reshard", OWN, PATH, 1, 0, OPTION_AT(reshard), NULL, "STEP",                       \
       "move keys for the map on standard input, as simple-kv reshard does")                        \
-    X(ROUTE, "route", SWITCH, 0, 0, OPTION_AT(route), NULL, "",                                    \
+    X(ROUTE, "route", OWN, SWITCH, 0, 0, OPTION_AT(route), NULL, "",                               \
       "with arguments after it: back up or restore all shards, for kv-cli")                        \
-    X(CHANGES, "changes", SWITCH, 0, 0, OPTION_AT(changes), NULL, "",                              \
+    X(CHANGES, "changes", OWN, SWITCH, 0, 0, OPTION_AT(changes), NULL, "",                         \
       "with arguments after it: compare two backups, for kv-cli")                                  \
-    X(VERSION, "version", SWITCH, 0, 0, OPTION_AT(show_version), NULL, "", "print the version")    \
-    X(HELP, "help", SWITCH, 0, 0, OPTION_AT(show_help), NULL, "",                                  \
+    X(VERSION, "version", OWN, SWITCH, 0, 0, OPTION_AT(show_version), NULL, "",                    \
+      "print the version")                                                                         \
+    X(HELP, "help", OWN, SWITCH, 0, 0, OPTION_AT(show_help), NULL, "",                             \
       "list the subcommands and options")
 
 enum option_id {
@@ -256,6 +274,7 @@ enum option_id {
 
 struct option {
     const char *name; /* without dashes */
+    enum option_scope scope;
     enum option_kind kind;
     uint64_t min, max; /* see enum option_kind */
     size_t offset, size; /* of the field in struct options */
