@@ -15,13 +15,7 @@ from released import LAST, unpack_release
 HERE = Path(__file__).resolve()
 TODAY = HERE.parents[1]
 # Tests of the last release that demand a fault, or an internal. Empty this list after a release.
-OUTDATED = {"test_cli_majority.py::test_all_obstacles_are_named_together",
-            "test_cli_majority.py::test_the_memory_that_keys_need_is_known_before",
-            "test_cli_rewind_clocks.py::test_the_directory_of_a_node_is_found_after_it_has_moved_its_stamps",
-            "test_cli_majority.py::test_the_last_node_refuses_and_names_the_way_that_works",
-            "test_cli.py::test_a_refused_connection_is_status_3",
-            "test_cli_voters.py::test_status_and_forget_keep_shards_apart",
-            "test_cli_rewind_room.py::test_a_flush_that_has_left_the_history_needs_consent"}
+OUTDATED: set[str] = set()
 
 
 def find(folder, name):
