@@ -246,6 +246,30 @@ tests:
           - labels: 'ALERTS{alertname="SimpleKvNoBootstrapExpect", alertstate="firing", severity="warning", job="simple-kv", instance="node1"}'
             value: 1
 
+  - name: node1 has another setting, and a certificate that lacks its host
+    interval: 1m
+    input_series:
+      - series: simplekv_setting_differs{job="simple-kv", instance="node1", setting="fsync", peers="node2"}
+        values: 1x40
+      - series: simplekv_setting_differs{job="simple-kv", instance="other"}
+        values: 0x40
+      - series: simplekv_certificate_lacks_host{job="simple-kv", instance="node1"}
+        values: 1x40
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 29m
+        exp_samples:
+          - labels: 'ALERTS{alertname="SimpleKvCertificateLacksHost", alertstate="firing", severity="warning", job="simple-kv", instance="node1"}'
+            value: 1
+    alert_rule_test:
+      - alertname: SimpleKvSettingsDiffer
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: simple-kv, instance: node1, setting: fsync, peers: node2}
+            exp_annotations:
+              summary: node1 differs from node2 in fsync
+              runbook: docs/guide/runbook.md#the-settings-differ
+
   - name: the memory is almost full; node2 has no limit
     interval: 1m
     input_series:

@@ -1,10 +1,8 @@
-/* Names the stored users that a loaded file lacks, and the peers with other files. */
+/* Names the stored users that a loaded file lacks. */
 #include "kv/client/user_reports.h"
 
 #include "kv/client/clients.h"
 #include "kv/data/replica.h"
-#include "kv/peer/link.h"
-#include "kv/peer/mesh.h"
 
 #include <stdio.h>
 
@@ -40,22 +38,6 @@ size_t user_reports_left_users(const struct clients *clients, char names[USER_RE
     return count;
 }
 
-size_t user_reports_other_peers(const struct clients *clients, char names[USER_REPORT_BYTES])
-{
-    const struct mesh *mesh = clients->mesh;
-    size_t count = 0;
-    names[0] = '\0';
-    for (uint32_t i = 0; i < mesh->members.count; i++) {
-        const struct member *m = mesh->members.list[i];
-        if (m->is_of_0_6 && m->receiver != NULL && m->receiver->state == LINK_LIVE &&
-            m->receiver->users_digest != mesh->settings.users_digest) {
-            report_name(names, bytes_text(m->name));
-            count++;
-        }
-    }
-    return count;
-}
-
 void user_reports_after_load(struct clients *clients)
 {
     struct users *users = &clients->users;
@@ -69,9 +51,4 @@ void user_reports_after_load(struct clients *clients)
                    "stored users that the ACL file lacks still exist (%zu): %s. ACL STORED lists "
                    "them, and ACL DELUSER deletes them",
                    count, names);
-    if (user_reports_other_peers(clients, names) > 0)
-        notice_add(notices, NOTICE_WARN,
-                   "the files of users differ from those of %s. Give all nodes the same files; "
-                   "each node reads its own within 10 s",
-                   names);
 }

@@ -4,9 +4,6 @@
 #include "kv/data/replica.h"
 #include "kv/peer/link.h"
 
-/* CONFIG SET needs some time to reach all nodes. */
-#define POLICY_PATIENCE_TICKS (1000U / NODE_TICK_MS)
-
 /* Each save of the synced positions rewrites the file of the members. */
 #define SYNCED_SAVE_MS 60000U
 
@@ -46,35 +43,6 @@ void hazards_follow_policy(struct mesh *mesh)
     else if (!mesh_has_leader_ports(mesh) &&
              mesh_linked_count(mesh) >= members_expected(&mesh->members))
         obey_leader(mesh, EVICTION_ALLKEYS_LRU); /* the cluster no longer has leader ports */
-}
-
-static const struct link *find_other_policy(const struct mesh *mesh)
-{
-    for (uint32_t i = 0; i < mesh->members.count; i++) {
-        const struct link *l = mesh->members.list[i]->receiver;
-        if (l != NULL && l->has_told_policy && l->policy != mesh->replica->config.eviction_policy)
-            return l;
-    }
-    return NULL;
-}
-
-const struct link *hazards_other_policy(const struct mesh *mesh)
-{
-    return mesh->election.hazards.policy_ticks >= POLICY_PATIENCE_TICKS ? find_other_policy(mesh)
-                                                                        : NULL;
-}
-
-static void warn_of_policy(struct mesh *mesh)
-{
-    struct hazards *h = &mesh->election.hazards;
-    const struct link *l = find_other_policy(mesh);
-    h->policy_ticks = l == NULL ? 0 : h->policy_ticks + 1;
-    if (l != NULL && h->policy_ticks == POLICY_PATIENCE_TICKS)
-        notice_add(&mesh->replica->notices, NOTICE_WARN,
-                   "the eviction policy is %s here, but %s on %s, so a failover changes which keys "
-                   "are evicted; give all nodes the same --max-memory-policy",
-                   eviction_policy_name(mesh->replica->config.eviction_policy),
-                   eviction_policy_name(l->policy), l->member->name);
 }
 
 /* --- the beginning of a cluster -------------------------------------------------------------- */
@@ -126,7 +94,6 @@ void hazards_tick(struct mesh *mesh, struct moment now)
     if (!mesh->election.hazards.has_begun)
         return;
     save_synced(mesh, now);
-    warn_of_policy(mesh);
     warn_of_expect(mesh);
 }
 

@@ -152,7 +152,7 @@ enum option_scope {
       "number of this node's periodic backups to keep")                                            \
     X(OFFSITE_FILE, "offsite-file", OWN, PATH, 0, 0, OPTION_AT(offsite_file), NULL, "PATH",        \
       "file whose modification time is reported as the last off-site copy")                        \
-    X(MIN_ACKS, "min-acks", SHARED, NUMBER, 0, OPTIONS_PEERS_MAX, OPTION_AT(min_acks), "0", "N",   \
+    X(MIN_ACKS, "min-acks", COMPARED, NUMBER, 0, OPTIONS_PEERS_MAX, OPTION_AT(min_acks), "0", "N", \
       "number of peers that must confirm a write before its reply")                                \
     X(ACK_TIMEOUT, "ack-timeout", SHARED, TIME, 1, OPTIONS_DAY_MS, OPTION_AT(ack_timeout_ms),      \
       "1000ms", "TIME", "maximum time that a reply waits for --min-acks")                          \
@@ -192,7 +192,7 @@ enum option_scope {
       "answer plain text in the line protocol, or as Redis does")                                  \
     X(EVENTS, "notify-keyspace-events", COMPARED, EVENTS, 0, 0, OPTION_AT(events), NULL,           \
       "LETTERS", "events to publish, as in Redis, except m and n (default: none)")                 \
-    X(SCRIPT_TIMEOUT, "script-timeout", SHARED, TIME, 1, OPTIONS_DAY_MS,                           \
+    X(SCRIPT_TIMEOUT, "script-timeout", COMPARED, TIME, 1, OPTIONS_DAY_MS,                         \
       OPTION_AT(script_timeout_ms), "5s", "TIME",                                                  \
       "time after which other clients get BUSY while a Lua script runs")                           \
     X(MAX_CLIENTS, "max-clients", SHARED, NUMBER, 1, 1000000, OPTION_AT(max_clients), "10000",     \

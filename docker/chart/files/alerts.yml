@@ -193,7 +193,25 @@ groups:
           summary: "{{ $labels.instance }} has started without writes that it had synced"
           runbook: docs/guide/runbook.md#a-node-has-started-from-an-old-disk
 
-      # The next two leave time for a rolling restart that changes the option.
+      - alert: SimpleKvCertificateLacksHost
+        expr: simplekv_certificate_lacks_host == 1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The certificate of {{ $labels.instance }} does not name its host"
+          runbook: docs/guide/runbook.md#a-certificate-lacks-a-host
+
+      # The next three leave time for a rolling restart that changes the option.
+      - alert: SimpleKvSettingsDiffer
+        expr: simplekv_setting_differs == 1
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} differs from {{ $labels.peers }} in {{ $labels.setting }}"
+          runbook: docs/guide/runbook.md#the-settings-differ
+
       - alert: SimpleKvPoliciesDiffer
         expr: simplekv_eviction_policy_differs == 1
         for: 30m

@@ -41,6 +41,7 @@ extern const struct problem PROBLEM_TABLE[];
 /* One case of a problem. The texts are borrowed; only those that its row uses must be set. */
 struct problem_details {
     const char *node, *other, *address, *detail, *path;
+    const char *setting; /* only if the comparison with the peers has found the problem */
     uint64_t n, limit;
 };
 

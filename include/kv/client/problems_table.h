@@ -91,10 +91,14 @@
       "leader port. The log of this node names the key: search it for `both ports`. Cases since "  \
       "this node started: {n}.")                                                                   \
     X(POLICIES, WARNING, BOTH, "the-eviction-policies-differ", "The eviction policies differ",     \
-      "the eviction policy is {detail} here, but {other} on {node}",                               \
-      "This node has {detail}, and {node} has {other}. A failover would change which keys are "    \
-      "evicted, and a follower can run out of memory. Give all nodes the same "                    \
-      "`--max-memory-policy`.")                                                                    \
+      "the eviction policy is {detail} here, but {other}",                                         \
+      "It is {detail} here, but {other}. A failover would change which keys are evicted, and a "   \
+      "follower can run out of memory. Give all nodes the same `--max-memory-policy`.")            \
+    X(SETTINGS_DIFFER, WARNING, BOTH, "the-settings-differ", "The nodes differ in {setting}",      \
+      "the setting {setting} is {detail} here, but {other}",                                       \
+      "It is {detail} here, but {other}. The leader port has the settings of the node that "       \
+      "leads, so applications would notice a failover. Correct the configuration of the node "     \
+      "that is wrong, and restart it.")                                                            \
     X(SET_ASIDE, WARNING, BOTH, "a-node-has-set-its-writes-aside",                                 \
       "This node has set writes aside",                                                            \
       "writes from the time when this node led alone are not in the cluster, but in {path}",       \
@@ -192,6 +196,12 @@
     X(CERTIFICATE_OLD, WARNING, BOTH, "a-certificate-expires", "The certificate expires soon", "", \
       "Days left: {n}. Renew it before clients refuse to connect with TLS. Replace the file "      \
       "{path}; the node then reads it.")                                                           \
+    X(CERTIFICATE_HOST, WARNING, BOTH, "a-certificate-lacks-a-host",                               \
+      "The certificate does not name {address}",                                                   \
+      "the certificate does not name {address}: gateways and Sentinel clients can be cut off "     \
+      "while this node leads",                                                                     \
+      "Gateways and Sentinel clients that expect this host cannot connect while the node leads. "  \
+      "Replace the file {path}; the node then reads it.")                                          \
     X(FILE, WARNING, BOTH, "a-changed-file-cannot-be-used", "A changed file cannot be used",       \
       "a changed file of passwords, users, certificates or shards cannot be used: see the log",    \
       "Search the log for `cannot be used` to find the file and the mistake. The node keeps the "  \
@@ -204,9 +214,9 @@
       "stored users that the ACL file lacks still exist ({n}): {detail}",                          \
       "A load of the file keeps the users of `ACL SETUSER`: {detail}. `ACL STORED` lists them. "   \
       "Delete each one with `ACL DELUSER`, or confirm it with `ACL SETUSER NAME`.")                \
-    X(USERS_DIFFER, WARNING, BOTH, "common-problems", "The nodes have different users",            \
-      "the files of users differ from those of {detail}",                                          \
-      "A login can work here and fail on {detail}, or the reverse. Give all nodes the same users " \
+    X(USERS_DIFFER, WARNING, BOTH, "the-settings-differ", "The nodes have different users",        \
+      "the files of users differ from those of {node}",                                            \
+      "A login can work here and fail on {node}, or the reverse. Give all nodes the same users "   \
       "and passwords of applications. If they are the same, a command's change holds on only "     \
       "some nodes: compare `ACL STORED`, and send the change again.")                              \
     X(USERS_IGNORED, WARNING, BOTH, "", "{node} accepts replaced passwords",                       \

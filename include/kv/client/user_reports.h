@@ -8,15 +8,10 @@
 
 struct clients;
 
-/* Call it after the ACL file was loaded again. Notes the stored users that the files lack, and logs both reports. */
+/* Call it after the ACL file was loaded again. Notes the stored users that the files lack, and logs them. */
 void user_reports_after_load(struct clients *clients);
 
-/* Both return how many there are, and write as many names as fit. */
-
-/* The stored users that the last load has left, and that no command has changed since. */
+/* Counts the stored users that the last load has left, and that no command has changed since. Writes as many names as fit. */
 size_t user_reports_left_users(const struct clients *clients, char names[USER_REPORT_BYTES]);
-
-/* The linked peers whose files describe other users. */
-size_t user_reports_other_peers(const struct clients *clients, char names[USER_REPORT_BYTES]);
 
 #endif

@@ -21,7 +21,4 @@ void hazards_follow_policy(struct mesh *mesh);
 /* Returns the number that --bootstrap-expect should have if the option is missing; otherwise 0. */
 uint32_t hazards_missing_expect(const struct mesh *mesh);
 
-/* Returns the link from a node with a leader port whose eviction policy has differed for a while, or NULL. */
-const struct link *hazards_other_policy(const struct mesh *mesh);
-
 #endif

@@ -192,7 +192,6 @@ struct hazards {
     bool has_warned_of_expect;
     char other_log[MEMBER_NAME_BYTES + 1]; /* a peer that came with one of other founders, or "" */
     uint32_t linked; /* members at the last tick */
-    uint64_t policy_ticks; /* for which a peer's eviction policy has differed */
     uint64_t saved_mono_ms; /* the last synced_save() */
 };
 

@@ -4,6 +4,7 @@
 
 #include "kv/node.h"
 #include "kv/options/options.h"
+#include "kv/server/comparison.h"
 #include "kv/server/history.h"
 #include "kv/server/input.h"
 #include "kv/server/io.h"
@@ -62,6 +63,7 @@ struct loop {
     struct view_past past; /* for the status page */
     const struct timeline *timeline; /* borrowed; for the status page */
     struct loop_aside aside;
+    struct comparison comparison;
     bool credentials_invalid; /* the files have changed, but cannot be used: credentials.h */
     bool peers_need_password; /* refuse peers without TLS */
     bool dials_with_password; /* dial peers with TLS */

@@ -95,6 +95,9 @@ uint64_t tls_expiry_s(const SSL_CTX *context);
 /* True if the context's certificate is valid only from a later time on. */
 bool tls_is_early(const SSL_CTX *context, uint64_t now_s);
 
+/* True if the certificate is valid for this name or IP address. */
+bool tls_certificate_names(X509 *certificate, const char *host);
+
 /* Derives a peer key from a password. Slow on purpose: a stolen handshake must not help to guess
  * the password. If `shared` already has the key of this password, copies it instead. The cluster must
  * be the same each time. False if out of memory. */

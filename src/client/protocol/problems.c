@@ -20,7 +20,7 @@ const char *problem_text(const char *text, const struct problem_details *d, char
     const char *const marks[][2] = {{"node", d->node},       {"other", d->other},
                                     {"address", d->address}, {"detail", d->detail},
                                     {"path", d->path},       {"n", n},
-                                    {"limit", limit}};
+                                    {"limit", limit},        {"setting", d->setting}};
     bytes_print_u64(d->n, (uint8_t *)n);
     bytes_print_u64(d->limit, (uint8_t *)limit);
     out[0] = '\0';

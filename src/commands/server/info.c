@@ -412,7 +412,7 @@ static void tell_ignored(const struct facts *f)
 
 struct problem_lines {
     const struct facts *facts;
-    unsigned count;
+    unsigned count, differences;
 };
 
 static void tell_problem(void *user, const struct problem *p, const struct problem_details *d)
@@ -421,6 +421,10 @@ static void tell_problem(void *user, const struct problem *p, const struct probl
     char field[32], text[PROBLEM_TEXT_BYTES];
     snprintf(field, sizeof field, "problem%u", lines->count++);
     problem_text(p->line[0] != 0 ? p->line : p->title, d, text, sizeof text);
+    fact_text(lines->facts, field, "%s", text);
+    if (d->setting == NULL)
+        return;
+    snprintf(field, sizeof field, "difference%u", lines->differences++);
     fact_text(lines->facts, field, "%s", text);
 }
 
@@ -438,7 +442,7 @@ static void tell_state(const struct facts *f)
     tell_ignored(f);
     if (!f->metrics && f->clients->host.problems != NULL)
         f->clients->host.problems(f->clients->host.owner, tell_problem,
-                                  &(struct problem_lines){f, 0});
+                                  &(struct problem_lines){.facts = f});
 }
 
 static void tell_peers(const struct facts *f)

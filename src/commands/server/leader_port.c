@@ -92,8 +92,8 @@ static void tell_hazards(const struct facts *f)
     fact_number(f, "both_ports_writes", mesh->replica->wrong_port.meetings,
                 "both_ports_writes_total",
                 "Detected writes to a key that clients write through both ports");
-    fact_number(f, NULL, hazards_other_policy(mesh) != NULL, "eviction_policy_differs",
-                "1 if a peer with a leader port has another eviction policy");
+    if (f->metrics)
+        differences_print_metrics(f);
     fact_number(f, NULL, hazards_missing_expect(mesh) != 0, "bootstrap_expect_missing",
                 "1 if this node needs --bootstrap-expect, and lacks it");
     fact_number(f, NULL, mesh->election.hazards.other_log[0] != '\0', "clusters_merged",

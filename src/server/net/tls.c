@@ -377,7 +377,7 @@ static bool expect_name(SSL *ssl, const char *name)
            SSL_set_tlsext_host_name(ssl, (char *)(uintptr_t)name) == 1;
 }
 
-static bool certificate_names(X509 *certificate, const char *host)
+bool tls_certificate_names(X509 *certificate, const char *host)
 {
     int found = X509_check_ip_asc(certificate, host, 0);
     if (found == -2) /* the host is no IP address */
@@ -396,7 +396,7 @@ static int accept_other_name(int is_valid, X509_STORE_CTX *chain)
     const SSL *ssl = X509_STORE_CTX_get_ex_data(chain, SSL_get_ex_data_X509_STORE_CTX_idx());
     const struct tls *t = SSL_get_app_data(ssl);
     for (size_t i = 0; i < t->other_names->node_count; i++) {
-        if (certificate_names(X509_STORE_CTX_get0_cert(chain), t->other_names->nodes[i].host)) {
+        if (tls_certificate_names(X509_STORE_CTX_get0_cert(chain), t->other_names->nodes[i].host)) {
             X509_STORE_CTX_set_error(chain, X509_V_OK);
             return 1;
         }

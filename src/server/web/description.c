@@ -128,6 +128,7 @@ void description_tick(struct loop *l, struct moment now, struct report_pace *pac
         return;
     pace->look_mono_ms = now.mono_ms + REPORT_MS;
     buffer_init(&report, mesh->replica->allocator);
+    comparison_print(l, &report);
     print_own_report(l->node, now, &report);
     if (!buffer_failed(&report))
         send_news(mesh, now, pace, buffer_bytes(&report), is_awaited);

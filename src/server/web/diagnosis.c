@@ -212,7 +212,6 @@ static void check_seat(struct diagnosis *g, const struct mesh *mesh)
 static void check_hazards(struct diagnosis *g, const struct mesh *mesh)
 {
     const struct replica *r = mesh->replica;
-    const struct link *l = hazards_other_policy(mesh);
     struct problem_details d = {.node = mesh->election.hazards.other_log,
                                 .n = r->wrong_port.meetings};
     if (d.node[0] != '\0')
@@ -221,11 +220,6 @@ static void check_hazards(struct diagnosis *g, const struct mesh *mesh)
         report(g, PROBLEM_OLD_IMAGE, &d);
     if (wrong_port_has_met(r))
         report(g, PROBLEM_BOTH_PORTS, &d);
-    if (l != NULL)
-        report(g, PROBLEM_POLICIES,
-               &(struct problem_details){.node = l->member->name,
-                                         .detail = eviction_policy_name(r->config.eviction_policy),
-                                         .other = eviction_policy_name(l->policy)});
 }
 
 static void check_expect(struct diagnosis *g, const struct mesh *mesh)
@@ -348,8 +342,6 @@ static void check_users(struct diagnosis *g, const struct clients *clients)
     struct problem_details d = {.detail = names, .n = user_reports_left_users(clients, names)};
     if (d.n > 0)
         report(g, PROBLEM_USERS_LEFT, &d);
-    if (user_reports_other_peers(clients, names) > 0)
-        report(g, PROBLEM_USERS_DIFFER, &d);
     if (old != NULL && buffer_size(&clients->stored.replaced.names) > 0)
         report(g, PROBLEM_USERS_IGNORED, &(struct problem_details){.node = old->name});
 }
@@ -386,4 +378,5 @@ void diagnosis_run(struct loop *l, enum problem_places place, problem_fn *take, 
     check_certificate(&g, l);
     check_settings(&g, l);
     check_users(&g, &n->clients);
+    comparison_run(l, take, user);
 }

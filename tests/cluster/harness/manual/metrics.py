@@ -15,7 +15,7 @@ PAGE = "reference/metrics.md"
 BLOCKS = {"gateway": "_gateway_",
           "process": "^process_",
           "shards": "_shards_",
-          "leader": "leader|voter|resumed|safe_to_stop|both_ports|policy|bootstrap|merged|old_disk",
+          "leader": "leader|voter|resumed|safe_to_stop|both_ports|differs|_host|bootstrap|merged|old_disk",
           "disk": "disk|journal|snapshot|history|backup|offsite",
           "replication": "peer|link|majority|acks|look_ups|timeouts|on_region|records|backlog|deltas|scrubs"
                          "|divergence|wrong_port",

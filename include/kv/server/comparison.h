@@ -1,0 +1,36 @@
+/* The leader port has the settings of the node that leads, so a difference stays hidden until a failover. Each node
+ * therefore compares its present settings with those in its peers' reports (kv/peer/report.h).
+ *
+ * A setting that one side does not report counts as equal. Older versions report only their users and eviction policy. */
+#ifndef KV_SERVER_COMPARISON_H
+#define KV_SERVER_COMPARISON_H
+
+#include "kv/base/buffer.h"
+#include "kv/client/problems.h"
+#include "kv/options/value.h"
+
+#define COMPARISON_SETTINGS_MAX 32U
+
+struct loop;
+
+struct compared_setting {
+    const char *name; /* static */
+    char value[VALUE_TEXT_BYTES_MAX]; /* of this node; "" = it does not matter here */
+    uint64_t quiet_until_mono_ms; /* after a change, which the peers may yet report, too */
+    bool is_logged; /* its present difference */
+};
+
+/* Begins zeroed. */
+struct comparison {
+    struct compared_setting settings[COMPARISON_SETTINGS_MAX];
+    size_t count;
+    bool is_host_logged; /* that the certificate lacks it */
+};
+
+/* Appends this node's settings to the report for its peers. Clients never see these lines. */
+void comparison_print(struct loop *l, struct buffer *report);
+
+/* Calls `take` for each difference, and logs those that are new. */
+void comparison_run(struct loop *l, problem_fn *take, void *user);
+
+#endif
