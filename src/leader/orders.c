@@ -143,7 +143,7 @@ static bool force_removal(struct mesh *mesh, struct moment now, const char *name
     notice_add(
         &mesh->replica->notices, NOTICE_WARN,
         "forgot %s without a quorum: an election no longer waits for it, so writes that only "
-        "forgotten nodes have are lost; keep it switched off, or empty its disk",
+        "forgotten nodes have are lost; keep it switched off, or start it empty",
         name);
     return true;
 }

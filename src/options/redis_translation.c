@@ -363,7 +363,8 @@ static int stay_in_memory(struct redis_translation *t)
     else if (is_in_data_dir(o, o->dump_name))
         return redis_fail(t, "save \"\"",
                           "a node in memory only would not load the data of the earlier node in "
-                          "\"%s\"; name the directory with --data-dir to load it, or empty it",
+                          "\"%s\"; name the directory with --data-dir to load it, or empty it, "
+                          "except for any folder of backups",
                           o->data_dir);
     o->data_dir[0] = '\0';
     redis_note(t, "save \"\" without appendonly yes: data is in memory only%s",

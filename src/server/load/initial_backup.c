@@ -193,10 +193,11 @@ static int use_dump(struct finding *f, struct log *log)
     if (file == NULL)
         return initial_backup_tell(log, error != 0 ? error : -EIO, f->backup, "read", NULL);
     if (!f->has_named_dump)
-        log_write(log, LOG_LEVEL_WARN,
-                  "the node loads %s, although Redis would load only %s; to start without its "
-                  "keys, stop the node and empty the data directory",
-                  f->backup, f->options->dump_name);
+        log_write(
+            log, LOG_LEVEL_WARN,
+            "the node loads %s, although Redis would load only %s; to start without its "
+            "keys, stop the node and empty the data directory, except for any folder of backups",
+            f->backup, f->options->dump_name);
     log_write(log, LOG_LEVEL_INFO, "starting from the dump %s of Redis; the file stays unchanged",
               f->backup);
     initial_users_init(&users, f->disk->allocator);

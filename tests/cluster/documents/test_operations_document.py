@@ -1,10 +1,12 @@
 """The steps of the guides for operators run as they stand."""
 
 import re
+import subprocess
 from urllib.request import ProxyHandler, build_opener
 
 from clitest import Cli
-from kvtest import REPOSITORY, Conn, eventually
+from kvtest import REPOSITORY, Conn, Lab, eventually
+from leadertest import ask, prepare_nodes, wait_voters
 
 GUIDE = REPOSITORY / "docs/guide"
 GUIDES = "".join((GUIDE / f"{name}.md").read_text() for name in ("operations", "runbook"))
@@ -84,6 +86,21 @@ def test_every_step_does_what_it_says(tree):
     assert tree.ask("node1", "GET", "key4") == "old4"
 
     assert not todo and not examples, f"steps that this test does not run: {[*todo, *examples]}"
+
+
+def test_emptying_a_data_directory_spares_its_backups(kv: Lab) -> None:
+    node, *_ = nodes = prepare_nodes(kv, bootstrap_expect=3)
+    data = node.options["data_dir"]
+    node.options.update(backup_dir=data / "backups", backup_interval="1s", backup_keep=1000)
+    ask(wait_voters([one.start() for one in nodes]), "SET", "key", "value")
+    backup = eventually(lambda: next(data.glob("backups/*.backup"), None), 30, "the node makes a backup")
+    node.stop()
+    command, = re.findall(r"sudo (find /var/lib/simple-kv.*?) &&", GUIDES)
+    subprocess.run(command.replace("/var/lib/simple-kv", str(data)), shell=True, check=True, timeout=30)
+    assert list(data.iterdir()) == [data / "backups"]
+    assert node.start().wait_ready().cmd("GET", "key") == "value"
+    wait_voters(nodes)
+    assert backup.exists() and "starting from" not in node.log()
 
 
 def test_a_grown_cluster_has_the_ports_that_the_next_steps_ask(net, kv):
