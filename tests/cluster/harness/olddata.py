@@ -18,6 +18,8 @@ These directories have other contents:
     format7-0.6.0  0.6.0: the same. Also trimmed collections, renewed keys, and a counter that expires
     format7-0.7.0  0.7.0: the same. Also streams after XACKDEL, the order of small collections, and a restore that
                    was interrupted
+    format7-0.8.0  0.8.0: the same. Also overwritten fields that kept their places, capped streams, and events
+    volume-0.8.0   0.8.0: the same keys in the volume of the Redis image. Only Redis' files have `only-in-the-save`
 """
 
 import json
@@ -36,7 +38,8 @@ from resp import Resp
 DATA = Path(__file__).resolve().parents[1] / "data"
 IN_2100_MS = 4102444800000
 # About a minute later.
-AFTER_LAST_WRITE_S = {"format7": 1798564800, "format7-0.6.0": 1798773761, "format7-0.7.0": 1798837740}
+AFTER_LAST_WRITE_S = {"format7": 1798564800, "format7-0.6.0": 1798773761, "format7-0.7.0": 1798837740,
+                      "format7-0.8.0": 1798898455}
 LONG = "x" * 1024  # in a key: then one tombstone exceeds the least --tombstone-memory
 BINARY_WORD = bytes(range(256))
 

@@ -71,6 +71,7 @@ def test_the_clients_of_gateways_notice_neither_an_upgrade_nor_the_way_back(kv):
                 node.start()
                 cluster.wait_linked()
                 lead(node)
+            assert binary != released or {node.info()["version"] for node in cluster} == {LAST}
     for gateway in gateways:
         assert gateway.not_resumed() == {} and gateway.resumed() > 0
     with connect(cluster[0]) as conn:

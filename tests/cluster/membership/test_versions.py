@@ -7,7 +7,8 @@ import subprocess
 import threading
 import time
 from base64 import b64decode
-from contextlib import suppress
+from contextlib import closing, suppress
+from pathlib import Path
 
 import pytest
 
@@ -116,7 +117,8 @@ later_formats = pytest.mark.parametrize("files, read", [
     pytest.param(olddata.DATA / "format6", olddata.everything_of, id="0.4.0"),
     pytest.param(olddata.DATA / "format7", olddata.everything_of, id="0.5.0"),
     pytest.param(olddata.DATA / "format7-0.6.0", olddata.everything_of, id="0.6.0"),
-    pytest.param(olddata.DATA / "format7-0.7.0", olddata.everything_of, id="0.7.0")])
+    pytest.param(olddata.DATA / "format7-0.7.0", olddata.everything_of, id="0.7.0"),
+    pytest.param(olddata.DATA / "format7-0.8.0", olddata.everything_of, id="0.8.0")])
 
 
 @later_formats
@@ -133,10 +135,19 @@ def test_the_data_directory_of_a_cluster_node_opens_whole(kv, tmp_path, files, r
     assert "damaged" not in node.log() and "torn" not in node.log()
 
 
+def test_a_volume_of_the_redis_image_of_0_8_0_opens_from_its_journal(tmp_path: Path) -> None:
+    volume = shutil.copytree(olddata.DATA / "volume-0.8.0", tmp_path / "volume")
+    (program := tmp_path / "redis-server").symlink_to(BINARY)
+    with closing(RedisServer(volume, "--appendonly", "yes", program=str(program))) as server:
+        found = olddata.everything_of(server)
+    assert found == json.loads((olddata.DATA / "format7-0.8.0/expected.json").read_text())
+
+
 def write_file(node, *words):
-    """Returns the stdout of a restore or import, which may only remark that the file has no users."""
+    """Returns the stdout of a restore or import, which may only remark on the file's users."""
     done = Cli([node], KV_BINARY=BINARY)(*words)
-    assert done.returncode == 0 and all(b"users may be missing" in line for line in done.stderr.splitlines()), done
+    remark = re.compile(rb"users may be missing|users that come back.*: shop$")
+    assert done.returncode == 0 and all(remark.search(line) for line in done.stderr.splitlines()), done
     return done.stdout
 
 
@@ -150,8 +161,9 @@ def test_the_backup_and_the_export_of_a_cluster_open_whole(kv, files, read, word
     assert read(node) == expected
 
 
-def test_small_collections_of_0_7_0_keep_their_order(kv, tmp_path):
-    files, data = olddata.DATA / "format7-0.7.0", tmp_path / "data"
+@pytest.mark.parametrize("old, overwritten", [("0.7.0", []), ("0.8.0", ["placed1", "placed3"])])
+def test_small_collections_keep_their_order(kv, tmp_path, old, overwritten):
+    files, data = olddata.DATA / f"format7-{old}", tmp_path / "data"
     shutil.copytree(files, data, ignore=shutil.ignore_patterns("backup", "*.json*", "members"))
     (fresh := tmp_path / "fresh").mkdir()
     shutil.copy(files / "backup", fresh / "all.backup")
@@ -160,6 +172,8 @@ def test_small_collections_of_0_7_0_keep_their_order(kv, tmp_path):
         with Resp(node.host, node.port) as conn:
             for number in range(1, 6):
                 assert conn.value("HKEYS", f"ordered{number}") == conn.value("SMEMBERS", f"tags{number}") == order
+            for key in overwritten:
+                assert conn.value("HKEYS", key) == order
 
 
 @pytest.mark.parametrize("name, now_s", olddata.AFTER_LAST_WRITE_S.items())
