@@ -2,6 +2,8 @@
 #include "kv/client/stored_users.h"
 
 #include "kv/client/clients.h"
+#include "kv/client/token_logins.h"
+#include "kv/data/cluster_records.h"
 #include "kv/data/replica.h"
 #include "kv/leader/election.h"
 #include "kv/leader/voting.h"
@@ -148,11 +150,25 @@ bool stored_users_may_write(const struct clients *clients, bool of_log)
            (!r->has_peers && (r->config.leader_port == 0 || !election_uses_log(clients->mesh)));
 }
 
+/* If only the roll fails, it lapses, which brings no user back. */
+static int write_with_roll(struct replica *r, struct moment now, uint64_t version,
+                           struct bytes table, bool may_split)
+{
+    struct buffer roll;
+    buffer_init(&roll, r->allocator);
+    bool has_roll = token_roll_make(r->store, version, table, &roll);
+    int error = acl_record_write(r, now, version, table, may_split);
+    if (error == 0 && has_roll)
+        (void)cluster_records_write(r, now, TOKEN_ROLL_RECORD, buffer_bytes(&roll));
+    buffer_close(&roll);
+    return error;
+}
+
 int stored_users_write(struct clients *clients, struct moment now, uint64_t version,
                        struct bytes table)
 {
-    return acl_record_write(clients->replica, now, version, table,
-                            versions_find_before_0_6(clients->mesh, true) == NULL);
+    return write_with_roll(clients->replica, now, version, table,
+                           versions_find_before_0_6(clients->mesh, true) == NULL);
 }
 
 /* Writes the same table again, as one record. */
@@ -172,8 +188,8 @@ static void join_pages(struct clients *clients, struct moment now)
         replica_begin(r);
         if (leads)
             replica_use_log(r, 0);
-        (void)acl_record_write(r, now, acl_record_next_version(r, now, form == ACL_TORN),
-                               buffer_bytes(&table), false);
+        (void)write_with_roll(r, now, acl_record_next_version(r, now, form == ACL_TORN),
+                              buffer_bytes(&table), false);
         (void)replica_commit(r);
         (void)replica_take_store(r); /* as after a command that changes users */
     }

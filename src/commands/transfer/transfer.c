@@ -530,7 +530,7 @@ static void cmd_transfer_help(struct command_call *call)
         "    Return the state. This connection may then read while the cluster is closed.",
         "SWITCH",
         "    After FILL, open the cluster. After FENCE, disconnect its clients.",
-        "USERS [<version> <lines>]",
+        "USERS [TOKENS | <version> <lines>]",
         "    Return all users, or replace the stored ones if they still have this version.",
     };
     subcommand_help(call, lines, sizeof lines / sizeof lines[0]);

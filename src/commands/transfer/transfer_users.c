@@ -7,6 +7,7 @@
 
 #include "kv/client/clients.h"
 #include "kv/client/route.h"
+#include "kv/client/token_logins.h"
 #include "kv/data/acl_record.h"
 #include "kv/data/replica.h"
 
@@ -159,6 +160,9 @@ static void transfer_users_with(struct command_call *call, struct bytes table)
     if (call->word_count == 2) {
         if (acl_stored_may_run(call, "LIST"))
             reply_all_users(call, table);
+    } else if (call->word_count == 3 && command_word_is(call, 2, "TOKENS")) {
+        if (acl_stored_may_run(call, "LIST"))
+            reply_value(call->reply, token_roll_get(call->replica->store));
     } else if (call->word_count != 4) {
         reply_error_syntax(call->reply);
     } else if (acl_stored_may_run(call, "SETUSER") && acl_stored_may_run(call, "DELUSER") &&
@@ -167,7 +171,7 @@ static void transfer_users_with(struct command_call *call, struct bytes table)
     }
 }
 
-/* TRANSFER USERS [version list] */
+/* TRANSFER USERS [TOKENS | version list] */
 void cmd_transfer_users(struct command_call *call)
 {
     struct buffer table;

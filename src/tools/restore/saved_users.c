@@ -1,6 +1,7 @@
 #include "saved_users.h"
 
 #include "../shards/user_tables.h"
+#include "first_users.h"
 #include "payload.h"
 
 #include "kv/client/stored_lines.h"
@@ -27,22 +28,27 @@ static bool name_missing(struct bytes table, struct bytes list, char names[MISSI
     return names[0] != '\0';
 }
 
-/* The node itself checks the tool's rights, and that there have never been users. An empty table only tries that. */
+/* The caller closes the list. */
+static void list_saved_users(struct remote *node, struct bytes table, struct buffer *list)
+{
+    buffer_init(list, node->info.allocator);
+    while (table.size > 0) {
+        struct stored_line line = stored_lines_take(&table);
+        stored_lines_add_to_list(list, &line);
+    }
+    if (buffer_failed(list))
+        remote_fail(node, STATUS_FAILED, "this program is out of memory");
+}
+
+/* An empty table only tries whether the leader would take the users. */
 static void store_first_users(const struct visit *v, struct bytes table)
 {
     struct buffer list;
-    buffer_init(&list, v->node->info.allocator);
-    while (table.size > 0) {
-        struct stored_line line = stored_lines_take(&table);
-        stored_lines_add_to_list(&list, &line);
-    }
-    if (buffer_failed(&list))
-        remote_fail(v->node, STATUS_FAILED, "this program is out of memory");
+    list_saved_users(v->node, table, &list);
     /* After an error, the connection may do all the same: it is that of a single node, or of the leader port. */
     if (remote_try(v->node, "TRANSFER LEADER").kind == '+')
         remote_log_in(v->node);
-    remote_try(v->node, "TRANSFER USERS"); /* the list may then exceed --max-value */
-    node_users_replace(v->node, 0, buffer_bytes(&list));
+    first_users_store(v->node, buffer_bytes(&list));
     buffer_close(&list);
 }
 
@@ -54,17 +60,19 @@ static bool is_wished_shard(const struct saved_users *u, const struct visit *v)
     return is_wished;
 }
 
-static void plan_missing_users(struct saved_users *u, const struct visit *v, bool has_had_users,
-                               const char *names)
+static void tell_lost_users(const struct saved_users *u, const struct remote *node,
+                            const char *names, const char *reason)
+{
+    tool_warn(u->tool, "these stored users do not come back:%s\n  %s: %s\n  ACL SETUSER adds them.",
+              names, node->name, reason);
+}
+
+static void plan_missing_users(struct saved_users *u, const struct visit *v, const char *names)
 {
     struct remote *node = v->node;
-    if (has_had_users)
-        remote_fail(node, STATUS_FAILED, "it has had stored users, and may have deleted these");
     store_first_users(v, bytes_text(""));
     if (node->status != 0) {
-        tool_warn(u->tool,
-                  "these stored users do not come back:%s\n  %s: %s\n  ACL SETUSER adds them.",
-                  names, node->name, node->io.reason);
+        tell_lost_users(u, node, names, node->io.reason);
         return;
     }
     u->come_back = u->is_planned[v->shard] = true;
@@ -93,22 +101,29 @@ static void plan_saved_users(void *saved_users, const struct visit *v)
 {
     struct saved_users *u = saved_users;
     char names[MISSING_NAMES_BYTES];
-    struct node_users now;
+    struct first_users f;
+    struct buffer list;
     uint64_t origin = user_tables_origin(v);
     struct record table = user_tables_choose(u->backups, u->backup_count, v, origin);
     if (table.stamp == 0 || !is_wished_shard(u, v))
         return;
-    node_users_read(&now, v->node);
-    if (v->map == NULL && now.version == 0)
+    list_saved_users(v->node, table.value, &list);
+    first_users_read(&f, v->node, buffer_bytes(&list));
+    if (v->map == NULL && f.is_fresh)
         tell_other_tables(u, table.value);
-    if (name_missing(table.value, buffer_bytes(&now.stored), names))
-        plan_missing_users(u, v, now.version != 0, names);
-    else if (v->node->status == 0 && now.version == 0 && table.origin != origin &&
-             record_since(&table) != USER_TABLES_NEVER)
+    if (name_missing(table.value, buffer_bytes(&f.merged), names))
+        tell_lost_users(u, v->node, names, first_users_refusal(&f));
+    bool is_of_present_users = record_since(&table) + 1 == f.now.version;
+    if (name_missing(buffer_bytes(&f.merged), buffer_bytes(&f.now.stored), names))
+        plan_missing_users(u, v, names);
+    else if (v->node->status == 0 && f.is_fresh && table.value.size == 0 &&
+             table.origin != origin && record_since(&table) != USER_TABLES_NEVER &&
+             !is_of_present_users)
         tool_say("Stored users may be missing on %s: the backup's cluster has had some, but the "
                  "backup has none. Add them with ACL SETUSER, or use a backup made --with-users.",
                  v->node->name);
-    node_users_close(&now);
+    first_users_close(&f);
+    buffer_close(&list);
 }
 
 int saved_users_plan(struct saved_users *u, const struct input *inputs, size_t count)

@@ -1,4 +1,4 @@
-/* Brings the stored users of backups into a cluster or shard that has never had any. Any other one may have deleted a user
+/* Brings the stored users of backups into a cluster or shard that is fresh (first_users.h). Any other one may have deleted a user
  * on purpose, so there the plan only names those that are missing. */
 #ifndef KV_TOOLS_RESTORE_SAVED_USERS_H
 #define KV_TOOLS_RESTORE_SAVED_USERS_H

@@ -1,7 +1,7 @@
-/* A backup has no stored users, but a history has. A recovery with --from brings them into a cluster that has never had
- * any. Any other cluster may have deleted a user on purpose, so there the plan only names those that differ. */
+/* A backup has no stored users, but a history has. A recovery with --from brings them into a cluster that is fresh
+ * (first_users.h). Any other cluster may have deleted a user on purpose, so there the plan only names those that differ. */
+#include "../restore/first_users.h"
 #include "../shared/info_text.h"
-#include "../shared/node_users.h"
 #include "rewinding.h"
 
 #include <inttypes.h>
@@ -84,7 +84,7 @@ static void try_door(struct tool *t, struct remote *node, struct returning_users
     struct bytes run = fields_text(remote_try(&door, "INFO server").text, "run_id");
     if (!is_in_cluster(node, run))
         remote_fail(&door, STATUS_FAILED, "it is not the leader port of this node");
-    node_users_replace(&door, 0, bytes_text(""));
+    first_users_store(&door, bytes_text(""));
     if (door.status != 0)
         remote_fail(node, door.status, "%s: %s", u->door.address, door.io.reason);
     remote_close(&door);
@@ -101,30 +101,37 @@ static struct bytes users_of_shard(const struct recall *r, const char *shard)
     return best != NULL ? buffer_bytes(&best->users) : bytes_text("");
 }
 
+static void tell_missing_users(const struct tool_node *node, const char *shard, const char *names,
+                               const char *reason)
+{
+    tool_say("Stored users%s%s that are missing, and cannot log in:%s\n  They do not come back "
+             "(%s: %s). Add them with ACL SETUSER.",
+             shard[0] != '\0' ? " of shard " : "", shard, names, node->name, reason);
+}
+
 static void plan_users_of(struct rewinding *w, const struct tool_node *node, const char *shard)
 {
     struct returning_users u = {.door = *node, .list = users_of_shard(&w->recall, shard)};
     const char *of = shard[0] != '\0' ? " of shard " : "";
     char names[USER_NAMES_BYTES];
-    struct node_users now;
+    struct first_users f;
     struct remote r;
     tool_look(w->tool, node, &r);
-    node_users_read(&now, &r);
-    if (now.version != 0)
-        remote_fail(&r, STATUS_FAILED, "its stored users have been set since");
-    bool are_missing = name_users(u.list, buffer_bytes(&now.stored), USER_IS_ABSENT, names);
+    first_users_read(&f, &r, u.list);
+    struct bytes now = buffer_bytes(&f.now.stored), merged = buffer_bytes(&f.merged);
+    if (name_users(u.list, merged, USER_IS_ABSENT, names))
+        tell_missing_users(node, shard, names, first_users_refusal(&f));
+    bool are_missing = name_users(merged, now, USER_IS_ABSENT, names);
     if (are_missing && r.status == 0)
         try_door(w->tool, &r, &u);
     if (are_missing && r.status != 0) {
-        tool_say("Stored users%s%s that are missing, and cannot log in:%s\n  They do not come back "
-                 "(%s: %s). Add them with ACL SETUSER.",
-                 of, shard, names, node->name, r.io.reason);
+        tell_missing_users(node, shard, names, r.io.reason);
     } else if (are_missing && w->users_count < SHARDS_MAX) {
         tool_say("Stored users%s%s that come back, and stay after an undo:%s", of, shard, names);
         w->users[w->users_count++] = u;
     }
-    tell_staying_users(u.list, buffer_bytes(&now.stored), shard);
-    node_users_close(&now);
+    tell_staying_users(u.list, now, shard);
+    first_users_close(&f);
     remote_close(&r);
 }
 
@@ -154,7 +161,7 @@ int users_bring_back(struct rewinding *w)
          u++) {
         struct remote door;
         tool_connect(w->tool, &u->door, &door);
-        node_users_replace(&door, 0, u->list);
+        first_users_store(&door, u->list);
         status = door.status == 0 ? 0 : tool_complain(w->tool, &u->door, &door);
         remote_close(&door);
     }

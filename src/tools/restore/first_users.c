@@ -1,0 +1,57 @@
+#include "first_users.h"
+
+#include "kv/client/stored_lines.h"
+#include "kv/client/token_logins.h"
+
+/* Returns the roll for this version of the users, borrowed until the next request; else nothing. Nodes up to 0.8.0 refuse. */
+static struct bytes ask_for_roll(struct remote *node, uint64_t version)
+{
+    struct upstream_reply a = remote_try(node, "TRANSFER USERS TOKENS");
+    struct bytes rest = a.text;
+    uint64_t of_roll;
+    bool counts = a.kind == '$' && bytes_parse_u64(bytes_take_until(&rest, ' '), &of_roll) &&
+                  of_roll == version;
+    return counts ? a.text : bytes_text("");
+}
+
+void first_users_read(struct first_users *f, struct remote *node, struct bytes saved)
+{
+    node_users_read(&f->now, node);
+    struct bytes roll = f->now.version != 0 ? ask_for_roll(node, f->now.version) : bytes_text("");
+    struct bytes present = buffer_bytes(&f->now.stored);
+    f->is_fresh = f->now.version == 0 || roll.size > 0;
+    buffer_init(&f->merged, node->info.allocator);
+    while (f->is_fresh && saved.size > 0) {
+        struct stored_line line = stored_lines_take(&saved);
+        struct bytes before = present;
+        (void)stored_lines_seek(&present, line.name);
+        buffer_append(&f->merged, bytes_of(before.data, before.size - present.size));
+        if (!token_roll_has(roll, line.name))
+            buffer_append(&f->merged, line.whole);
+    }
+    buffer_append(&f->merged, present);
+    if (buffer_failed(&f->merged))
+        remote_fail(node, STATUS_FAILED, "this program is out of memory");
+}
+
+void first_users_close(struct first_users *f)
+{
+    node_users_close(&f->now);
+    buffer_close(&f->merged);
+}
+
+const char *first_users_refusal(const struct first_users *f)
+{
+    return f->is_fresh ? "it has revoked these logins"
+                       : "it has had stored users, and may have deleted these";
+}
+
+void first_users_store(struct remote *leader, struct bytes saved)
+{
+    struct first_users f;
+    first_users_read(&f, leader, saved);
+    if (!f.is_fresh)
+        remote_fail(leader, STATUS_SERVER, "%s", first_users_refusal(&f));
+    node_users_replace(leader, f.now.version, buffer_bytes(&f.merged));
+    first_users_close(&f);
+}

@@ -1,0 +1,169 @@
+"""The two logins of a gateway token: what they may do, and that they do not keep saved users from returning."""
+
+import re
+import shutil
+from collections.abc import Iterator
+from hashlib import sha256
+from pathlib import Path
+
+import pytest
+
+from clitest import Cli
+from gateway import start_gateway
+from kvtest import BINARY, REPOSITORY, Lab, Node, free_ports
+from leadertest import ask, connect, followers, start_cluster, wait_leader, wait_voters
+from released import released_program
+from rewindcli import Rewinder
+from securitytest import PASSWORD, SafeLab
+
+HEADER = (REPOSITORY / "include/kv/client/token_logins.h").read_text()
+RULES = {role.lower(): rules.split() for role, rules in re.findall(r'#define TOKEN_(\w+)_RULES[\s\\]+"(.*)"', HEADER)}
+SECRET = "the-password-of-the-token"
+LOGIN = ("on", "#" + sha256(SECRET.encode()).hexdigest())
+
+
+def logins(*tokens: int) -> set[str]:
+    return {f"token-{token:08x}-{role}" for token in tokens for role in RULES}
+
+
+def add_tokens(node: Node, *tokens: int, password: str = "") -> None:
+    with connect(node) as conn:
+        if password:
+            conn.value("AUTH", password)
+        for name in logins(*tokens):
+            conn.value("ACL", "SETUSER", name, *LOGIN, *RULES[name.split("-")[2]])
+
+
+def users(node: Node) -> set[str]:
+    return {name.decode() for name in ask(node, "ACL", "USERS")} - {"default"}
+
+
+def single(kv: Lab, name: str, **options: object) -> Node:
+    node = kv.node(name, data_dir=kv.directory / name, leader_port=free_ports(1)[0], **options)
+    wait_leader([node])
+    return node
+
+
+@pytest.fixture
+def safe(tmp_path: Path) -> Iterator[Lab]:
+    with SafeLab(tmp_path) as lab:
+        yield lab
+
+
+@pytest.mark.parametrize("version", [None, "0.8.0"])
+def test_the_logins_serve_an_application_and_change_no_users(safe: Lab, tmp_path: Path, version: str | None) -> None:
+    (tmp_path / "secret").write_text(SECRET)
+    (tmp_path / "usual").write_text(usual := "the-usual-password")
+    node = single(safe, "node", binary=version and released_program(version), client_password_file=tmp_path / "usual")
+    add_tokens(node, 1, password=PASSWORD)
+    app, of_gateway = sorted(logins(1))
+    gateway = start_gateway(safe, [node], gateway_user=of_gateway, gateway_password_file=tmp_path / "secret")
+    with gateway.client() as conn:
+        conn.value("AUTH", app, SECRET)
+        for command in "SET a b", "CLIENT LIST", "FLUSHDB", "FLUSHALL", "EVAL return(1) 0", "PUBLISH a b", "ROLE":
+            conn.value(*command.split())
+        assert not {usual.encode(), PASSWORD.encode()} & set(conn.value("CONFIG", "GET", "*"))
+        for password in usual, PASSWORD:
+            assert conn.value("AUTH", password) == conn.value("SET", "a", "b") == b"OK"
+    for name in app, of_gateway:
+        with connect(node) as conn:
+            conn.value("AUTH", name, SECRET)
+            for command in ("ACL SETUSER x on", f"ACL DELUSER {app}", "ACL LOAD", "ACL LIST", "ACL STORED", "SYNC",
+                            "CONFIG SET requirepass x", "CONFIG REWRITE", "TRANSFER USERS 0 x", "RESHARD", "MONITOR",
+                            "REPLICAOF NO ONE", "FORGET x", "SHUTDOWN"):
+                assert conn.ask(*command.split()).raw.startswith(b"-NOPERM"), command
+                assert conn.ask("EVAL", "return redis.call(unpack(ARGV))", 0, *command.split()).is_error, command
+        for command in "BACKUP", "RESTORE":
+            with node.connect() as line:
+                assert line.cmd("AUTH", name, SECRET) == "OK" and "no permissions" in line.cmd(command)
+
+
+class Saved:
+    """The keys and users of a node, as a backup or as a copy of its data directory."""
+
+    def __init__(self, node: Node, way: str, directory: Path) -> None:
+        self.way, self.directory, self.path = way, directory, directory / "saved"
+        assert ask(node, "SET", "key", "value") == b"OK"
+        if way == "restore":
+            self.path.write_bytes(Cli([node], script=BINARY).out("backup", "--with-users", "-"))
+        else:
+            shutil.copytree(node.stop().options["data_dir"], self.path)
+            wait_leader([node.start().wait_ready()])
+
+    def bring_to(self, *nodes: Node, option: str = "--yes") -> str:
+        if self.way == "rewind":
+            return str(Rewinder(nodes, self.directory).rewind("latest", "--from", self.path, option))
+        done = Cli(nodes, script=BINARY)("restore", option, self.path)
+        assert done.returncode == 0, done
+        return str(done.stderr.decode())
+
+
+both_ways = pytest.mark.parametrize("way", ["restore", "rewind"])
+
+
+def lose_a_node(kv: Lab, way: str) -> Saved:
+    """It had the users shop and web, and token 2."""
+    lost = single(kv, "lost")
+    add_tokens(lost, 2)
+    for name in "shop", "web":
+        assert ask(lost, "ACL", "SETUSER", name, *LOGIN, "~*", "+get") == b"OK"
+    return Saved(lost, way, kv.directory)
+
+
+@both_ways
+def test_saved_users_join_the_tokens_of_a_new_cluster(kv: Lab, way: str) -> None:
+    saved, cluster = lose_a_node(kv, way), start_cluster(kv)
+    add_tokens(cluster[0], 1, 3)
+    wait_voters(cluster)
+    Cli(cluster, script=BINARY).out("failover")
+    node = followers(cluster)[0]
+    nodes = sorted(cluster, key=lambda one: one is not node)
+    add_tokens(node, 4)
+    assert ask(node, "ACL", "DELUSER", *logins(4)) == 2
+    with connect(node) as conn:
+        conn.value("AUTH", min(logins(1)), SECRET)
+        assert f"undo: shop {' '.join(sorted(logins(2)))} web\n" in saved.bring_to(*nodes, option="--try")
+        assert users(node) == logins(1, 3)
+        assert "not come back" not in saved.bring_to(*nodes)
+        assert users(node) == logins(1, 2, 3) | {"shop", "web"}
+        assert conn.value("GET", "key") == b"value", "the connection of the new token stays logged in"
+        for name in users(node):
+            conn.value("AUTH", name, SECRET)
+
+
+@both_ways
+def test_a_revoked_token_does_not_return(kv: Lab, way: str) -> None:
+    node = single(kv, "node")
+    add_tokens(node, 1, 2)
+    saved = Saved(node, way, kv.directory)
+    assert ask(node, "ACL", "DELUSER", *logins(1)) == 2 and ask(node, "ACL", "SETUSER", min(logins(2)), "off") == b"OK"
+    before = ask(node, "ACL", "LIST")
+    wait_leader([node.kill().start().wait_ready()])
+    assert "it has revoked these logins" in saved.bring_to(node)
+    assert ask(node, "ACL", "LIST") == before
+
+
+@pytest.mark.parametrize("way, version", [("restore", None), ("rewind", None), ("restore", "0.8.0")])
+def test_a_deleted_user_does_not_return_beside_tokens(kv: Lab, way: str, version: str | None) -> None:
+    saved, node = lose_a_node(kv, way), single(kv, "node")
+    add_tokens(node, 1)
+    node.stop().binary = released_program(version) if version else BINARY
+    wait_leader([node.start().wait_ready()])
+    assert ask(node, "ACL", "SETUSER", "shop") == b"OK" and ask(node, "ACL", "DELUSER", "shop") == 1
+    assert "may have deleted these" in saved.bring_to(node, option="--try")
+    node.stop().binary = BINARY
+    wait_leader([node.start().wait_ready()])
+    add_tokens(node, 3)
+    assert "may have deleted these" in saved.bring_to(node)
+    assert users(node) == logins(1, 3)
+
+
+def test_a_backup_without_users_says_so_only_to_another_cluster(kv: Lab, tmp_path: Path) -> None:
+    old, new = single(kv, "old"), single(kv, "new")
+    add_tokens(old, 1, 2)
+    add_tokens(new, 3)
+    assert ask(old, "SET", "key", "value") == b"OK"
+    assert Cli([old], script=BINARY)("backup", tmp_path / "plain").returncode == 0
+    for node in old, new:
+        done = Cli([node], script=BINARY)("restore", "--yes", tmp_path / "plain")
+        assert done.returncode == 0 and (b"users may be missing" in done.stderr) == (node is new), done
