@@ -6,6 +6,7 @@
 
 #include "kv/base/glob.h"
 #include "kv/client/stored_users.h"
+#include "kv/client/token_logins.h"
 #include "kv/client/users.h"
 #include "kv/options/escape.h"
 
@@ -315,11 +316,13 @@ static void plan_user(struct user_lists *l, const struct user *u)
     }
 }
 
+/* The logins of gateway tokens stay: applications need them after the switch. */
 static void plan_way_in(struct user_lists *l)
 {
     for (struct user *u = l->stored.oldest, *next; u != NULL; u = next) {
         next = u->newer;
         if (user_table_find(&l->redis, u->name) == NULL && !is_skipped(l->m, u->name) &&
+            !token_is_login(u->name) &&
             (l->is_check || key_names_has(&l->m->users.followed, u->name)))
             drop_stored(l, u, "is not in Redis, which may have deleted it");
     }

@@ -6,7 +6,7 @@ from contextlib import ExitStack
 import pytest
 
 from clitest import SERVER, USAGE, Cli
-from kvtest import BINARY, Cluster, eventually
+from kvtest import BINARY, Cluster, Node, eventually
 from leadertest import ask, followers, prepare_nodes, start_cluster
 from movetest import AT_ONCE, World, tell, url
 from resp import Resp, conda_server, encode
@@ -90,6 +90,13 @@ def test_a_user_that_is_deleted_while_the_writes_wait_does_not_stay(world, node)
     wire.release()
     move.ends()
     assert names(node) == {"app"}
+
+
+@pytest.mark.parametrize("options", [[], ["--flush"]])
+def test_the_logins_of_a_gateway_token_stay(world: World, node: Node, options: list[str]) -> None:
+    logins = {"token-0123abcd-app": APP, "token-0123abcd-gateway": "on >hush +gateway"}
+    world.move(with_users(world.redis(), app=APP), with_users(node, **logins), *options, *AT_ONCE).ends()
+    assert names(node) == {"app", *logins}
 
 
 def test_a_second_run_replaces_stored_users_only_with_flush(world, node):
