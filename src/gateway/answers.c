@@ -8,6 +8,10 @@
 
 #define NO_LEADER_PREFIX "-LOADING no leader: "
 
+#define TOKEN_IS_REJECTED                                                                          \
+    "the login was revoked, or lost in a restore. The gateway needs a new "                        \
+    "token: " GATEWAY_NEW_TOKEN
+
 /* --- errors ---------------------------------------------------------------------------------- */
 
 static const struct {
@@ -53,8 +57,10 @@ static void read_error(struct gateway_carrier *c, struct moment now, struct byte
     if ((ANSWERS[i].trouble == GATEWAY_TOLD && !carriers_may_know_better(c, now)) ||
         (leader != NULL && leader->port == c->port && strcmp(leader->host, c->host) == 0))
         carriers_doubt_leader(c->gateway, now);
-    carrier_finish(c, now, ANSWERS[i].trouble,
-                   ANSWERS[i].problem != NULL ? ANSWERS[i].problem : text);
+    const char *problem = ANSWERS[i].problem != NULL ? ANSWERS[i].problem : text;
+    if (c->gateway->config.has_token && begins_with(answer, "-WRONGPASS "))
+        problem = TOKEN_IS_REJECTED;
+    carrier_finish(c, now, ANSWERS[i].trouble, problem);
 }
 
 /* Returns false if the reply is not complete. */
@@ -168,12 +174,14 @@ static void read_first_greeting(struct gateway_carrier *c, struct moment now,
 {
     struct gateway *g = c->gateway;
     c->vouches = c->vouches || c->is_given;
+    c->presence = GATEWAY_ANSWERS;
     bool is_news = g->leader == NULL || news->term > g->term;
     if (is_news && c->awaits == GATEWAY_WELCOME) {
         carrier_serve(c, now);
         learn(g, news);
         g->term = news->term;
         g->committed = news->committed;
+        outdated_check(g, news);
         return;
     }
     if (is_news)
@@ -204,6 +212,7 @@ static int read_greeting(struct gateway_carrier *c, struct moment now, struct fr
             "(--bind, --gateway-ca)");
     } else if (c == g->leader) {
         learn(g, &news);
+        outdated_check(g, &news);
         g->term = news.term; /* a lone node has got peers */
     } else if (c->state == GATEWAY_CARRIER_ASKS && is_of_our_cluster(c, now, &news)) {
         read_first_greeting(c, now, &news);

@@ -73,7 +73,8 @@ static uint64_t carrier_dial_due(const struct gateway_carrier *c)
         return MOMENT_NEVER;
     if (!gateway_has_leader(c->gateway))
         return c->is_given || c->is_named ? c->due_mono_ms : MOMENT_NEVER;
-    return c->is_given && !c->vouches ? c->due_mono_ms + REDIAL_PROBE_MS : MOMENT_NEVER;
+    const bool is_settled = c->vouches && (c->is_member || c->presence == GATEWAY_ANSWERS);
+    return c->is_given && !is_settled ? c->due_mono_ms + REDIAL_PROBE_MS : MOMENT_NEVER;
 }
 
 uint64_t carriers_next_due(const struct gateway *g)
@@ -246,6 +247,8 @@ void carrier_finish(struct gateway_carrier *c, struct moment now, enum gateway_t
     struct gateway *g = c->gateway;
     char address[ADDRESS_TEXT_BYTES];
     bool had_tunnels = carrier_has_tunnels(c);
+    if (!had_tunnels && gateway_has_leader(g) && c->presence == GATEWAY_UNTRIED)
+        c->presence = GATEWAY_ABSENT;
     if (c == g->leader)
         lose_leader(g, now, problem);
     tunnels_cut_all(&c->tunnels);

@@ -41,8 +41,13 @@ static void warn_of_no_leader(struct gateway *g, struct moment now)
     char reason[NOTICE_TEXT_BYTES];
     if (g->leader != NULL || g->has_warned || !carriers_are_hopeless(g, now, now.mono_ms))
         return;
+    const struct gateway_carrier *worst = carriers_worst(g);
     carriers_describe(g, now, true, reason);
     notice_add(&g->notices, NOTICE_WARN, "no leader: %s. The gateway refuses clients", reason);
+    if (g->config.has_token && g->cluster[0] == 0 && worst != NULL &&
+        worst->trouble == GATEWAY_UNREACHED)
+        notice_add(&g->notices, NOTICE_WARN,
+                   "if the machines in --gateway have been replaced, " GATEWAY_NEW_TOKEN);
     g->has_warned = true;
 }
 

@@ -9,6 +9,9 @@
 
 #include <stdio.h>
 
+#define GATEWAY_NEW_TOKEN                                                                          \
+    "run `simple-kv init --token --gateway` on a member, and `simple-kv join` here"
+
 /* True if a tunnel may be opened now. Input that goes to a silent leader would be in doubt. */
 static inline bool gateway_has_leader(const struct gateway *g)
 {
@@ -48,6 +51,10 @@ void carriers_describe(const struct gateway *g, struct moment now, bool names,
 void gateway_carriers_tick(struct gateway *g, struct moment now);
 /* Returns when the next dial is due. */
 uint64_t carriers_next_due(const struct gateway *g);
+
+/* outdated.c */
+/* Warns if most given addresses are no members any more. news: from the leader. */
+void outdated_check(struct gateway *g, const struct greeting *news);
 
 /* clients.c */
 void gateway_clients_tick(struct gateway *g, struct moment now);

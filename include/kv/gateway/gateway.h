@@ -34,6 +34,7 @@ struct gateway_config {
     /* True if it has closed both sides. Asked at each tick while that matters. May be NULL. */
     bool (*is_abandoned)(const struct gateway_client *c);
     bool needs_logins; /* refuse a cluster whose clients need no login */
+    bool has_token; /* `join` has set the login and the addresses; only for advice */
 };
 
 enum gateway_carrier_state {
@@ -70,6 +71,9 @@ struct gateway_carrier {
     } trouble;
     bool is_named; /* by the last greeting */
     bool vouches; /* it is a given one, and has answered for the cluster */
+    /* Of a given one: what the leader's last greeting says, or else the dials since then. */
+    bool is_member;
+    enum gateway_presence { GATEWAY_UNTRIED, GATEWAY_ANSWERS, GATEWAY_ABSENT } presence;
     uint32_t failures; /* in a row */
     uint64_t due_mono_ms; /* of the next dial, or the end of this attempt */
 };
@@ -127,6 +131,8 @@ struct gateway {
     struct oplog_position committed;
     bool is_silent; /* the leader has gone, or is busy */
     bool waiting_is_due, has_warned;
+    bool shares_addresses; /* a leader has named one of the given addresses */
+    uint32_t outdated_count; /* given addresses that are no members any more */
     uint64_t tick_mono_ms, heard_mono_ms, spoken_mono_ms, leaderless_mono_ms;
     uint64_t drop_mono_ms; /* of the silent leader; MOMENT_NEVER = it may only be busy */
 };

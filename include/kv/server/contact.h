@@ -16,7 +16,12 @@
  *     tls_cert, tls_key, tls_ca
  *     needs_certificate      1 = even clients on the node's machine need TLS with a certificate
  *
- * It never has a password that a user has chosen. */
+ * A gateway has only bind, config, the tls_ fields, and these. It has no `port`, so that no tool takes it for a node:
+ *
+ *     gateway_port           for its clients
+ *     user, password_file    its login at the nodes
+ *
+ * The file never has a password that a user has chosen. */
 #ifndef KV_SERVER_CONTACT_H
 #define KV_SERVER_CONTACT_H
 

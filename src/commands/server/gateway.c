@@ -34,6 +34,17 @@ static bool has_certificate(const struct node_host *host)
     return path[0] != '\0';
 }
 
+/* A gateway does not dial port 0. It only learns that the host still has a member. */
+static void greeting_add_absent(struct greeting *g, const struct members *members)
+{
+    for (uint32_t i = 0; i < members->count && g->place_count < GREETING_PLACES_MAX; i++) {
+        const struct member *m = members->list[i];
+        if (member_counts(m) && !mesh_hears(m) && m->host[0] != 0 &&
+            (m->leader_port == 0 || !member_is_active(m)))
+            g->places[g->place_count++].host = bytes_text(m->host);
+    }
+}
+
 static void greet_gateway(const struct session *s, struct buffer *out)
 {
     const struct mesh *mesh = s->clients->mesh;
@@ -58,6 +69,7 @@ static void greet_gateway(const struct session *s, struct buffer *out)
         g.places[g.place_count].host = bytes_text(p->host);
         g.places[g.place_count++].port = p->port;
     }
+    greeting_add_absent(&g, &mesh->members);
     greeting_put(out, &g);
 }
 

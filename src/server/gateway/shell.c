@@ -1,9 +1,11 @@
 /* Runs the event loop of a gateway: start, turns, ticks, signals and shutdown. */
 #include "shell.h"
 
+#include "../credentials/credentials_internal.h"
 #include "../net/listeners.h"
 #include "../os/systemd.h"
 #include "kv/base/check.h"
+#include "kv/client/token_logins.h"
 #include "kv/peer/resume_report.h"
 #include "kv/server/crash.h"
 #include "kv/server/gateway.h"
@@ -125,13 +127,14 @@ static void shell_on_tick(uv_timer_t *tick)
 static bool shell_make_core(struct shell *s)
 {
     const struct options *o = s->loop.options;
-    struct gateway_config config = {.user = o->gateway.user[0] == '\0' ? NULL : o->gateway.user,
-                                    .password =
-                                        s->secrets.password[0] == '\0' ? NULL : s->secrets.password,
-                                    .max_clients = o->max_clients,
-                                    .has_ended = client_sockets_has_ended,
-                                    .is_abandoned = client_sockets_is_abandoned,
-                                    .needs_logins = shell_is_exposed(o)};
+    struct gateway_config config = {
+        .user = o->gateway.user[0] == '\0' ? NULL : o->gateway.user,
+        .password = s->secrets.password[0] == '\0' ? NULL : s->secrets.password,
+        .max_clients = o->max_clients,
+        .has_ended = client_sockets_has_ended,
+        .is_abandoned = client_sockets_is_abandoned,
+        .has_token = strncmp(o->gateway.user, TOKEN_LOGIN_PREFIX, strlen(TOKEN_LOGIN_PREFIX)) == 0,
+        .needs_logins = shell_is_exposed(o)};
     if (getrandom(config.secret, sizeof config.secret, 0) == sizeof config.secret)
         s->core = gateway_new(&config, &s->loop.allocator, loop_now(&s->loop));
     OPENSSL_cleanse(config.secret, sizeof config.secret);
@@ -180,6 +183,7 @@ static bool shell_start(struct shell_process *p)
         return false;
     }
     shell_start_handles(p);
+    credentials_write_gateway_contact(l, port);
     address_text(l->options->bind, port, text);
     log_write(&l->log, LOG_LEVEL_INFO,
               "listening on %s as a gateway, %zu nodes given, simple-kv %s", text,
