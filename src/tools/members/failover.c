@@ -63,7 +63,7 @@ static int run_failover(struct tool *t)
 {
     struct survey s = {0};
     int status = survey_check_words(t, 1, "the node that is to lead, or no argument");
-    status = status != 0 ? status : survey_take(&s, t, t->words[0]);
+    status = status != 0 ? status : survey_take(&s, t);
     if (status == 0 && t->words[0] != NULL)
         status = survey_find_member(&s, t->words[0]);
     status = status != 0 ? status : move_lead(&s);
@@ -77,6 +77,6 @@ const struct subcommand failover_subcommand = {
     .summary = "make another node the leader",
     .usage = "Usage: simple-kv failover [NODE]\n"
              "\n"
-             "Makes NODE the leader, and waits until it leads. NODE is a name from `simple-kv\n"
-             "status`; without it, the cluster chooses another healthy node.\n",
+             "Makes NODE the leader, and waits until it leads. NODE is a name or address from\n"
+             "`simple-kv status`; without it, the cluster chooses another healthy node.\n",
     .run = run_failover};

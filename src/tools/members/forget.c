@@ -52,10 +52,10 @@ static int forget_through_leader(struct survey *s, struct node_view *v, const ch
                                                                      : 0;
 }
 
-static bool is_to_be_forgotten(const struct tool *t, const char *name)
+static bool is_to_be_forgotten(const struct tool *t, const char *name, struct bytes address)
 {
     char *const *word = t->words;
-    while (*word != NULL && strcmp(*word, name) != 0)
+    while (*word != NULL && strcmp(*word, name) != 0 && !bytes_equal(bytes_text(*word), address))
         word++;
     return *word != NULL;
 }
@@ -68,7 +68,8 @@ static void name_untold_members(const struct survey *s, const struct node_view *
         struct bytes line = bytes_take_until(&rest, '\n'), text = info_text_word(line, "name");
         snprintf(name, sizeof name, "%.*s", (int)text.size, (const char *)text.data);
         if (!node_view_has_member(v, name) || peer_has_state(line, "forgotten") ||
-            survey_view_of(s, name) != NULL || is_to_be_forgotten(s->tool, name))
+            survey_view_of(s, name) != NULL ||
+            is_to_be_forgotten(s->tool, name, info_text_word(line, "address")))
             continue;
         if (!peer_is_linked(line))
             tool_say("cannot reach %s; if it returns, run this command there. If it is gone for "
@@ -126,14 +127,34 @@ static int refuse_other_shard(const struct tool *t, const struct tool_node *shar
         word, shard->name, tool_command_start(t, &target, start), word);
 }
 
+/* Shards can use the same names, so only the user may choose another shard: by an address, or by KV_NODES. */
+static int find_among_shards(struct survey *s, const char *word)
+{
+    const struct namesakes *all = &s->namesakes;
+    const int status = survey_resolve(s, word);
+    if (status != 0 || s->member[0] != '\0')
+        return status;
+    if (s->end[-1].node == &s->of_map && s->end[-1].counts)
+        return refuse_other_shard(s->tool, &s->of_map, word);
+    /* The user probably means a dead node of the shard that has lost its leader. */
+    if (all->silent_shard[0] != '\0' && strchr(word, ':') == NULL && all->count == 1 &&
+        strcmp(all->first.state, "down") != 0)
+        return tool_fail(s->tool, STATUS_FAILED,
+                         "shard %s does not answer, and may also have a node called %s. To forget "
+                         "that one, run this command "
+                         "beside a node of its shard. To forget this one, give its address:%s",
+                         all->silent_shard, word, all->list);
+    return 0;
+}
+
 /* The names of KV_NODES do not count: a repeated `forget node1` must not remove the default node. */
 static int forget_word(struct tool *t, const char *word)
 {
     struct survey s;
-    int status = survey_take(&s, t, word);
-    /* Shards can use the same names, so only the user may choose the shard. */
-    if (status == 0 && s.end[-1].node == &s.of_map && s.end[-1].counts)
-        status = refuse_other_shard(t, &s.of_map, word);
+    int status = survey_take(&s, t);
+    if (status == 0 && survey_sharded_view(&s) != NULL)
+        status = find_among_shards(&s, word);
+    word = s.member[0] != '\0' ? s.member : word;
     status = status != 0 ? status : survey_choose_shard(&s, word);
     if (status == 0) {
         struct node_view *led = find_led_recipient(&s, word);
@@ -173,5 +194,6 @@ const struct subcommand forget_subcommand = {
              "They could elect a second leader, and writes that only they have are lost.\n"
              "\n"
              "NAME can also be a peer's HOST:PORT that is no longer in use. To make all nodes\n"
-             "forget it, list them all in KV_NODES, or run the command on each.\n",
+             "forget it, list them all in KV_NODES, or run the command on each.\n"
+             "With shards, a member's address from `simple-kv status` stands for the member.\n",
     .run = run_forget};

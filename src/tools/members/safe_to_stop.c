@@ -138,7 +138,7 @@ static int run_safe_to_stop(struct tool *t)
     if (t->words[0] == NULL && t->named == NULL && t->node_count > 1)
         return tool_misused(t, "safe-to-stop takes one node");
     int status = survey_check_words(t, 1, "one node");
-    status = status != 0 ? status : survey_take(&s, t, t->words[0]);
+    status = status != 0 ? status : survey_take(&s, t);
     status = status != 0 ? status : survey_find_member(&s, t->words[0]);
     status = status != 0 ? status : await_verdict(&s);
     survey_close(&s);
@@ -155,5 +155,6 @@ const struct subcommand safe_to_stop_subcommand = {
              "and can keep a leader without NODE. Exits with 1 if that takes more than 30 s.\n"
              "It does not stop the node.\n"
              "\n"
-             "NODE is a name from `simple-kv status` (default: the node that the tool uses).\n",
+             "NODE is a name or address from `simple-kv status` (default: the node that the\n"
+             "tool uses).\n",
     .run = run_safe_to_stop};

@@ -91,13 +91,11 @@ static void search_map(struct survey *s, const struct shard_map *map, const char
 
 static void search_other_shards(struct survey *s, const char *word)
 {
-    struct node_view *sharded = NULL;
+    const struct node_view *sharded = survey_sharded_view(s);
     for (struct node_view *v = s->views; v != s->end; v++) {
         if (v->counts &&
             (node_view_has_member(v, word) || node_view_peer(v, "address", word).size > 0))
             return;
-        if (v->counts && remote_field(&v->remote, "shard").size > 0)
-            sharded = v;
     }
     struct shard_map *map = sharded != NULL ? malloc(sizeof *map) : NULL;
     struct remote r = {0};
@@ -107,7 +105,7 @@ static void search_other_shards(struct survey *s, const char *word)
     free(map);
 }
 
-int survey_take(struct survey *s, struct tool *t, const char *word)
+int survey_take(struct survey *s, struct tool *t)
 {
     bool has_answer = false;
     *s = (struct survey){.tool = t};
@@ -124,8 +122,6 @@ int survey_take(struct survey *s, struct tool *t, const char *word)
         if (remote_refused_with(&v->remote, "") && !remote_refused_with(&v->remote, "LOADING"))
             return node_view_complain(t, v);
     }
-    if (word != NULL)
-        search_other_shards(s, word);
     return has_answer ? 0 : node_view_complain(t, s->views);
 }
 
@@ -190,6 +186,47 @@ int survey_choose_shard(struct survey *s, const char *word)
     return 0;
 }
 
+const struct node_view *survey_sharded_view(const struct survey *s)
+{
+    for (const struct node_view *v = s->views; v != s->end; v++) {
+        if (v->counts && remote_field(&v->remote, "shard").size > 0)
+            return v;
+    }
+    return NULL;
+}
+
+static int take_namesake(struct survey *s, const struct namesake *n)
+{
+    bool has_view = false;
+    memcpy(s->member, n->name, sizeof s->member);
+    for (struct node_view *v = s->views; v != s->end; v++) {
+        v->counts = v->counts && remote_field_is(&v->remote, "shard", n->shard);
+        has_view |= v->counts;
+    }
+    if (has_view)
+        return 0;
+    struct node_view *v = s->end++;
+    s->of_map = n->source;
+    v->node = &s->of_map;
+    buffer_init(&v->peers, &s->tool->allocator);
+    v->counts = node_view_renew(s->tool, v);
+    return v->counts ? 0 : node_view_complain(s->tool, v);
+}
+
+int survey_resolve(struct survey *s, const char *word)
+{
+    const struct node_view *sharded = survey_sharded_view(s);
+    struct namesakes *all = &s->namesakes;
+    if (sharded == NULL && strchr(word, ':') == NULL)
+        return 0;
+    namesakes_find(all, s->tool, sharded != NULL ? sharded->node : s->tool->nodes, word);
+    if (all->count == 1 && strcmp(all->first.name, word) != 0)
+        return take_namesake(s, &all->first);
+    if (all->count < 2)
+        search_other_shards(s, word);
+    return namesakes_refuse_several(all, s->tool, word);
+}
+
 /* --- names ------------------------------------------------------------------------------------ */
 
 /* Takes the member that has the view's address. Before 0.7.0, a leader does not tell whose port has passed a client on. */
@@ -238,6 +275,12 @@ static const struct node_view *find_listed_view(const struct survey *s, const ch
 int survey_find_member(struct survey *s, const char *word)
 {
     const struct node_view *at = word != NULL ? find_listed_view(s, word) : s->views;
+    /* With NAME=HOST:PORT in KV_NODES, the user has said which of several namesakes is meant. */
+    const bool is_clear = word == NULL || (at != NULL && !at->node->is_unnamed && at->counts &&
+                                           node_view_has_member(at, word));
+    const int status = is_clear ? 0 : survey_resolve(s, word);
+    if (status != 0 || s->member[0] != '\0')
+        return status;
     if (at != NULL && at->counts && (word == NULL || node_view_has_member(at, word)))
         keep_shard_of(s, at);
     for (const struct node_view *v = s->views; word != NULL && v != s->end; v++) {

@@ -5,7 +5,7 @@
 #define KV_TOOLS_MEMBERS_SURVEY_H
 
 #include "../shared/info_text.h"
-#include "../shared/tool.h"
+#include "../shared/namesakes.h"
 
 #define SURVEY_WAIT_MS 30000u
 #define SURVEY_POLL_MS 100u
@@ -24,6 +24,7 @@ struct survey {
     struct node_view *views, *end; /* in the order of KV_NODES, and then perhaps of … */
     struct tool_node of_map; /* … a leader port of another shard */
     char member[TOOL_NAME_BYTES]; /* see survey_find_member() */
+    struct namesakes namesakes; /* see survey_resolve() */
 };
 
 /* Connects anew, and asks again. Says nothing. False if there is no answer. */
@@ -42,15 +43,21 @@ int node_view_complain(const struct tool *t, const struct node_view *v);
 /* Checks that the words are no options, and that there are at most `most`. takes: for the error, such as "one node". */
 int survey_check_words(const struct tool *t, size_t most, const char *takes);
 
-/* Asks all nodes. Fails if none answers. The caller closes the survey, also after a failure.
- * word: if these nodes have no such member, the survey looks for it in the other shards. NULL = none. */
-int survey_take(struct survey *s, struct tool *t, const char *word);
+/* Asks all nodes. Fails if none answers. The caller closes the survey, also after a failure. */
+int survey_take(struct survey *s, struct tool *t);
 void survey_close(struct survey *s);
+
+/* Returns the first view that counts and has a shard; NULL if there is none. */
+const struct node_view *survey_sharded_view(const struct survey *s);
+
+/* Looks for the word in all shards, and adds a view of its shard if there is none. Fails if several members have it.
+ * If it is a member's address, sets `member`, and lets only that shard count. */
+int survey_resolve(struct survey *s, const char *word);
 
 /* Lets only the shard count that knows this name or address. Fails if several know it. */
 int survey_choose_shard(struct survey *s, const char *word);
 
-/* Sets `member`, and lets only its shard count. word: the name of a member, or else a name of KV_NODES. NULL = the node
+/* Sets `member`, and lets only its shard count. word: the name or address of a member, or else a name of KV_NODES. NULL = the node
  * at the first address. */
 int survey_find_member(struct survey *s, const char *word);
 

@@ -30,7 +30,7 @@ struct tool {
     size_t node_count, learned_count; /* the last ones come from tool_find_member() */
     bool has_default_node; /* neither KV_NODES nor a source tree says where the nodes are */
     struct local_node local; /* the first node, if it is found; never with KV_NODES */
-    struct local_candidates candidates; /* for `local` */
+    struct local_candidates candidates; /* for `local`: nodes, or else gateways */
     struct challenge challenge; /* of `local` */
     const char *typed_node; /* the value of -n; NULL = none */
     const struct tool_node *named; /* by -n; NULL = none */
@@ -59,6 +59,7 @@ struct subcommand {
     const char *usage;
     bool handles_signals; /* so tool_last_words() and tool_unfinished() do not work after one */
     bool reads_no_keys; /* so its connections refuse a long reply */
+    bool needs_only_info; /* so a local gateway and its login can stand in for a node */
     bool may_need_no_node; /* so it calls target_require_one() itself, if it needs one */
     int (*run)(struct tool *t); /* returns the exit status */
 };
@@ -136,8 +137,9 @@ bool tool_is_address(const char *word);
 
 /* --- members (members.c) ---------------------------------------------------------------------- */
 
-/* Finds a node by its name in KV_NODES, else by its real name, else by its number, as in "node1". Asks the listed nodes if
- * it must, and adds a member that only they know to t->nodes. *found: NULL = no such node. Returns the exit status. */
+/* Finds a node by its name in KV_NODES, else by its real name, else by its number, as in "node1", else by its address.
+ * Asks the listed nodes if it must, and adds a member that only they know to t->nodes. Refuses a real name that two shards
+ * have. *found: NULL = no such node. Returns the exit status. */
 int tool_find_member(struct tool *t, const char *name, const struct tool_node **found);
 
 /* local_node_complete() for an address from the user. It gets the password only if the local node has it as a peer, or in its map. */

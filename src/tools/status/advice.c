@@ -21,6 +21,15 @@ static bool is_among_voters(struct bytes voters, struct bytes name)
     return false;
 }
 
+/* `forget` refuses a name that two shards have. */
+static void name_absentee(const struct overview *s, struct bytes m, char out[TOOL_NAME_BYTES])
+{
+    const struct bytes name = fields_text(m, "member"), address = fields_text(m, "address");
+    escape_text(out, TOOL_NAME_BYTES, (const char *)name.data, name.size, ESCAPE_TEXT);
+    if (overview_count(s, "member", out) > 1)
+        escape_text(out, TOOL_NAME_BYTES, (const char *)address.data, address.size, ESCAPE_TEXT);
+}
+
 static void find_absentees(const struct overview *s, struct bytes own, struct absentees *a)
 {
     for (size_t i = 0; i < s->count && a->count < MEMBERS_MAX; i++) {
@@ -31,8 +40,7 @@ static void find_absentees(const struct overview *s, struct bytes own, struct ab
         if (!fields_is(m, "state", "down"))
             a->may_have_leader |= !fields_is(m, "leader", "-");
         else if (is_among_voters(fields_text(own, "voters"), name))
-            escape_text(a->names[a->count++], TOOL_NAME_BYTES, (const char *)name.data, name.size,
-                        ESCAPE_TEXT);
+            name_absentee(s, m, a->names[a->count++]);
     }
 }
 

@@ -1,4 +1,5 @@
 /* `simple-kv status` */
+#include "../shared/namesakes.h"
 #include "events.h"
 #include "overview.h"
 
@@ -49,7 +50,7 @@ static bool is_called(const struct overview *s, size_t index, const char *name)
     struct bytes m = overview_member(s, index);
     if (strcmp(name, "node1") == 0 && overview_count(s, "member", name) == 0)
         return fields_is(m, "is_default", "1");
-    return fields_is(m, "member", name);
+    return fields_is(m, "member", name) || fields_is(m, "address", name);
 }
 
 /* Removes the members that the words do not name. Returns the exit status. */
@@ -57,8 +58,13 @@ static int keep_named_members(struct overview *s, const struct tool *t)
 {
     for (char **word = t->words; *word != NULL; word++) {
         bool exists = **word == '-';
-        for (size_t i = 0; i < s->count; i++)
+        struct namesakes all = {0};
+        for (size_t i = 0; i < s->count; i++) {
             exists = exists || is_called(s, i, *word);
+            namesakes_add(&all, overview_member(s, i), *word);
+        }
+        if (namesakes_refuse_several(&all, t, *word) != 0)
+            return STATUS_FAILED;
         if (!exists)
             return tool_misused(t, "no node \"%s\"; status without a name lists the nodes", *word);
     }
@@ -139,6 +145,7 @@ static int run_status(struct tool *t)
 
 const struct subcommand status_subcommand = {.name = "status",
                                              .reads_no_keys = true,
+                                             .needs_only_info = true,
                                              .summary =
                                                  "show all nodes, the leader, and what is wrong",
                                              .usage = STATUS_HELP,

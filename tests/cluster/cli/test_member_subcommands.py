@@ -5,7 +5,7 @@ import shutil
 import pytest
 
 from clitest import CLI, CONNECT, SERVER, USAGE, Cli, fails
-from kvtest import BINARY, SLOWNESS, eventually, free_ports
+from kvtest import BINARY, SLOWNESS, Lab, eventually, free_ports
 from leadertest import followers, leader_port, prepare_nodes, start_cluster, wait_leader, wait_voters
 from released import LAST_WITHOUT_VERDICT, released_program
 from sentineltest import PATIENT
@@ -149,6 +149,39 @@ def test_one_address_reaches_the_members_of_another_shard(kv):
     settle(shards["b"])
     fails(cli("forget", gone.name), 1, "is a member of shard b", "KV_NODES=")
     fails(cli("failover", "b4"), USAGE, 'no node "b4"')
+
+
+def test_a_name_that_two_shards_have_needs_an_address(kv: Lab) -> None:
+    shards = Shards(kv, {"a": "0-8191", "b": "8192-16383"}, {"a": 3, "b": 3}, namesakes=True, **PATIENT)
+    a, b = shards["a"], shards["b"]
+    cli, script = at(a[0]), at(a[0], script=CLI)
+    settle(a)
+    settle(b)
+    for words in (["forget"], ["failover"], ["safe-to-stop"], ["status"], ["export", "-n"],
+                  ["move", f"redis://{a[0].address}"]):
+        for i in 0, 2:
+            fails(cli(*words, a[i].name), 1, f"{a[i].address} (shard a, up)", f"{b[i].address} (shard b, up)")
+    for command in "forget", "failover", "safe-to-stop":
+        fails(script(command, "node3"), 1, a[2].address, b[2].address)
+    for node in shards.nodes:
+        assert said(cli, "status", "--events", "-n", node.address) == said(at(node), "status", "--events")
+    assert said(cli, "status", b[1].address).endswith("1 of 1 up")
+    assert said(cli, "safe-to-stop") == said(Cli(b, script=BINARY), "safe-to-stop", "node1") == "node1 is safe to stop"
+    heir, dead = followers(b)
+    assert said(script, "safe-to-stop", dead.address) == f"{dead.name} is safe to stop"
+    assert said(cli, "failover", heir.address) == f"{heir.name} leads" and settle(b) is heir
+
+    dead.kill()
+    eventually(lambda: f"{dead.address} (shard b, down)" in cli("forget", dead.name).stderr.decode(), 30, "it is down")
+    assert said(cli, "forget", dead.address) == f"the cluster has forgotten {dead.name}"
+    rest = [node for node in b if node is not dead]
+    last = wait_voters(rest)
+    dead = followers(rest)[0].kill()
+    eventually(lambda: at(last)("status").stderr.decode().endswith(f" forget {dead.address}\n"), 30, "the advice")
+    said(at(last), "forget", dead.address)
+    wait_voters([last]).kill()
+    fails(cli("forget", "node2"), 1, "shard b does not answer", a[1].address)
+    wait_voters(a.nodes)
 
 
 def test_wrong_words_and_addresses():

@@ -19,13 +19,15 @@ def leader_address(node):
 
 class Shards:
     """slots: {name of a shard: its slots, as in the file}. size: {name: its nodes, if not 1}. Each node has its own
-    copy of the file."""
+    copy of the file. namesakes: each shard has a node1, a node2…, as after `init`."""
 
-    def __init__(self, kv, slots, size=None, **options):
+    def __init__(self, kv, slots, size=None, namesakes=False, **options):
         self.shards = {name: self._prepare(kv, name, (size or {}).get(name, 1), options) for name in slots}
         self.nodes = [node for shard in self.shards.values() for node in shard]
         for node in self.nodes:
             node.options["shards"].write_text(self.text(slots))
+            if namesakes:
+                node.name = node.options["name"] = "node" + node.name[-1]
             node.start()
         for shard in self.shards.values():
             wait_leader(shard.wait_linked())
