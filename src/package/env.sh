@@ -5,7 +5,8 @@
 # Installed beside the parts of kv-cli that are in src/cli/.
 # shellcheck disable=SC2034,SC2016,SC2317
 
-# If several nodes could be meant, the program lists them, each with the words of main().
+# If several nodes could be meant, the program lists them, each with the words of main(). It also explains a
+# machine that has only a gateway.
 # shellcheck disable=SC2154
 refuse_to_guess() {
     [[ ! $command =~ ^(help|secret|reshard|rewind)$ ]] || return 0 # these may need no node

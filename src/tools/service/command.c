@@ -94,6 +94,18 @@ static int run_gateway(struct tool *t)
     return o.healthcheck ? healthcheck_run(&o) : gateway_run(&o);
 }
 
+/* Any other gateway must not make a dead node look healthy. */
+static void take_gateway_of_service(struct tool *t)
+{
+    struct local_candidates *c = &t->candidates;
+    local_node_find_gateways(c);
+    for (size_t i = 0; i < c->count && i < LOCAL_CANDIDATES_MAX; i++) {
+        if (c->nodes[i].has_read_service_file || !c->nodes[i].is_found)
+            t->local = c->nodes[i];
+    }
+    c->count = 0;
+}
+
 /* The node's command line or file can have moved its port. */
 static void aim_at_local_node(struct tool *t, struct options *o)
 {
@@ -101,6 +113,8 @@ static void aim_at_local_node(struct tool *t, struct options *o)
         options_are_for_gateway(o))
         return;
     local_node_find(&t->local, &t->candidates);
+    if (t->candidates.count == 0)
+        take_gateway_of_service(t);
     if (t->local.port == 0)
         return;
     o->port = t->local.port;

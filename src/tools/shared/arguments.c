@@ -61,7 +61,7 @@ static void find_local_node(struct tool *t)
     t->has_default_node = (given == NULL || given[0] == '\0') &&
                           (of_script == NULL || strchr(of_script, '=') == NULL);
     if (t->has_default_node)
-        local_node_find(&t->local, &t->candidates);
+        target_find(t);
 }
 
 static void prepare_challenge(struct tool *t)
@@ -70,7 +70,7 @@ static void prepare_challenge(struct tool *t)
     struct remote r;
     memcpy(c->cluster, t->local.cluster, sizeof c->cluster);
     c->has_shards = t->local.has_shards;
-    if (t->local.password[0] == '\0' || c->cluster[0] != '\0')
+    if (t->local.password[0] == '\0' || c->cluster[0] != '\0' || t->local.is_gateway)
         return;
     if (tool_look(t, t->nodes, &r) == 0) { /* a node of 0.7.0 */
         const struct bytes name = remote_field(&r, "cluster");
@@ -96,7 +96,9 @@ static int read_nodes(struct tool *t)
         status = add_node(t, text, (int)size);
         text += size;
     }
-    if (t->local.is_found)
+    if (t->local.is_gateway)
+        strcpy(t->nodes[0].name, "the gateway");
+    else if (t->local.is_found)
         memcpy(t->nodes[0].name, t->local.name, sizeof t->local.name);
     return status == 0 && t->node_count == 0 ? tool_misused(t, "KV_NODES names no node") : status;
 }

@@ -194,8 +194,11 @@ static void put_target(FILE *out, const struct local_node *target)
 {
     const char *file = getenv("KV_PASSWORD_FILE");
     put_variable(out, "KV_NODES", target->address[0] != '\0' ? target->address : LOCAL_NODE_USUAL);
-    if (target->password_file[0] != '\0' && (file == NULL || file[0] == '\0'))
-        put_variable(out, "KV_PASSWORD_FILE", target->password_file);
+    if (target->password_file[0] == '\0' || (file != NULL && file[0] != '\0'))
+        return;
+    put_variable(out, "KV_PASSWORD_FILE", target->password_file);
+    if (target->user[0] != '\0')
+        put_variable(out, "KV_USER", target->user);
 }
 
 /* Writes all up to the program. The caller closes the stream; NULL = out of memory. */

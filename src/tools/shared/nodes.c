@@ -159,6 +159,8 @@ static int tell_refusal(const struct tool *t, const struct tool_node *node, cons
         strcpy(advice, " (log in first: KV_PASSWORD_FILE names the file with the password)");
     else if (remote_refused_with(r, "WRONGPASS") && file != NULL)
         snprintf(advice, sizeof advice, " (user %s, password in %s)", r->address.user, file);
+    else if (remote_refused_with(r, "NOPERM") && t->local.is_gateway)
+        strcpy(advice, " (give this user +info, or run this command on a member)");
     else if (remote_refused_with(r, "NOPERM"))
         strcpy(advice, " (this command needs admin rights; KV_USER names the user)");
     else if (remote_refused_with(r, "ERR unknown command"))

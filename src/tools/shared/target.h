@@ -6,7 +6,11 @@
 
 #define TARGET_TEXT_BYTES 1400u
 
-/* If several nodes could be the local one, lists them, each with its command. Returns the exit status. */
+/* Sets t->candidates, and t->local if the choice is clear. Gateways count only on a machine without a node. */
+void target_find(struct tool *t);
+
+/* If several nodes could be the local one, lists them, each with its command. Also refuses a gateway that cannot serve
+ * this tool. Returns the exit status. */
 int target_require_one(const struct tool *t);
 
 /* Asks the node, writes such as `cluster "shop" at localhost:8080`, and returns `out`. */

@@ -53,7 +53,7 @@ static void keep_description(struct overview *s, struct tool *t, const struct re
         buffer_init(&lines, &t->allocator);
         bool is_asked =
             bytes_equal(fields_text(member, "member"), entrance.size > 0 ? entrance : name);
-        if (is_asked && fields_is(member, "address", "-"))
+        if (is_asked && fields_is(member, "address", "-") && !t->local.is_gateway)
             buffer_printf(&lines, "address:%s\n", node->address);
         if (is_asked && node == t->nodes)
             buffer_append_text(&lines, "is_default:1\n");
@@ -177,7 +177,9 @@ void overview_take(struct overview *s, struct tool *t)
             s->status = tool_complain(t, node, &r);
         else if (remote_field(&r, "shard_node0").size > 0)
             buffer_move(&with_map, &r.info);
-        if (remote_refused_with(&r, "LOADING no leader"))
+        if (remote_refused_with(&r, "LOADING no leader") && t->local.is_gateway)
+            tool_say("On a member, this command shows the cluster even without a leader.");
+        else if (remote_refused_with(&r, "LOADING no leader"))
             tool_say("This is a leader port. The node's local port, 8080 by default, shows the "
                      "cluster even without a leader.");
         remote_close(&r);

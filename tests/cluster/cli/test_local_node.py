@@ -17,7 +17,9 @@ from pathlib import Path
 
 import pytest
 
+from gateway import start_gateway
 from kvtest import BINARY, REPOSITORY, SLOWNESS, Lab, clean_environment, eventually, free_ports
+from leadertest import wait_voters
 from netns import Network
 from released import released_program
 from securitytest import PASSWORD, Authority, SafeLab
@@ -76,7 +78,7 @@ class Place:
 
 
 @contextlib.contextmanager
-def stranger_at(port: int) -> Iterator[list[bytes]]:
+def stranger_at(port: int, answer: bytes = b"+OK\r\n") -> Iterator[list[bytes]]:
     """A server that agrees to anything. Yields the first bytes of each connection."""
     heard: list[bytes] = []
 
@@ -84,7 +86,7 @@ def stranger_at(port: int) -> Iterator[list[bytes]]:
         def handle(self) -> None:
             with contextlib.suppress(OSError):
                 heard.append(self.request.recv(4096))
-                self.request.sendall(b"+OK\r\n")
+                self.request.sendall(answer)
 
     class Server(socketserver.ThreadingTCPServer):
         allow_reuse_address = True
@@ -360,3 +362,78 @@ def test_a_node_on_another_loopback_address_is_reached_with_tls(here):
     Authority(here.directory, "ca").sign("node")
     here.start_redis(f"{TLS} --requirepass tiger --bind 127.0.0.3")
     assert "apple" in here.run("simple-kv", "export")
+
+
+def test_the_ca_at_the_end_of_the_certificate_file_verifies_members(here: Place, safe: SafeLab, net: Network) -> None:
+    ours, other = Authority(here.directory, "ca"), Authority(here.directory, "other")
+    peers = ",".join(f"{net[name].address}:8080" for name in "abc")
+    nodes = [safe.node(name, net=net[name], bind="0.0.0.0", port=8080, leader_port=6379, peers=peers,
+                       data_dir=here.directory / name, **authority.sign_machine(net[name].address))
+             for name, authority in zip("abc", (ours, ours, other))]
+    wait_voters([node.wait_ready() for node in nodes], 60)
+    eventually(lambda: "b leads" in here.run("simple-kv", "failover", "b", status=None), 30, "the failover")
+    assert "3 of 3 up" in here.run("simple-kv", "status", "-n", "b")
+    here.run("simple-kv", "backup", "-n", "b", "all.backup")
+    here.run("kv-cli", "-n", "b", "set", "fruit", "apple")
+    assert "certificate is not valid" in here.run("simple-kv", "export", "-n", "c", status=3)
+
+
+@pytest.fixture
+def gateway_conf(here: Place, safe: SafeLab, net: Network) -> str:
+    """The options of a gateway to the node "far", which has TLS, and of which `here` can reach only the leader port."""
+    far, authority = net["b"], Authority(here.directory, "ca")
+    (here.directory / "gateway.secret").write_text("the-password-of-the-gateway\n")
+    (here.directory / "kv.acl").write_text("user door on >the-password-of-the-gateway +gateway +info\n")
+    safe.node("far", net=far, bind="0.0.0.0", port=18080, leader_port=6379, acl_file=here.directory / "kv.acl",
+              **authority.sign_machine(far.address)).wait_ready()
+    net.bar("a", "b")
+    return (f"gateway = {far.address}:6379\ngateway-user = door\ngateway-ca = {authority.certificate}\n"
+            f"gateway-password-file = {here.directory}/gateway.secret\n")
+
+
+def test_status_asks_through_a_gateway_only_if_there_is_no_node(here: Place, safe: SafeLab, gateway_conf: str) -> None:
+    def start(name: str) -> None:
+        start_gateway(safe, [], name, net=here.host, gateway=None, config=here.directory / "my.conf")
+
+    (here.directory / "my.conf").write_text(gateway_conf)
+    start("first")
+    with here.host.entered(), stranger_at(8080, b"HTTP/1.1 400 Bad Request\r\n\r\n") as heard:
+        assert "\nfar " in here.run("simple-kv", "status")
+    assert not any(b"AUTH" in request for request in heard)
+    with here.host.entered(), stranger_at(8080):  # like a node in a container
+        assert "localhost:8080" in here.run("simple-kv", "status", status=4)
+    here.run("simple-kv", "status", "--events")
+    here.run("simple-kv", "healthcheck", status=1)
+    for line in ("simple-kv backup all.backup", "simple-kv failover", "simple-kv rewind", "simple-kv status -n far",
+                 "kv-cli get fruit", "kv-cli status"):
+        assert "Run this command on a member" in here.run(*line.split(), status=3)
+    here.run("kv-cli", "set", "fruit", "apple", KV_NODES=safe.nodes[-1].address, KV_PASSWORD_FILE="far.password")
+    start("second")
+    _, *commands = here.run("simple-kv", "status", status=3).splitlines()
+    assert ["\nfar " in here.run("sh", "-c", command) for command in commands] == [True, True]
+    safe.node("near", net=here.host, port=8080).wait_ready()
+    assert "\nnear " in here.run("simple-kv", "status")
+
+
+def test_root_finds_the_gateway_of_the_package(here: Place, safe: SafeLab, gateway_conf: str) -> None:
+    def status(expected: int | None = None) -> str:
+        return here.run(*machine, "simple-kv", "status", status=expected)
+
+    machine = ["unshare", "-m", "sh", "-c", 'mount --bind etc /etc && exec "$@"', "sh"]
+    (here.directory / "etc/simple-kv").mkdir(parents=True)
+    (here.directory / "etc/hosts").write_text("127.0.0.1 localhost\n")
+    (here.directory / "etc/passwd").write_text("simple-kv:x:65534:65534::/:/bin/false\n")
+    (here.directory / "etc/simple-kv/simple-kv.conf").write_text(gateway_conf)
+    here.run("chmod", "-R", "a+rX", ".")
+    assert "gateway of this machine is stopped" in status(3)
+    with here.host.entered():
+        here.server = subprocess.Popen([*machine, *NOBODY, "simple-kv", "--config", "/etc/simple-kv/simple-kv.conf"],
+                                       cwd=here.directory, env=clean_environment({"PATH": here.env["PATH"]}))
+    eventually(lambda: "1 of 1 up" in status(), 30, "the status")
+    here.run(*machine, "simple-kv", "healthcheck")
+    (here.directory / "kv.acl").write_text("user door on >the-password-of-the-gateway +gateway\n")
+    safe.nodes[0].read_files()
+    assert "give this user +info" in status(4)
+    (here.directory / "kv.acl").write_text("user door off\n")
+    safe.nodes[0].read_files()
+    eventually(lambda: "On a member, this command" in status(), 30, "the advice")
