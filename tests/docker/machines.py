@@ -13,7 +13,7 @@ BUILD = kv.REPOSITORY / "build-test" / "package"
 DOCKERFILE = """
 FROM {base}
 RUN apt-get update && DEBIAN_FRONTEND=noninteractive \
-    apt-get install -y --no-install-recommends systemd-sysv bash-completion openssh-server openssl sudo curl \
+    apt-get install -y --no-install-recommends systemd-sysv bash-completion openssl sudo curl \
         rclone {packages} && \
     apt-get install -y --no-install-recommends --download-only haproxy prometheus && \
     rm -f /etc/apt/apt.conf.d/docker-clean

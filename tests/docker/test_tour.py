@@ -1,89 +1,205 @@
-"""The tour of docs/guide/deploy.md, from three bare machines to a complete cluster, as it is typed."""
+"""docs/guide/deploy.md as it is typed, with the package and systemd on separate hosts. Then every machine dies."""
 
 import json
 import re
+import shlex
+from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 
 import compose_cluster as kv
 from machines import Machine, build_image, build_package
+from released import released_program
 
 NETWORK = "simple-kv-tour"
 DOCUMENTED, USED = "10.0.0.", "172.21.0."
-NODES = [Machine(f"simple-kv-tour-{number}") for number in (1, 2, 3)]
-DESK = Machine("simple-kv-tour-desk")  # where the commands are typed
-TREE = "/root/simple-kv"
+CONFIG = "/etc/simple-kv/simple-kv.conf"
+PROCESS = "systemctl show -p MainPID simple-kv"
+SLOW_S = 180
 
 
-def commands():
-    """The blocks of the tour. The package is already built, as in test_package.py."""
-    page = (kv.REPOSITORY / "docs/guide/deploy.md").read_text()
-    tour = page[page.index("## On several machines"):page.index("## Production checklist")]
-    return re.findall(r"^```sh\n(.*?)^```", tour, re.M | re.S)
+def blocks(heading: str) -> list[str]:
+    section = (kv.REPOSITORY / "docs/guide/deploy.md").read_text().partition(f"# {heading}\n")[2].partition("\n##")[0]
+    return re.findall(r"^```sh\n(.*?)^```", section.replace(DOCUMENTED, USED), re.M | re.S)
 
 
-@pytest.fixture(scope="module", autouse=True)
-def machines(image):
-    package = build_package("0.8.0")
+class Host(Machine):
+    def __init__(self, number: int) -> None:
+        super().__init__(f"{NETWORK}-{number}")
+        self.address = f"{USED}{number}"
+
+    def type(self, command: str, pasted: str = "", expect: int = 0) -> str:
+        """Returns all that the operator sees."""
+        return self.run(f"exec 2>&1 <<<{shlex.quote(pasted)}; set -e; cd; {command}", expect, SLOW_S)
+
+    def wait_status(self, pattern: str) -> None:
+        kv.until(f"{pattern} on {self.address}", lambda: re.search(pattern, self.run("simple-kv status", None), re.S), SLOW_S)
+
+    def lead(self, name: str) -> None:
+        kv.until(f"{name} to lead", lambda: "leads" in self.run(f"simple-kv failover {name}", None), SLOW_S)
+
+    def die(self) -> None:
+        """Without a last packet."""
+        kv.docker("network", "disconnect", NETWORK, self.name)
+        self.remove()
+
+
+class Site:
+    def __init__(self, package: Path) -> None:
+        self.package = package
+        self.made: list[Host] = []
+
+    def hosts(self, *numbers: int) -> list[Host]:
+        hosts = [Host(number) for number in numbers]
+        self.made += hosts
+        for host in hosts:
+            host.start("--network", NETWORK, "--ip", host.address)
+        for host in hosts:
+            host.wait_up()
+            host.copy(self.package, "/root/")
+            host.run("dpkg -i /root/simple-kv_*.deb", timeout_s=SLOW_S)
+        return hosts
+
+
+class Counter:
+    def __init__(self, host: Host, url: str) -> None:
+        self.host = host
+        host.copy(Path(__file__).with_name("counter.sh"), "/root/")
+        host.run(f"echo 0 >/root/counts; setsid bash /root/counter.sh {url} >>/root/counts 2>&1 &")
+        self.goes_on()
+
+    def count(self) -> int:
+        last = self.host.run("tail -n 1 /root/counts").strip()
+        if not last.isdigit():
+            pytest.fail(last + self.host.run("journalctl -n 30 -u simple-kv"))
+        return int(last)
+
+    def goes_on(self) -> None:
+        before = self.count()
+        kv.until("the application to count", lambda: self.count() > before + 1)
+
+
+@pytest.fixture(scope="module")
+def package(image: None) -> Path:
     build_image()
+    return build_package("0.8.0")
+
+
+@pytest.fixture
+def site(package: Path) -> Iterator[Site]:
     kv.run("docker", "network", "create", "--subnet", f"{USED}0/24", "--gateway", f"{USED}254", NETWORK, expect=None)
-    for number, machine in enumerate([*NODES, DESK], 1):
-        machine.start("--network", NETWORK, "--ip", f"{USED}{number}")
-    for machine in (*NODES, DESK):
-        machine.wait_up()
-    # What the reader has: this repository, and a way to log in.
-    DESK.copy_tree(TREE)
-    DESK.run(f"mkdir {TREE}/build")
-    DESK.copy(package, f"{TREE}/build/")
-    DESK.copy(package.parent / "simple-kv", f"{TREE}/build/")
-    key = DESK.run("ssh-keygen -q -t ed25519 -N '' -f /root/.ssh/id_ed25519 && cat /root/.ssh/id_ed25519.pub && "
-                   "echo 'StrictHostKeyChecking accept-new' >/root/.ssh/config")
-    for machine in NODES:
-        machine.run(f"mkdir -p -m 700 /root/.ssh && echo '{key.strip()}' >/root/.ssh/authorized_keys")
-    yield
-    for machine in (*NODES, DESK):
-        machine.remove()
+    made = Site(package)
+    yield made
+    for host in made.made:
+        host.remove()
     kv.run("docker", "network", "rm", NETWORK, expect=None)
 
 
-def healthy_targets():
-    """Empty while Prometheus starts: it refuses connections, and then answers 503."""
-    answer = DESK.run("curl -s --fail localhost:9090/api/v1/targets", expect=None)
-    targets = json.loads(answer)["data"]["activeTargets"] if answer else []
-    return [target["labels"]["instance"] for target in targets if target["health"] == "up"]
+def deploy(members: list[Host], app: Host) -> Counter:
+    init, join, make_token, join_app = blocks("On several machines")[0].splitlines()
+    token = members[0].type(init)
+    for member in members[1:]:
+        member.type(join, token)
+    members[1].run("rm -f /usr/local/bin/simple-kv")
+    url = app.type(join_app, members[1].type(make_token)).split()[-1]
+    assert url.endswith("@localhost:6379")
+    app.wait_status("1 more may fail\n3 of 3 up")
+    return Counter(app, url)
 
 
-# A person goes on when the status shows that all nodes are linked and one leads. The script has to wait for that.
-STATUS = "./kv-cli.sh status\n"
-COMPLETE = """timeout 60 bash -c "until ./kv-cli.sh status | tee /dev/stderr | grep -qz 'leads.*3 of 3 up'
-do sleep .1; done"
-"""
+def admit(members: list[Host], new: Host, option: str) -> None:
+    said = new.type(f"simple-kv join {option}", members[0].type("simple-kv init --token"))
+    assert "This machine has joined" in said
+    for member in members:
+        member.type(f'before=$({PROCESS}); {said.rpartition(": ")[2]} test "$({PROCESS})" = "$before"')
+    members.append(new)
+    new.wait_status(f"{(len(members) - 1) // 2} more may fail.*{len(members)} of {len(members)} up")
 
 
-def test_the_tour_leads_to_a_complete_cluster():
-    script = "\n".join(["set -e", f"cd {TREE}", *commands()]).replace(DOCUMENTED, USED)
-    assert STATUS in script
-    # The first node has served alone before.
-    script = script.replace(f"ssh root@{USED}1 simple-kv init --tls",
-                            f"ssh root@{USED}1 kv-cli set early bird\nssh root@{USED}1 simple-kv init --tls")
-    output = DESK.run(script.replace(STATUS, COMPLETE), timeout_s=600)
-    assert output.count("a ripe apple") == 2  # from node3, and through HAProxy
-    assert DESK.run(f"cd {TREE} && KV_NODES=localhost:6379 KV_PASSWORD_FILE=secrets/kv.secret "
-                    "KV_CA=secrets/cluster.crt ./kv-cli.sh incr ids") == "1\n"  # a leader port, through HAProxy
-    assert "ripe" in DESK.run(f"cd {TREE} && build/simple-kv --export <all.backup.zst")
-    kv.until("Prometheus to reach all nodes", lambda: len(healthy_targets()) == 3, kv.SCRAPE_TIMEOUT_S)
-    # Nobody gets in without a password, and nothing is sent in the clear.
-    assert "this node needs TLS" in DESK.run(f"echo GET fruit | nc -N {USED}1 8080")
-    assert "log in" in DESK.run(f"curl -s {USED}1:8090/metrics")
+def replace_each(site: Site, members: list[Host], counter: Counter) -> None:
+    for number in 1, 2, 3:
+        dead = members.pop(0)
+        dead.lead(f"node{number}")
+        dead.die()
+        counter.goes_on()
+        admit(members, *site.hosts(10 + number), f"--replace {dead.address}")
+        members[0].lead(f"node{number}")
+        counter.goes_on()
 
 
-def test_the_token_changes_no_member_and_replaces_a_dead_machine() -> None:
-    join = f"echo {NODES[1].run('simple-kv init --token').strip()} | simple-kv join"
-    process = "systemctl show -p MainPID simple-kv"
-    before = NODES[2].run(process)
-    NODES[2].run(join)
-    assert NODES[2].run(process) == before
-    assert "use sudo" in NODES[2].run("runuser -u nobody simple-kv join 2>&1", 1)
-    NODES[2].run(f"dpkg --purge simple-kv && dpkg -i /root/simple-kv_*.deb && {join}")
-    kv.until("the new node to have the keys", lambda: NODES[2].run("kv-cli get early", None) == "bird\n")
-    kv.until("the new node to vote", lambda: "1 more may fail" in NODES[2].run("simple-kv status", None))
+def test_one_connection_outlives_every_machine(site: Site) -> None:
+    *members, app = site.hosts(1, 2, 3, 9)
+    members[0].run(f"echo 'fsync = always' >>{CONFIG}")
+    counter = deploy(members, app)
+    replace_each(site, members, counter)
+    for new in site.hosts(14, 15):
+        admit(members, new, "--add")
+    members[0].lead("node5")
+    counter.goes_on()
+    for member in members:
+        member.run(f"grep -x 'fsync = always' {CONFIG} && grep '^max-memory = ' {CONFIG}")
+    assert members[4].run("stat -c '%U %a' /etc/simple-kv/cluster-ca.key") == "root 600\n"
+    assert '"count"' in members[0].type("simple-kv backup -n node5 all.backup; simple-kv --export <all.backup")
+    assert "here, but" not in app.type("simple-kv status")
+    members[1].type(f"sed -i /^fsync/d {CONFIG}; systemctl restart simple-kv")
+    app.wait_status("fsync is everysec here, but always|fsync is always here, but everysec on node2")
+    counter.goes_on()
+
+    # After a restart, the gateway would know only dead machines.
+    kv.until("a warning", lambda: "new token" in app.run("journalctl -u simple-kv"), SLOW_S)
+    app.type("simple-kv join", members[0].type("simple-kv init --token --gateway"))
+    app.wait_status("5 of 5 up")
+
+
+def test_one_connection_outlives_every_machine_that_0_8_0_has_set_up(site: Site) -> None:
+    *members, app = site.hosts(1, 2, 3, 9)
+    for member in members:  # for the shell, and for systemd
+        member.copy(released_program("0.8.0"), "/usr/local/bin/simple-kv")
+    counter = deploy(members, app)
+    for member in members:
+        member.run("rm -f /usr/local/bin/simple-kv; test -e /etc/simple-kv/cluster.key")
+    replace_each(site, members, counter)
+
+
+def healthy_targets(host: Host) -> int:
+    """None while Prometheus starts: it refuses connections, and then answers 503."""
+    answer = host.run("curl -s --fail localhost:9090/api/v1/targets", expect=None)
+    return sum(target["health"] == "up" for target in json.loads(answer)["data"]["activeTargets"]) if answer else 0
+
+
+def test_a_node_with_data_survives_mistakes_and_gets_peers_haproxy_and_prometheus(site: Site) -> None:
+    first, second, third, desk = site.hosts(1, 2, 3, 9)
+    init, join = blocks("On several machines")[0].splitlines()[:2]
+    state = f"kv-cli get early && cat /etc/simple-kv/* && {PROCESS}"
+    first.run("kv-cli set early bird && systemd-run -u other -p Type=notify simple-kv --port 6379")
+    before = first.run(state)
+    assert "listens on port 6379" in first.type(init, expect=1) and first.run(state) == before
+    first.run("systemctl stop other && touch /var/lib/simple-kv/backups")  # so that the new node cannot start
+    assert "runs with its old configuration" in first.type(init, expect=1)
+    assert first.run(state).split("MainPID")[0] == before.split("MainPID")[0]
+    first.run("rm /var/lib/simple-kv/backups")
+    assert "no memory limit" in first.type(init.replace(third.address, desk.address))
+    token = first.type(init)
+    for member in second, third:
+        member.type(join, token)
+    first.wait_status("1 more may fail\n3 of 3 up")
+    before = third.run(PROCESS)
+    third.type(join, token)
+    assert third.run(PROCESS) == before
+    assert "use sudo" in third.run("runuser -u nobody simple-kv join 2>&1", 1)
+    third.type(f"dpkg --purge simple-kv; dpkg -i simple-kv_*.deb </dev/null; {join}", token)
+    kv.until("the new node to have the keys", lambda: third.run("kv-cli get early", None) == "bird\n")
+
+    desk.type(blocks("Load balancing")[0])
+    for name in "kv.secret", "cluster.crt":
+        desk.type(f"cat >/{name}", first.run(f"cat /etc/simple-kv/{name}"))
+    for port in 6379, 8080:
+        read = f"KV_NODES=localhost:{port} KV_PASSWORD_FILE=/kv.secret KV_CA=/cluster.crt kv-cli get early"
+        kv.until("an answer through HAProxy", lambda: desk.run(read, None) == "bird\n")
+    make_login, install = blocks("Monitor the machines")
+    first.type(make_login)
+    desk.type("cat >metrics.secret\n" + install, first.run("cat /root/metrics.secret"))
+    kv.until("Prometheus to reach all nodes", lambda: healthy_targets(desk) == 3, kv.SCRAPE_TIMEOUT_S)
+    assert "this node needs TLS" in desk.run(f"echo GET early | nc -N {first.address} 8080")
+    assert "log in" in desk.run(f"curl -s {first.address}:8090/metrics")

@@ -1,18 +1,25 @@
-/* The cluster's addresses, and which of them is this machine's. */
+/* Reads, compares and lists the addresses of the machines. */
 #include "setup.h"
+
+#include "kv/peer/members.h"
 
 #include <arpa/inet.h>
 #include <netdb.h>
-#include <stdlib.h>
+#include <strings.h>
 
 #define SETUP_HOST_BYTES_MAX 160u /* fits into a line of the configuration */
+#define HOST_IPS_MAX         16u
 
-const char *setup_address_text(const char *host, unsigned port, char out[SETUP_ADDRESS_BYTES])
+struct host_ips {
+    char texts[HOST_IPS_MAX][INET6_ADDRSTRLEN];
+    size_t count;
+};
+
+const char *setup_address_text(struct setup *s, const char *host, unsigned port)
 {
-    const bool is_v6 = strchr(host, ':') != NULL;
-    snprintf(out, SETUP_ADDRESS_BYTES, "%s%.255s%s:%u", is_v6 ? "[" : "", host, is_v6 ? "]" : "",
-             port);
-    return out;
+    char *text = setup_allocate(s, ADDRESS_TEXT_BYTES);
+    address_text(host, (uint16_t)port, text);
+    return text;
 }
 
 static bool is_machine_name(const char *host)
@@ -27,8 +34,7 @@ static bool is_machine_name(const char *host)
     return host[strspn(host, "abcdefghijklmnopqrstuvwxyz0123456789.-_")] == '\0';
 }
 
-/* Without a port in the text, a->port stays. */
-static int parse_machine(const struct setup *s, struct bytes text, struct options_address *a)
+bool address_read(struct bytes text, struct options_address *a)
 {
     char word[OPTIONS_TEXT_MAX] = "";
     uint64_t port = a->port;
@@ -44,7 +50,12 @@ static int parse_machine(const struct setup *s, struct bytes text, struct option
     snprintf(a->host, sizeof a->host, "%.*s", (int)strlen(word) - (has_brackets ? 2 : 0),
              word + has_brackets);
     a->port = (uint16_t)port;
-    if (port <= UINT16_MAX && is_machine_name(a->host))
+    return port <= UINT16_MAX && is_machine_name(a->host);
+}
+
+int setup_read_address(struct setup *s, struct bytes text, struct options_address *a)
+{
+    if (address_read(text, a))
         return 0;
     return tool_misused(s->tool,
                         "\"%.*s\" is not a machine's address; expected one like 10.0.0.1, "
@@ -52,106 +63,132 @@ static int parse_machine(const struct setup *s, struct bytes text, struct option
                         (int)text.size, (const char *)text.data);
 }
 
-/* Port 0 matches any. Returns s->node_count if the address is not listed. */
-static size_t machine_index(const struct setup *s, const struct options_address *a)
+static struct host_ips look_up_host(const char *host)
 {
-    size_t i = 0;
-    while (i < s->node_count && (strcmp(s->nodes[i].host, a->host) != 0 ||
-                                 (a->port != 0 && a->port != s->nodes[i].port)))
-        i++;
-    return i;
+    struct host_ips ips = {0};
+    struct addrinfo *found;
+    if (getaddrinfo(host, NULL, &(struct addrinfo){.ai_socktype = SOCK_STREAM}, &found) != 0)
+        return ips;
+    for (const struct addrinfo *a = found; a != NULL && ips.count < HOST_IPS_MAX; a = a->ai_next)
+        ips.count += uv_ip_name(a->ai_addr, ips.texts[ips.count], INET6_ADDRSTRLEN) == 0;
+    freeaddrinfo(found);
+    return ips;
 }
 
-int setup_add_nodes(struct setup *s, const char *list)
+static bool has_ip(const struct host_ips *ips, const char *ip)
 {
+    for (size_t i = 0; i < ips->count; i++) {
+        if (strcmp(ips->texts[i], ip) == 0)
+            return true;
+    }
+    return false;
+}
+
+bool address_is_local(const char *host)
+{
+    const struct host_ips ips = look_up_host(host);
+    char own[INET6_ADDRSTRLEN];
+    uv_interface_address_t *all;
+    int count;
+    bool is_own = false;
+    for (size_t i = 0; i < ips.count; i++)
+        is_own |= options_is_loopback(ips.texts[i]); /* Debian gives the host's name 127.0.1.1 */
+    if (uv_interface_addresses(&all, &count) != 0)
+        return is_own;
+    for (int i = 0; i < count && !is_own; i++)
+        is_own = uv_ip_name((const struct sockaddr *)&all[i].address, own, sizeof own) == 0 &&
+                 has_ip(&ips, own);
+    uv_free_interface_addresses(all, count);
+    return is_own;
+}
+
+bool address_has_only_ipv6(const char *host)
+{
+    const struct host_ips ips = look_up_host(host);
+    bool is_only = ips.count > 0;
+    for (size_t i = 0; i < ips.count; i++)
+        is_only &= strchr(ips.texts[i], ':') != NULL;
+    return is_only;
+}
+
+static bool is_same_address(const struct options_address *listed, const struct options_address *a)
+{
+    return strcasecmp(listed->host, a->host) == 0 && (a->port == 0 || a->port == listed->port);
+}
+
+static struct machine *find_as_written(struct setup *s, const struct options_address *a)
+{
+    for (size_t i = 0; i < s->machine_count; i++) {
+        if (is_same_address(&s->machines[i].address, a))
+            return &s->machines[i];
+    }
+    return NULL;
+}
+
+struct machine *setup_find_machine(struct setup *s, const struct options_address *a)
+{
+    struct machine *found = find_as_written(s, a);
+    for (size_t i = 0; i < s->machine_count && found == NULL && a->host[0] != '\0'; i++) {
+        const struct options_address *listed = &s->machines[i].address;
+        const struct host_ips ips = look_up_host(listed->host);
+        if (has_ip(&ips, a->host) && (a->port == 0 || a->port == listed->port))
+            found = &s->machines[i];
+    }
+    return found;
+}
+
+int setup_add_machines(struct setup *s, const char *list)
+{
+    const char *first = s->machines[0].address.host;
     do {
         const struct bytes word = bytes_of(list, strcspn(list, ","));
         list += word.size + (list[word.size] == ',');
         struct options_address a = {.port = s->old.port};
-        if (parse_machine(s, word, &a) != 0)
+        if (setup_read_address(s, word, &a) != 0)
             return STATUS_USAGE;
-        if (machine_index(s, &a) < s->node_count)
+        if (find_as_written(s, &a) != NULL)
             return tool_misused(s->tool, "%s is listed twice; list each machine once", a.host);
-        if (s->node_count > 0 &&
-            options_is_loopback(a.host) != options_is_loopback(s->nodes[0].host))
+        if (s->machine_count > 0 && options_is_loopback(a.host) != options_is_loopback(first))
             return tool_misused(s->tool,
                                 "%s and %s cannot reach each other; list addresses of your network",
-                                s->nodes[0].host, a.host);
-        if (s->node_count == OPTIONS_PEERS_MAX)
+                                first, a.host);
+        if (s->machine_count == OPTIONS_PEERS_MAX)
             return tool_misused(s->tool, "a cluster has at most %d nodes", OPTIONS_PEERS_MAX);
-        s->nodes[s->node_count++] = a;
+        s->machines[s->machine_count++].address = a;
     } while (*list != '\0');
     return 0;
 }
 
-static bool is_interface_address(const struct sockaddr *address)
+const char *setup_list(struct setup *s, const char *separator)
 {
-    char wanted[INET6_ADDRSTRLEN] = "", own[INET6_ADDRSTRLEN];
-    uv_interface_address_t *all;
-    int count;
-    bool is_own = false;
-    if (uv_ip_name(address, wanted, sizeof wanted) != 0 ||
-        uv_interface_addresses(&all, &count) != 0)
-        return false;
-    for (int i = 0; i < count && !is_own; i++)
-        is_own = uv_ip_name((const struct sockaddr *)&all[i].address, own, sizeof own) == 0 &&
-                 strcmp(own, wanted) == 0;
-    uv_free_interface_addresses(all, count);
-    return is_own || options_is_loopback(wanted); /* Debian gives the host's name 127.0.1.1 */
+    const char *list = "";
+    for (const struct machine *m = s->machines; m < s->machines + s->machine_count; m++) {
+        if (!m->is_gone)
+            list = setup_text(s, "%s%s%s", list, list[0] != '\0' ? separator : "",
+                              setup_address_text(s, m->address.host, m->address.port));
+    }
+    return list;
 }
 
-static bool is_this_machine(const char *host)
-{
-    struct addrinfo *found;
-    bool is_own = false;
-    if (getaddrinfo(host, NULL, &(struct addrinfo){.ai_socktype = SOCK_STREAM}, &found) != 0)
-        return false;
-    for (const struct addrinfo *a = found; a != NULL && !is_own; a = a->ai_next)
-        is_own = is_interface_address(a->ai_addr);
-    freeaddrinfo(found);
-    return is_own;
-}
-
-static int detect_self(struct setup *s)
+size_t setup_member_count(const struct setup *s)
 {
     size_t count = 0;
-    s->self = machine_index(s, &s->old.advertise);
-    if (s->self < s->node_count)
-        return 0;
-    for (size_t i = 0; i < s->node_count; i++) {
-        if (is_this_machine(s->nodes[i].host)) {
-            s->self = i;
-            count++;
-        }
-    }
-    if (count == 1)
-        return 0;
-    return tool_fail(
-        s->tool, STATUS_USAGE,
-        "this machine has %s of the addresses %s. Say which one leads to it: --address HOST.\nIf "
-        "it replaces a dead machine at a new address, use: join --replace OLD --address NEW",
-        count == 0 ? "none" : "several", s->token.fields[JOIN_PEERS]);
+    for (size_t i = 0; i < s->machine_count; i++)
+        count += !s->machines[i].is_gone;
+    return count;
 }
 
-int setup_find_self(struct setup *s)
+size_t setup_known_count(const struct setup *s)
 {
-    struct options_address a = {0};
-    if (s->address == NULL)
-        return detect_self(s);
-    const char *listed = s->replaced != NULL ? s->replaced : s->address;
-    if (parse_machine(s, bytes_text(listed), &a) != 0)
-        return STATUS_USAGE;
-    s->self = machine_index(s, &a);
-    if (s->self == s->node_count)
-        return tool_misused(s->tool, "%s is not in the cluster; expected one of %s", listed,
-                            s->token.fields[JOIN_PEERS]);
-    a.port = s->nodes[s->self].port;
-    if (parse_machine(s, bytes_text(s->address), &a) != 0)
-        return STATUS_USAGE;
-    const size_t owner = machine_index(s, &a);
-    if (owner != s->self && owner < s->node_count)
-        return tool_misused(
-            s->tool, "%s is another member; --address takes the new machine's address", s->address);
-    s->nodes[s->self] = a;
-    return 0;
+    size_t count = 0;
+    for (const struct machine *m = s->machines; m < s->machines + s->machine_count; m++) {
+        for (size_t i = 0; i < s->old.peer_count; i++)
+            count += !m->is_gone && is_same_address(&m->address, &s->old.peers[i]);
+    }
+    return count;
+}
+
+bool setup_has_same_list(const struct setup *s)
+{
+    return setup_member_count(s) == s->old.peer_count && setup_known_count(s) == s->old.peer_count;
 }

@@ -1,17 +1,9 @@
-/* `init` and `join`: the arguments, the order of the steps, and the restart. */
-#define _GNU_SOURCE /* environ */
+/* The arguments of `init` and `join`. */
 #include "setup.h"
 
-#include <ctype.h>
-#include <signal.h>
-#include <spawn.h>
 #include <stdlib.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
-#define SETUP_START_MS    5000u
-#define SETUP_POLL_MS     50u
-#define SETUP_LEADER_PORT 6379
 #define SETUP_COMMON_USAGE                                                                         \
     "  --address HOST  this machine's address, if NAT or a container hides it\n"                   \
     "  --dir DIR       write to DIR instead of /etc/simple-kv, and restart nothing\n"              \
@@ -19,25 +11,47 @@
 
 static const char INIT_USAGE[] =
     "Usage: simple-kv init [OPTION]… HOST[:PORT]…\n"
-    "       simple-kv init --token\n"
+    "       simple-kv init --token [--gateway] | --update | --tls\n"
     "\n"
     "Begins a cluster of these machines. Run it on the first one, which keeps its\n"
-    "keys. It adds a password, a leader port and nightly backups to the\n"
-    "configuration, and restarts the service. Then it prints a secret token for\n"
-    "`simple-kv join`, and the application's URL.\n"
+    "keys. It adds a password, a leader port, a memory limit and nightly backups to\n"
+    "the configuration, restarts the service, and prints a secret token for\n"
+    "`simple-kv join`. Until a machine has joined, you can repeat it with other\n"
+    "hosts. The forms without hosts work on any member.\n"
     "\n"
-    "  --tls           also require TLS, with a self-signed cluster.crt for these\n"
-    "                  hosts and localhost, valid for ten years\n"
-    "  --token         only print the token again, on any member\n" SETUP_COMMON_USAGE;
+    "  --tls           also require TLS, with a new CA in cluster.crt; without\n"
+    "                  hosts, renew this machine's certificate if it needs that\n"
+    "  --token         print the token for members, with the present settings\n"
+    "  --gateway       with --token: create two logins, and print a token for the\n"
+    "                  machines of an application\n"
+    "  --update        write the present members into the configuration\n" SETUP_COMMON_USAGE;
 
 static const char JOIN_USAGE[] =
     "Usage: simple-kv join [OPTION]…\n"
     "\n"
-    "Reads the token of `simple-kv init` from stdin, adds the cluster to this\n"
-    "machine's configuration, and restarts the service. The same token lets a new\n"
-    "machine replace a dead one.\n"
+    "Reads a token of `simple-kv init` from stdin, and checks it with the members.\n"
+    "Then it adds the cluster's settings to this machine's configuration, keeps your\n"
+    "own, and restarts the service. With a gateway token, it turns the service into\n"
+    "a gateway, and prints the application's URL.\n"
     "\n"
-    "  --replace HOST  the dead machine, if this one has a new --address\n" SETUP_COMMON_USAGE;
+    "  --replace HOST  take the place of the dead machine that had this address\n"
+    "  --add           become a further member\n" SETUP_COMMON_USAGE;
+
+static bool *find_switch(struct setup *s, const char *word, bool is_init)
+{
+    const struct {
+        const char *word;
+        bool *field, is_known;
+    } switches[] = {
+        {"--try", &s->is_trial, true},           {"--tls", &s->wants_tls, is_init},
+        {"--token", &s->wants_token, is_init},   {"--gateway", &s->wants_gateway, is_init},
+        {"--update", &s->wants_update, is_init}, {"--add", &s->is_added, !is_init}};
+    for (size_t i = 0; i < sizeof switches / sizeof switches[0]; i++) {
+        if (switches[i].is_known && strcmp(switches[i].word, word) == 0)
+            return switches[i].field;
+    }
+    return NULL;
+}
 
 /* Leaves only the addresses in t->words. */
 static int read_setup_options(struct setup *s, bool is_init)
@@ -46,12 +60,9 @@ static int read_setup_options(struct setup *s, bool is_init)
     char **kept = t->words;
     for (char **at = t->words; *at != NULL; at++) {
         const char *value = NULL, *word = *at;
-        if (strcmp(word, "--try") == 0)
-            s->is_trial = true;
-        else if (is_init && strcmp(word, "--tls") == 0)
-            s->wants_tls = true;
-        else if (is_init && strcmp(word, "--token") == 0)
-            s->wants_token = true;
+        bool *is_on = find_switch(s, word, is_init);
+        if (is_on != NULL)
+            *is_on = true;
         else if ((value = tool_option_value(&at, "--dir")) != NULL)
             s->dir = value;
         else if ((value = tool_option_value(&at, "--address")) != NULL)
@@ -66,177 +77,59 @@ static int read_setup_options(struct setup *s, bool is_init)
             return tool_misused(t, "%s needs a value", word);
     }
     *kept = NULL;
-    if (!is_init && t->words[0] != NULL)
-        return tool_misused(t,
-                            "join takes only options, and reads the token from the standard input");
-    if (is_init && (s->wants_token ? t->words[0] != NULL || s->wants_tls : t->words[0] == NULL))
-        return tool_misused(t, "init takes either the addresses of all machines, as in `init "
-                               "10.0.0.1 10.0.0.2 10.0.0.3`, or --token");
-    if (s->replaced != NULL && s->address == NULL)
-        return tool_misused(t, "--replace also needs this machine's --address");
     return 0;
 }
 
-/* A repeated command interrupts no node, but finishes the work of one that was interrupted. */
-static bool needs_restart(const struct setup *s)
+static int refuse_init_form(const struct tool *t)
 {
-    const struct local_node *n = &s->tool->local;
-    return s->has_changes || !n->is_found || n->leader_port != s->old.leader_port ||
-           strcmp(n->password, s->old_password) != 0 ||
-           (s->old.name[0] != '\0' && strcmp(n->name, s->old.name) != 0) ||
-           (n->certificate[0] == '\0' && s->old.tls_cert[0] != '\0');
+    return tool_misused(t, "init takes either the addresses of all machines, as in `init 10.0.0.1 "
+                           "10.0.0.2 10.0.0.3`, or on a member one of --token, --update and --tls");
 }
 
-/* The service may not be ready before the next machine has joined. So if the new node runs,
- * this stops waiting after a while; systemd goes on with the job. False if the restart failed. */
-static bool await_restart(const struct setup *s, pid_t systemctl)
+static int check_setup_options(const struct setup *s, bool is_init)
 {
-    const struct local_node *old = &s->tool->local;
-    int result;
-    for (unsigned ms = 0; ms < SETUP_START_MS; uv_sleep(SETUP_POLL_MS)) {
-        const pid_t ended = waitpid(systemctl, &result, WNOHANG);
-        if (ended != 0)
-            return ended == systemctl && result == 0;
-        if (!old->is_found || kill(old->process, 0) != 0)
-            ms += SETUP_POLL_MS;
-    }
-    kill(systemctl, SIGKILL);
-    waitpid(systemctl, &result, 0);
-    tool_say("The node is still starting: it loads data, or waits for the other machines.");
-    return true;
-}
-
-static int restart_service(const struct setup *s)
-{
-    char *argv[] = {(char[]){"systemctl"}, (char[]){"restart"}, (char[]){"simple-kv"}, NULL};
-    pid_t child;
-    if (s->dir != NULL && !s->is_trial)
-        tool_say("Start the node with: simple-kv --config %s", s->config);
-    if (s->dir != NULL || !needs_restart(s))
-        return 0;
-    tool_say("%s the service simple-kv.", s->is_trial ? "Would restart" : "Restarting");
-    if (s->is_trial ||
-        (posix_spawnp(&child, argv[0], NULL, NULL, argv, environ) == 0 && await_restart(s, child)))
-        return 0;
-    return tool_fail(s->tool, STATUS_FAILED,
-                     "the files are written, but `systemctl restart simple-kv` failed; read `sudo "
-                     "journalctl -u simple-kv`, and repeat this command");
-}
-
-/* Only beside the token does the URL show the password, so that the output of `join` can be logged. */
-static void print_application_url(const struct setup *s, bool shows_password)
-{
-    char address[SETUP_ADDRESS_BYTES];
-    const struct options *o = &s->old;
-    const bool has_own_tls = o->tls_cert[0] != '\0';
-    const unsigned port = o->leader_port != 0
-                              ? o->leader_port
-                              : (unsigned)strtoul(s->token.fields[JOIN_LEADER_PORT], NULL, 10);
-    tool_say("When all machines have joined, `simple-kv status` shows %zu of %zu up.",
-             s->node_count, s->node_count);
-    if (s->token.fields[JOIN_KEY][0] != '\0')
-        tool_say("Applications must trust the certificate %s.",
-                 has_own_tls ? o->tls_cert : s->certificate);
-    tool_say("The application's URL, with the password from %s:",
-             o->password_file[0] != '\0' ? o->password_file : s->secret);
-    printf("%s://default:", has_own_tls ? "rediss" : s->token.fields[JOIN_SCHEME]);
-    for (const char *at = shows_password ? s->token.fields[JOIN_PASSWORD] : "PASSWORD"; *at != '\0';
-         at++)
-        printf(isalnum((unsigned char)*at) ? "%c" : "%%%02X", (unsigned char)*at);
-    printf("@%s\n", setup_address_text(s->nodes[s->self].host, port, address));
-}
-
-/* A member's own list has the order from which the nodes have their names. */
-static int fill_token(struct setup *s)
-{
-    char text[SETUP_ADDRESS_BYTES], *list = s->token.fields[JOIN_PEERS];
-    const struct options_address *nodes = s->old.peer_count > 0 ? s->old.peers : s->nodes;
-    const size_t count = s->old.peer_count > 0 ? s->old.peer_count : s->node_count;
-    for (size_t i = 0, used = 0; i < count; i++) {
-        used += (size_t)snprintf(list + used, JOIN_FIELD_BYTES - used, "%s%s", i > 0 ? "," : "",
-                                 setup_address_text(nodes[i].host, nodes[i].port, text));
-        if (used >= JOIN_FIELD_BYTES || nodes[i].port == 0)
-            return tool_fail(s->tool, STATUS_FAILED,
-                             "a token cannot hold these peers; list IP addresses");
-    }
-    snprintf(s->token.fields[JOIN_CLUSTER], JOIN_FIELD_BYTES, "%s", s->old.cluster);
-    snprintf(s->token.fields[JOIN_LEADER_PORT], JOIN_FIELD_BYTES, "%d",
-             s->old.leader_port != 0 ? s->old.leader_port : SETUP_LEADER_PORT);
-    return setup_choose_secrets(s);
-}
-
-static int print_token_again(struct setup *s)
-{
-    if (s->old.peer_count == 0 || s->old.password_file[0] == '\0')
-        return tool_fail(
-            s->tool, STATUS_FAILED,
-            "%s lacks peers or a password; ask a machine on which init or join has run", s->config);
-    const int status = fill_token(s);
-    setup_warn_of_unshared(s);
-    return status != 0 ? status : join_token_print(s->tool, &s->token);
-}
-
-static int init_cluster(struct setup *s)
-{
-    int status = 0;
-    if (s->wants_token)
-        return print_token_again(s);
-    for (char **word = s->tool->words; *word != NULL && status == 0; word++)
-        status = setup_add_nodes(s, *word);
-    status = status != 0 ? status : fill_token(s);
-    status = status != 0 ? status : setup_find_self(s);
-    status = status != 0 ? status : setup_check_init(s);
-    status = status != 0 ? status : setup_plan(s);
-    status = status != 0 ? status : setup_save(s);
-    if (status == 0)
-        setup_warn_of_unshared(s);
-    if (status == 0 && s->node_count < 3)
-        tool_warn(s->tool, "with fewer than three machines, the leader port survives no failure");
-    if (status != 0 || s->is_trial)
-        return status;
-    tool_say(
-        "Run `sudo simple-kv join` on the other machines, and paste this token. Keep it secret.");
-    return join_token_print(s->tool, &s->token);
-}
-
-static int join_cluster(struct setup *s)
-{
-    int status = join_token_read(s->tool, &s->token);
-    status = status != 0 ? status : setup_add_nodes(s, s->token.fields[JOIN_PEERS]);
-    status = status != 0 ? status : setup_find_self(s);
-    status = status != 0 ? status : setup_check_join(s);
-    status = status != 0 ? status : setup_plan(s);
-    status = status != 0 ? status : setup_save(s);
-    if (status != 0 || s->replaced == NULL)
-        return status;
-    tool_say("On the other machines, change %s to %s in `peers`.", s->replaced, s->address);
-    if (s->token.fields[JOIN_KEY][0] != '\0')
-        tool_warn(s->tool,
-                  "applications can use %s only with a certificate that names it; see "
-                  "docs/guide/security.md#replace-a-certificate",
-                  s->address);
+    const struct tool *t = s->tool;
+    if (!is_init && t->words[0] != NULL)
+        return tool_misused(t,
+                            "join takes only options, and reads the token from the standard input");
+    if (s->wants_gateway && !s->wants_token)
+        return tool_misused(t, "--gateway needs --token");
+    if (is_init && (t->words[0] != NULL || s->wants_tls) + s->wants_token + s->wants_update != 1)
+        return refuse_init_form(t);
+    if (s->replaced != NULL && s->is_added)
+        return tool_misused(t, "join takes either --replace or --add");
+    if (s->dir == NULL && geteuid() != 0)
+        return tool_fail(t, STATUS_FAILED,
+                         "only root can set up the service; use sudo, or write the files elsewhere "
+                         "with --dir DIR");
     return 0;
 }
 
 static int set_up_machine(struct setup *s, bool is_init)
 {
     int status = read_setup_options(s, is_init);
-    if (status == 0 && s->dir == NULL && geteuid() != 0)
-        return tool_fail(s->tool, STATUS_FAILED,
-                         "only root can set up the service; use sudo, or write the files elsewhere "
-                         "with --dir DIR");
+    status = status != 0 ? status : check_setup_options(s, is_init);
     status = status != 0 ? status : setup_load(s);
+    status = status != 0 || is_init ? status : join_token_read(s);
     if (status != 0)
         return status;
-    if (s->dir == NULL)
-        local_node_find(&s->tool->local, &s->tool->candidates);
-    status = is_init ? init_cluster(s) : join_cluster(s);
-    if (status != 0 || s->wants_token)
-        return status;
-    status = restart_service(s);
-    if (status == 0 && !s->is_trial)
-        print_application_url(s, is_init);
-    return status;
+    if (join_token_has(&s->token, JOIN_LOGIN))
+        return setup_join_as_gateway(s);
+    if (options_are_for_gateway(&s->old))
+        return tool_fail(
+            s->tool, STATUS_FAILED,
+            "%s is for a gateway, which takes only the token that `init --token --gateway` prints "
+            "on a member.\nTo make this machine a node, first empty that file",
+            s->config);
+    if (!is_init)
+        return setup_join(s);
+    if (s->wants_token)
+        return s->wants_gateway ? setup_print_gateway_token(s) : setup_print_token(s);
+    if (s->wants_update)
+        return setup_update(s);
+    if (s->tool->words[0] != NULL)
+        return setup_init(s);
+    return s->old.peer_count > 0 ? setup_renew(s) : refuse_init_form(s->tool);
 }
 
 static int run_setup(struct tool *t)
@@ -255,16 +148,18 @@ static int run_setup(struct tool *t)
     if (s == NULL)
         return tool_fail(t, STATUS_FAILED, "out of memory");
     s->tool = t;
-    buffer_init(&s->added, &t->allocator);
+    join_token_init(&s->token);
     const int status = set_up_machine(s, is_init);
-    buffer_close(&s->added);
+    for (size_t i = 0; i < s->machine_count; i++)
+        remote_close(&s->machines[i].remote);
+    setup_free_texts(s);
     free(s);
     return status;
 }
 
 const struct subcommand init_subcommand = {
     .name = "init", .summary = "begin a cluster of several machines", .run = run_setup};
-const struct subcommand join_subcommand = {.name = "join",
-                                           .summary =
-                                               "make this machine a member, with the token of init",
-                                           .run = run_setup};
+const struct subcommand join_subcommand = {
+    .name = "join",
+    .summary = "make this machine a member or gateway, with a token of init",
+    .run = run_setup};

@@ -1,13 +1,17 @@
 /* Reads and writes the configuration and the secrets. Each file appears whole or not at all. */
-#define _GNU_SOURCE /* realpath */
+#define _GNU_SOURCE /* realpath, F_OFD_GETLK */
 #include "setup.h"
 
+#include "kv/base/check.h"
 #include "kv/client/users.h"
 
+#include <fcntl.h>
 #include <grp.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
+
+#define SETUP_DIR_BYTES 160u /* so that each path fits into a line of the configuration */
 
 static int fail_at_path(const struct setup *s, const char *verb, const char *path)
 {
@@ -16,43 +20,63 @@ static int fail_at_path(const struct setup *s, const char *verb, const char *pat
                      error == EACCES ? "; use sudo" : "");
 }
 
-int setup_read_file(const struct setup *s, const char *path, char *text, size_t text_bytes)
+int setup_read_file(struct setup *s, const char *path, const char **text)
 {
     FILE *file = fopen(path, "re");
-    text[0] = '\0';
+    *text = "";
     if (file == NULL)
         return errno == ENOENT ? 0 : fail_at_path(s, "read", path);
+    char *room = setup_allocate(s, ACCESS_FILE_BYTES_MAX + 2);
     errno = EFBIG;
-    text[fread(text, 1, text_bytes - 1, file)] = '\0';
+    room[fread(room, 1, ACCESS_FILE_BYTES_MAX + 1, file)] = '\0';
     const int status = feof(file) ? 0 : fail_at_path(s, "read", path);
     fclose(file);
+    *text = room;
     return status;
 }
 
-static int choose_paths(struct setup *s)
+const char *setup_path(struct setup *s, const char *name)
 {
-    char real[PATH_MAX], base[PATH_MAX] = "";
-    const char *dir = s->dir != NULL ? s->dir : "/etc/simple-kv";
-    if (s->dir != NULL && realpath(dir, real) != NULL)
-        dir = real;
-    if (dir[0] != '/' && getcwd(base, sizeof base) == NULL)
-        return fail_at_path(s, "find", dir);
-    if (snprintf(s->home, sizeof s->home, "%s%s%s", base, dir[0] != '/' ? "/" : "", dir) >=
-            (int)sizeof s->home ||
-        strpbrk(s->home, "#;\r\n") != NULL)
-        return tool_misused(s->tool, "--dir takes a path of less than %u bytes, without # and ;",
-                            SETUP_DIR_BYTES);
-    snprintf(s->config, sizeof s->config, "%s/simple-kv.conf", s->home);
-    snprintf(s->secret, sizeof s->secret, "%s/kv.secret", s->home);
-    snprintf(s->certificate, sizeof s->certificate, "%s/cluster.crt", s->home);
-    snprintf(s->key, sizeof s->key, "%s/cluster.key", s->home);
+    return setup_text(s, "%s/%s", s->home, name);
+}
+
+/* A missing --dir gets the path that it will have, so that a repeated command finds the same. */
+static int choose_home(struct setup *s)
+{
+    char real[PATH_MAX];
+    if (s->dir == NULL || realpath(s->dir, real) != NULL) {
+        s->home = setup_text(s, "%s", s->dir == NULL ? "/etc/simple-kv" : real);
+        return 0;
+    }
+    size_t end = strlen(s->dir);
+    while (end > 0 && s->dir[end - 1] == '/')
+        end--;
+    size_t start = end;
+    while (start > 0 && s->dir[start - 1] != '/')
+        start--;
+    if (realpath(setup_text(s, "%.*s.", (int)start, s->dir), real) == NULL)
+        return fail_at_path(s, "create", s->dir);
+    s->home =
+        setup_text(s, "%s/%.*s", real[1] == '\0' ? "" : real, (int)(end - start), s->dir + start);
     return 0;
+}
+
+/* path: NULL = the defaults. Returns NULL, or what is wrong. */
+static const char *parse_config(struct setup *s, const char *path, struct options *o)
+{
+    char *error = setup_allocate(s, OPTIONS_ERROR_BYTES), flag[PATH_MAX];
+    char *argv[] = {(char[]){"simple-kv"}, path != NULL ? flag : NULL, NULL};
+    snprintf(flag, sizeof flag, "--config=%s", path != NULL ? path : "");
+    return options_parse(o, path != NULL ? 2 : 1, argv, (char *[]){NULL}, error,
+                         OPTIONS_ERROR_BYTES) == 0
+               ? NULL
+               : error;
 }
 
 static int load_password(struct setup *s)
 {
     const bool is_set = s->old.password_file[0] != '\0';
-    const char *path = is_set ? s->old.password_file : s->secret;
+    const char *path = is_set ? s->old.password_file : setup_path(s, SETUP_SECRET_FILE);
     if (options_are_open(&s->old))
         return tool_fail(s->tool, STATUS_FAILED,
                          "the cluster needs a password; remove `password-file = none` from %s",
@@ -67,34 +91,106 @@ static int load_password(struct setup *s)
                            path, ACCESS_PASSWORD_BYTES_MIN);
 }
 
+/* The one that the node has or will get. */
+static const char *choose_data_dir(struct setup *s)
+{
+    const char *of_image = getenv("KV_DATA_DIR");
+    if (s->old.data_dir[0] != '\0')
+        return s->old.data_dir;
+    if (s->dir == NULL)
+        return "/var/lib/simple-kv";
+    return of_image != NULL && of_image[0] == '/' ? of_image : setup_path(s, "data");
+}
+
+static bool is_data_dir_in_use(struct setup *s)
+{
+    struct flock lock = {.l_type = F_WRLCK};
+    const int file = open(setup_text(s, "%s/lock", s->data_dir), O_RDONLY | O_CLOEXEC);
+    if (file < 0)
+        return false;
+    const bool is_in_use = fcntl(file, F_OFD_GETLK, &lock) == 0 && lock.l_type != F_UNLCK;
+    close(file);
+    return is_in_use;
+}
+
+static void look_at_node(struct setup *s)
+{
+    const struct options *o = &s->old;
+    const char *members;
+    s->data_dir = choose_data_dir(s);
+    s->has_met_members =
+        setup_read_file(s, setup_text(s, "%s/members", s->data_dir), &members) != 0 ||
+        members[strcspn(members, " =")] == ' ';
+    s->is_correction = !s->has_met_members && o->peer_count > 0 && o->advertise.host[0] != '\0' &&
+                       o->data_dir[0] != '\0' && o->backup_dir[0] != '\0';
+    if (s->dir == NULL)
+        local_node_find(&s->tool->local, &s->tool->candidates);
+    s->node_runs = s->tool->local.has_read_service_file || is_data_dir_in_use(s);
+}
+
 int setup_load(struct setup *s)
 {
-    char error[OPTIONS_ERROR_BYTES];
-    char *argv[] = {(char[]){"simple-kv"}, (char[]){"--config"}, s->config, NULL};
-    int status = choose_paths(s);
-    status = status != 0 ? status : setup_read_file(s, s->config, s->old_text, sizeof s->old_text);
-    if (status != 0)
-        return status;
+    if (choose_home(s) != 0)
+        return STATUS_FAILED;
+    if (strlen(s->home) >= SETUP_DIR_BYTES || strpbrk(s->home, "#;\r\n") != NULL)
+        return tool_misused(s->tool, "--dir takes a path of less than %u bytes, without # and ;",
+                            SETUP_DIR_BYTES);
+    s->config = setup_path(s, "simple-kv.conf");
+    s->changes = "";
+    if (setup_read_file(s, s->config, &s->text) != 0)
+        return STATUS_FAILED;
     if (s->dir == NULL && (access(s->config, F_OK) != 0 || getgrnam("simple-kv") == NULL))
         return tool_fail(s->tool, STATUS_FAILED,
                          "the service simple-kv is not installed; install the package, or write "
                          "the files elsewhere with --dir DIR");
-    if (options_parse(&s->old, s->old_text[0] != '\0' ? 3 : 1, argv, (char *[]){NULL}, error,
-                      sizeof error) != 0)
+    const char *error = parse_config(s, s->text[0] != '\0' ? s->config : NULL, &s->old);
+    if (error != NULL)
         return tool_fail(s->tool, STATUS_FAILED, "correct %s first: %s", s->config, error);
-    if (options_are_for_gateway(&s->old))
-        return tool_fail(s->tool, STATUS_FAILED,
-                         "%s is for a gateway; use another machine for the node", s->config);
+    look_at_node(s);
     return load_password(s);
 }
 
-/* A file that exists keeps its owner and mode. */
+/* --- the plan --------------------------------------------------------------------------------- */
+
+const struct planned_file *setup_planned_file(const struct setup *s, const char *path)
+{
+    for (size_t i = 0; i < s->file_count; i++) {
+        if (strcmp(s->files[i].path, path) == 0)
+            return &s->files[i];
+    }
+    return NULL;
+}
+
+int setup_plan_file(struct setup *s, const char *path, const char *text, mode_t mode)
+{
+    struct planned_file file = {.path = path, .text = text, .mode = mode};
+    if (setup_read_file(s, path, &file.old_text) != 0)
+        return STATUS_FAILED;
+    CHECK(s->file_count < SETUP_FILES_MAX);
+    if (strcmp(file.old_text, text) != 0 && setup_planned_file(s, path) == NULL)
+        s->files[s->file_count++] = file;
+    return 0;
+}
+
+int setup_plan_new_file(struct setup *s, const char *path, const char *text, mode_t mode)
+{
+    const int status = setup_plan_file(s, path, text, mode);
+    const struct planned_file *file = setup_planned_file(s, path);
+    if (file != NULL && file->old_text[0] != '\0' && !s->is_correction)
+        return tool_fail(s->tool, STATUS_FAILED, "%s is not this cluster's; move the file away",
+                         path);
+    return status;
+}
+
+/* A file that exists keeps its owner and mode. One that only its owner may read belongs to the operator. */
 static bool set_file_rights(const struct setup *s, int file, const char *path, mode_t mode)
 {
     const struct group *service = s->dir == NULL ? getgrnam("simple-kv") : NULL;
     struct stat model;
     if (stat(path, &model) == 0)
         mode = model.st_mode & 0777;
+    else if ((mode & S_IRGRP) == 0)
+        return fchmod(file, mode) == 0;
     else if (stat(s->home, &model) != 0)
         return false;
     else if (service != NULL)
@@ -103,10 +199,11 @@ static bool set_file_rights(const struct setup *s, int file, const char *path, m
            fchmod(file, mode) == 0;
 }
 
-static int write_whole_file(const struct setup *s, const char *path, mode_t mode, const char *text,
-                            const char *more)
+static int write_whole_file(const struct setup *s, const char *path, mode_t mode, const char *text)
 {
     char real[PATH_MAX], temporary[TOOL_UNFINISHED_BYTES];
+    if (text[0] == '\0' && path != s->config)
+        return unlink(path) == 0 ? 0 : fail_at_path(s, "remove", path);
     if (realpath(path, real) != NULL)
         path = real;
     snprintf(temporary, sizeof temporary, "%s.XXXXXX", path);
@@ -114,7 +211,7 @@ static int write_whole_file(const struct setup *s, const char *path, mode_t mode
     if (file < 0)
         return fail_at_path(s, "write", path);
     const bool is_written = set_file_rights(s, file, path, mode) &&
-                            dprintf(file, "%s%s", text, more) >= 0 && fsync(file) == 0 &&
+                            dprintf(file, "%s", text) >= 0 && fsync(file) == 0 &&
                             rename(temporary, path) == 0;
     const int status = is_written ? 0 : fail_at_path(s, "write", path);
     close(file);
@@ -123,64 +220,57 @@ static int write_whole_file(const struct setup *s, const char *path, mode_t mode
     return status;
 }
 
-static int create_secret(struct setup *s, const char *path, enum join_field field)
+int setup_undo(struct setup *s)
 {
-    char old[JOIN_FIELD_BYTES];
-    const char *text = s->token.fields[field];
-    if (setup_read_file(s, path, old, sizeof old) != 0)
-        return STATUS_FAILED;
-    if (old[0] != '\0')
-        return strcmp(old, text) == 0
-                   ? 0
-                   : tool_fail(s->tool, STATUS_FAILED,
-                               "%s is not this cluster's; move the file away", path);
-    if (!s->is_trial && write_whole_file(s, path, field == JOIN_CERTIFICATE ? 0644 : 0640, text,
-                                         field == JOIN_PASSWORD ? "\n" : "") != 0)
-        return STATUS_FAILED;
-    tool_say("%s %s", s->is_trial ? "Would create" : "Created", path);
+    for (; s->file_count > 0; s->file_count--) {
+        const struct planned_file *f = &s->files[s->file_count - 1];
+        if (write_whole_file(s, f->path, f->mode, f->old_text) != 0)
+            return STATUS_FAILED;
+    }
     return 0;
+}
+
+static int write_plan(struct setup *s)
+{
+    if (mkdir(s->home, 0750) != 0 && errno != EEXIST)
+        return fail_at_path(s, "create", s->home);
+    for (size_t i = 0; i < s->file_count; i++) {
+        if (write_whole_file(s, s->files[i].path, s->files[i].mode, s->files[i].text) != 0) {
+            s->file_count = i;
+            setup_undo(s);
+            return STATUS_FAILED;
+        }
+    }
+    return 0;
+}
+
+static void show_plan(const struct setup *s)
+{
+    if (s->file_count == 0)
+        tool_say("%s needs no change.", s->config);
+    for (const struct planned_file *f = s->files; f < s->files + s->file_count; f++) {
+        if (f->path == s->config)
+            tool_say("%s in %s:\n\n%s", s->is_trial ? "Would set" : "Set", f->path, s->changes);
+        else if (f->text[0] == '\0')
+            tool_say("%s %s", s->is_trial ? "Would remove" : "Removed", f->path);
+        else if (f->old_text[0] == '\0')
+            tool_say("%s %s", s->is_trial ? "Would create" : "Created", f->path);
+        else
+            tool_say("%s %s", s->is_trial ? "Would replace" : "Replaced", f->path);
+    }
 }
 
 int setup_save(struct setup *s)
 {
-    const bool needs_certificate =
-        s->old.tls_cert[0] == '\0' && s->token.fields[JOIN_KEY][0] != '\0';
-    s->has_changes = buffer_size(&s->added) > 0;
-    buffer_append(&s->added, bytes_of("", 1));
-    if (buffer_failed(&s->added))
-        return tool_fail(s->tool, STATUS_FAILED, "out of memory");
-    if (!s->has_changes) {
-        tool_say("%s needs no change.", s->config);
-        return 0;
-    }
-    if (needs_certificate && (create_secret(s, s->key, JOIN_KEY) != 0 ||
-                              create_secret(s, s->certificate, JOIN_CERTIFICATE) != 0))
-        return STATUS_FAILED;
-    if (s->old_password[0] == '\0' && create_secret(s, s->secret, JOIN_PASSWORD) != 0)
-        return STATUS_FAILED;
-    const char *added = (const char *)s->added.data;
-    if (!s->is_trial && write_whole_file(s, s->config, 0644, s->old_text, added) != 0)
-        return STATUS_FAILED;
-    tool_say("%s to %s:\n%s", s->is_trial ? "Would add" : "Added", s->config, added);
-    return 0;
-}
-
-int setup_make_home(struct setup *s)
-{
-    if (s->is_trial || access(s->home, F_OK) == 0)
-        return 0;
-    return mkdir(s->home, 0750) == 0 ? choose_paths(s) : fail_at_path(s, "create", s->home);
-}
-
-void setup_data_dir(const struct setup *s, char out[OPTIONS_TEXT_MAX])
-{
-    const char *of_image = getenv("KV_DATA_DIR");
-    if (s->old.data_dir[0] != '\0')
-        snprintf(out, OPTIONS_TEXT_MAX, "%s", s->old.data_dir);
-    else if (s->dir == NULL)
-        snprintf(out, OPTIONS_TEXT_MAX, "/var/lib/simple-kv");
-    else if (of_image != NULL && of_image[0] == '/')
-        snprintf(out, OPTIONS_TEXT_MAX, "%s", of_image);
-    else
-        snprintf(out, OPTIONS_TEXT_MAX, "%s/data", s->home);
+    const char *error = parse_config(s, setup_as_file(s, s->text), &s->planned);
+    if (error != NULL)
+        return tool_fail(s->tool, STATUS_FAILED,
+                         "the new settings do not fit into %s; nothing was changed: %s", s->config,
+                         error);
+    int status = setup_check_ports(s);
+    status = status != 0 ? status : setup_plan_file(s, s->config, s->text, 0644);
+    status = status != 0 || s->is_trial ? status : write_plan(s);
+    if (status == 0)
+        show_plan(s);
+    return status;
 }

@@ -4,32 +4,20 @@
 #include "kv/disk/segment_reader.h"
 
 #include <dirent.h>
-#include <strings.h>
 
-static bool has_met_members(const struct setup *s)
-{
-    char data[OPTIONS_TEXT_MAX], path[PATH_MAX], text[SETUP_CONFIG_BYTES];
-    setup_data_dir(s, data);
-    snprintf(path, sizeof path, "%s/members", data);
-    return setup_read_file(s, path, text, sizeof text) != 0 || text[strcspn(text, " =")] == ' ';
-}
+#define GUARD_READ_BYTES 65536u
 
 /* A node can have members without --peers: those that have dialled it. */
 static bool knows_members(const struct setup *s)
 {
-    return s->old.peer_count > 0 || s->old.discover[0] != '\0' || has_met_members(s);
-}
-
-bool setup_has_joined(const struct setup *s)
-{
-    return (s->old.peer_count > 0 && s->old.advertise.host[0] != '\0') || has_met_members(s);
+    return s->old.peer_count > 0 || s->old.discover[0] != '\0' || s->has_met_members;
 }
 
 /* A file without records has only a few marks, so its beginning decides. True if in doubt. */
 static bool file_has_records(const char *data, const char *name)
 {
     char path[PATH_MAX];
-    uint8_t beginning[SETUP_CONFIG_BYTES];
+    uint8_t beginning[GUARD_READ_BYTES];
     struct segment_reader reader = {0};
     struct segment_entry entry;
     snprintf(path, sizeof path, "%s/%s", data, name);
@@ -46,44 +34,31 @@ static bool file_has_records(const char *data, const char *name)
     return !bytes_are_zero(rest) || reader.records > 0;
 }
 
-static bool has_stored_writes(const char *data)
+bool setup_has_writes(const struct setup *s)
 {
-    DIR *files = opendir(data);
+    DIR *files = opendir(s->data_dir);
     bool has_writes = false;
     if (files == NULL)
         return errno != ENOENT;
     for (const struct dirent *e; !has_writes && (e = readdir(files)) != NULL;) {
         const char *name = e->d_name;
         if (strstr(name, "journal-") == name || strstr(name, "snapshot-") == name)
-            has_writes = file_has_records(data, name);
+            has_writes = file_has_records(s->data_dir, name);
     }
     closedir(files);
     return has_writes;
 }
 
-static size_t count_known_peers(const struct setup *s)
-{
-    size_t count = 0;
-    for (size_t i = 0; i < s->node_count; i++) {
-        for (size_t j = 0; j < s->old.peer_count; j++)
-            count += strcasecmp(s->nodes[i].host, s->old.peers[j].host) == 0 &&
-                     s->nodes[i].port == s->old.peers[j].port;
-    }
-    return count;
-}
-
 static int refuse_stranger(const struct setup *s, const char *difference)
 {
-    char data[OPTIONS_TEXT_MAX];
-    setup_data_dir(s, data);
     return tool_fail(s->tool, STATUS_FAILED,
                      "this node belongs to another cluster, with %s; nothing was changed.\n"
                      "If it has your data, keep it: run `simple-kv init --token` here, and "
-                     "`simple-kv join` on a new machine. "
-                     "To grow its cluster, see docs/guide/operations.md#add-a-node.\n"
+                     "`simple-kv join --add` or `simple-kv join --replace OLD` on a machine with a "
+                     "new address.\n"
                      "Only to give up its data and backups, stop the node, move %s and the files "
                      "in %s away, and create an empty %s",
-                     difference, data, s->home, s->config);
+                     difference, s->data_dir, s->home, s->config);
 }
 
 static int check_restart_keeps_data(const struct setup *s)
@@ -96,39 +71,90 @@ static int check_restart_keeps_data(const struct setup *s)
                      s->config);
 }
 
-int setup_check_init(const struct setup *s)
+static bool answers_as_cluster(struct setup *s, struct machine *m)
 {
-    const bool is_member = knows_members(s);
-    if (is_member && (s->old.peer_count != s->node_count || count_known_peers(s) != s->node_count))
-        return refuse_stranger(s, "other addresses (to correct one, edit `peers`)");
-    if (is_member && s->old_password[0] == '\0')
+    setup_ask(s, m);
+    return m->answer == MACHINE_READY ? remote_number(&m->remote, "members") > 0
+                                      : m->answer != MACHINE_SILENT;
+}
+
+static int check_cluster_is_new(struct setup *s)
+{
+    for (struct machine *m = s->machines; m < s->machines + s->machine_count; m++) {
+        if (m != s->self && answers_as_cluster(s, m))
+            return tool_fail(
+                s->tool, STATUS_FAILED,
+                "a cluster already runs at %s; nothing was changed.\nTo return into it, run "
+                "`simple-kv init --token` there, and `simple-kv join` here. To begin a new one, "
+                "first stop that node",
+                m->remote.name);
+    }
+    return 0;
+}
+
+int setup_check_init(struct setup *s)
+{
+    const bool is_repeated = setup_has_same_list(s);
+    if (knows_members(s) && !is_repeated && !s->is_correction)
+        return refuse_stranger(s, "other addresses");
+    if (knows_members(s) && s->old_password[0] == '\0')
         return refuse_stranger(s, "no password");
     /* Otherwise the same command on each machine would make three passwords. */
-    if (!is_member && s->self != 0)
+    if (!is_repeated && s->self != s->machines)
         return tool_fail(
             s->tool, STATUS_FAILED,
             "run init only on the first machine of the list, %s. On this one, run: simple-kv join",
-            s->nodes[0].host);
+            s->machines->address.host);
+    const int status = check_restart_keeps_data(s);
+    return status != 0 || is_repeated ? status : check_cluster_is_new(s);
+}
+
+static int refuse_own_writes(const struct setup *s, const char *danger)
+{
+    return tool_fail(s->tool, STATUS_FAILED,
+                     "this node has its own writes, which %s; nothing was changed.\n"
+                     "Stop the node, move %s away, and join again. To keep its keys, first run "
+                     "`simple-kv export`, and import them later",
+                     danger, s->data_dir);
+}
+
+int setup_check_join(struct setup *s)
+{
+    const bool has_password = strcmp(s->old_password, s->token.fields[JOIN_PASSWORD]) == 0;
+    const bool has_cluster = strcmp(s->old.cluster, s->token.fields[JOIN_CLUSTER]) == 0 &&
+                             (2 * setup_known_count(s) > setup_member_count(s) ||
+                              (s->self->name != NULL && s->self->runs));
+    const bool is_repeated =
+        has_password && has_cluster && setup_find_machine(s, &s->old.advertise) == s->self;
+    const bool may_lose_password =
+        s->is_correction && strcmp(s->old.password_file, setup_path(s, SETUP_SECRET_FILE)) == 0;
+    if ((knows_members(s) || s->old_password[0] != '\0') && !has_password && !may_lose_password)
+        return refuse_stranger(s, "another password than the token's");
+    if (knows_members(s) && !has_cluster && !s->is_correction)
+        return refuse_stranger(s, "other addresses or another name");
+    if (s->has_met_members || is_repeated)
+        return check_restart_keeps_data(s);
+    if (setup_has_writes(s))
+        return refuse_own_writes(s, "could overwrite or delete the cluster's keys");
+    if (s->self->runs && s->self->name != NULL)
+        return tool_fail(
+            s->tool, STATUS_FAILED,
+            "the member %s still runs at %s; nothing was changed. Check this machine's --address",
+            s->self->name, s->self->address.host);
     return check_restart_keeps_data(s);
 }
 
-int setup_check_join(const struct setup *s)
+int setup_check_gateway(struct setup *s)
 {
-    char data[OPTIONS_TEXT_MAX];
-    const bool is_member = knows_members(s);
-    setup_data_dir(s, data);
-    if ((is_member || s->old_password[0] != '\0') &&
-        strcmp(s->old_password, s->token.fields[JOIN_PASSWORD]) != 0)
-        return refuse_stranger(s, "another password than the token's");
-    if (is_member && (2 * count_known_peers(s) <= s->node_count ||
-                      strcmp(s->old.cluster, s->token.fields[JOIN_CLUSTER]) != 0))
-        return refuse_stranger(s, "other addresses or another name");
-    if (!setup_has_joined(s) && has_stored_writes(data))
+    /* In a container, KV_DATA_DIR may be that of a member beside the gateway. */
+    if (options_are_for_gateway(&s->old) || (s->dir != NULL && s->text[0] == '\0'))
+        return 0;
+    if (knows_members(s))
         return tool_fail(
             s->tool, STATUS_FAILED,
-            "this node has its own writes, which could overwrite or delete the cluster's keys; "
-            "nothing was changed.\nStop the node, move %s away, and join again. To keep its keys, "
-            "first run `simple-kv export`, and import them later",
-            data);
-    return check_restart_keeps_data(s);
+            "this is a token for a gateway, but %s is for a member; nothing was changed.\nFor a "
+            "gateway beside the member, add --dir with a new directory",
+            s->config);
+    return setup_has_writes(s) ? refuse_own_writes(s, "a gateway would not serve")
+                               : check_restart_keeps_data(s);
 }

@@ -1,173 +1,194 @@
-/* The settings of a member. One that the operator has set is never changed. */
+/* The settings of a member that are its machine's own. One that the operator has set is never changed. */
 #include "setup.h"
 
+#include "kv/server/memory_limit.h"
+
+#include <inttypes.h>
 #include <stdlib.h>
 
-static bool has_setting(const struct setup *s, const char *name)
+#define SETUP_BASE_MIB 25u /* docs/guide/deploy.md has the formula */
+
+/* earlier: what the command that is being corrected has generated. */
+static void generate_setting(struct setup *s, const char *name, const char *value,
+                             const char *earlier)
 {
-    for (const char *at = s->old_text; *at != '\0'; at += strcspn(at, "\r\n")) {
-        size_t i = 0;
-        at += strspn(at, " \t\r\n\xef\xbb\xbf"); /* also a byte order mark */
-        while (name[i] != '\0' && (at[i] == '_' ? '-' : at[i]) == name[i])
-            i++;
-        if (name[i] == '\0' && strspn(at + i, " \t=:") > 0)
-            return true;
+    const char *old = config_value(s, name);
+    if (old == NULL || (s->is_correction && strcmp(old, earlier) == 0))
+        config_set(s, name, value);
+}
+
+void setup_plan_peers(struct setup *s)
+{
+    /* One on each line, because the length of a line is limited. */
+    if (!setup_has_same_list(s))
+        config_set(s, "peers", setup_list(s, ",\n        "));
+    (setup_has_same_list(s) ? config_add : config_set)(s, "bootstrap-expect",
+                                                       setup_text(s, "%zu", setup_member_count(s)));
+}
+
+/* Any member's name counts, because /etc/hosts may give this machine's own one a loopback address. */
+static const char *choose_bind(const struct setup *s)
+{
+    if (options_is_loopback(s->self->address.host))
+        return s->self->address.host;
+    for (size_t i = 0; i < s->machine_count; i++) {
+        if (address_has_only_ipv6(s->machines[i].address.host))
+            return "::";
     }
-    return false;
+    return "0.0.0.0";
 }
 
-static void add_setting(struct setup *s, const char *name, const char *value)
+static int plan_name(struct setup *s)
 {
-    if (!has_setting(s, name))
-        buffer_printf(&s->added, "%s%s = %s\n", buffer_size(&s->added) == 0 ? "\n" : "", name,
-                      value);
+    const char *old = s->old.name;
+    const struct machine *owner = setup_find_name(s, old);
+    const bool is_numbered =
+        strncmp(old, "node", 4) == 0 && old[4 + strspn(old + 4, "0123456789")] == '\0';
+    const bool is_outdated = owner != NULL || s->self->name != NULL || !setup_has_same_list(s) ||
+                             setup_find_machine(s, &s->old.advertise) != s->self;
+    if (old[0] == '\0' || (s->is_correction && is_numbered && is_outdated))
+        config_set(s, "name", setup_choose_name(s));
+    else if (owner != NULL && owner != s->self && owner->runs)
+        return tool_fail(s->tool, STATUS_FAILED,
+                         "the member at %s has the name %s; remove `name` from %s",
+                         owner->address.host, old, s->config);
+    return 0;
 }
 
-static void add_number(struct setup *s, const char *name, const char *prefix, size_t number)
+static int plan_network(struct setup *s)
 {
-    char text[OPTIONS_WORD_BYTES];
-    snprintf(text, sizeof text, "%s%zu", prefix, number);
-    add_setting(s, name, text);
+    const struct options_address *self = &s->self->address, *old = &s->old.advertise;
+    const char *old_bind = options_is_loopback(old->host) ? old->host : "0.0.0.0";
+    setup_plan_peers(s);
+    if (plan_name(s) != 0)
+        return STATUS_FAILED;
+    generate_setting(s, "advertise", setup_address_text(s, self->host, self->port),
+                     setup_address_text(s, old->host, old->port));
+    generate_setting(s, "bind", choose_bind(s), old_bind);
+    generate_setting(s, "port", setup_text(s, "%u", self->port), setup_text(s, "%u", old->port));
+    config_add(s, "http-port", "8090");
+    generate_setting(s, "http-bind", config_value(s, "bind"), old_bind);
+    return 0;
 }
 
-/* One on each line, because the length of a line is limited. */
-static void add_peers(struct setup *s)
+static void plan_storage(struct setup *s)
 {
-    char text[SETUP_ADDRESS_BYTES];
-    for (size_t i = 0; i < s->node_count; i++)
-        buffer_printf(&s->added, "%s%s%s\n", i == 0 ? "\npeers = " : "        ",
-                      setup_address_text(s->nodes[i].host, s->nodes[i].port, text),
-                      i + 1 < s->node_count ? "," : "");
+    config_add(s, "data-dir", s->data_dir);
+    config_add(s, "backup-dir", setup_text(s, "%s/backups", s->data_dir));
+    if (config_value(s, "backup-interval") == NULL)
+        config_add(s, "backup-at", "03:00");
 }
 
-static void add_network(struct setup *s)
+/* True if a limit that the operator has not chosen could refuse or evict what works today. */
+static bool limit_could_harm(struct setup *s, uint64_t mib)
 {
-    char text[SETUP_ADDRESS_BYTES];
-    const struct options_address *self = &s->nodes[s->self];
-    const char *bind = strchr(self->host, ':') != NULL ? "::" : "0.0.0.0";
-    if (options_is_loopback(self->host))
-        bind = self->host;
-    if (s->old.peer_count == 0)
-        add_peers(s);
-    add_number(s, "bootstrap-expect", "", s->node_count);
-    add_number(s, "name", "node", s->self + 1);
-    if (strcmp(s->old.cluster, s->token.fields[JOIN_CLUSTER]) != 0)
-        add_setting(s, "cluster", s->token.fields[JOIN_CLUSTER]);
-    add_setting(s, "advertise", setup_address_text(self->host, self->port, text));
-    add_setting(s, "bind", bind);
-    add_number(s, "port", "", self->port);
-    add_setting(s, "http-port", "8090");
-    add_setting(s, "http-bind", has_setting(s, "bind") ? s->old.bind : bind);
+    const char *policy = config_value(s, "max-memory-policy");
+    if (s->dir != NULL || (policy != NULL && strstr(policy, "noeviction") == NULL) ||
+        setup_has_writes(s))
+        return true;
+    if (s->informant == NULL)
+        return s->replaced != NULL || s->is_added;
+    const struct remote *r = &s->informant->remote;
+    return !remote_field_is(r, "maxmemory_policy", "noeviction") ||
+           (remote_number(r, "maxmemory") == 0 && remote_number(r, "keys") > 0) ||
+           remote_number(r, "used_memory") >> 20 > mib * 9 / 10;
 }
 
-static void add_storage(struct setup *s)
+/* All nodes have the same data, so without a limit, they would all be killed at once. */
+static void plan_memory(struct setup *s)
 {
-    char data[OPTIONS_TEXT_MAX], backups[PATH_MAX];
-    setup_data_dir(s, data);
-    snprintf(backups, sizeof backups, "%s/backups", data);
-    add_setting(s, "data-dir", data);
-    add_setting(s, "backup-dir", backups);
-    if (!has_setting(s, "backup-interval"))
-        add_setting(s, "backup-at", "03:00");
-}
-
-static bool advertises_other_member(const struct setup *s)
-{
-    const struct options_address *own = &s->old.advertise;
-    for (size_t i = 0; i < s->node_count; i++) {
-        if (i != s->self && strcmp(own->host, s->nodes[i].host) == 0 &&
-            own->port == s->nodes[i].port)
-            return true;
-    }
-    return false;
+    const uint64_t ram_mib = memory_limit_bytes() >> 20, mib = (ram_mib - SETUP_BASE_MIB) * 4 / 5;
+    const uint64_t theirs =
+        s->informant != NULL ? remote_number(&s->informant->remote, "maxmemory") >> 20 : 0;
+    if (config_value(s, "max-memory") != NULL || ram_mib <= SETUP_BASE_MIB + 1)
+        return;
+    if (s->old.peer_count > 0 || limit_could_harm(s, mib))
+        tool_say("This node has no memory limit. If it has the machine to itself, set `max-memory "
+                 "= %" PRIu64 "MiB` in %s.",
+                 mib, s->config);
+    else
+        config_add(s, "max-memory", setup_text(s, "%" PRIu64 "MiB", mib));
+    if (theirs != 0 && (theirs < mib * 9 / 10 || mib < theirs * 9 / 10))
+        tool_warn(s->tool,
+                  "%s has a max-memory of %" PRIu64 "MiB, and this machine has room for %" PRIu64
+                  "MiB; all nodes should have the smaller limit",
+                  s->informant->name, theirs, mib);
 }
 
 static bool lists_port(const struct setup *s, const char *port)
 {
-    for (size_t i = 0; i < s->node_count; i++) {
-        if (s->nodes[i].port == strtol(port, NULL, 10))
+    for (size_t i = 0; i < s->machine_count; i++) {
+        if (s->machines[i].address.port == strtol(port, NULL, 10))
             return true;
     }
     return false;
 }
 
-void setup_warn_of_unshared(const struct setup *s)
-{
-    static const char *const NAMES[] = {"client-password-file",
-                                        "users-file",
-                                        "acl-file",
-                                        "shards",
-                                        "shard",
-                                        "tls-ca",
-                                        "databases",
-                                        "max-memory",
-                                        "max-memory-policy",
-                                        "max-value",
-                                        NULL};
-    for (const char *const *name = NAMES; *name != NULL; name++) {
-        if (has_setting(s, *name))
-            tool_warn(
-                s->tool,
-                "the token lacks your setting `%s`; give it to the other machines before they join",
-                *name);
-    }
-}
-
 /* Returns the name of a setting that keeps the cluster from forming, or NULL. */
-static const char *find_obstacle(const struct setup *s)
+static const char *find_obstacle(struct setup *s)
 {
     const struct options *o = &s->old;
-    const struct options_address *self = &s->nodes[s->self];
-    if (has_setting(s, "bind") && options_is_loopback(o->bind) && !options_is_loopback(self->host))
+    const struct options_address *self = &s->self->address;
+    const char *leader_port = config_value(s, "leader-port");
+    if (config_value(s, "bind") != NULL && options_is_loopback(o->bind) &&
+        !options_is_loopback(self->host) &&
+        !(s->is_correction && strcmp(o->bind, o->advertise.host) == 0))
         return "bind";
-    if (has_setting(s, "port") && o->port != self->port)
+    if (config_value(s, "port") != NULL && o->port != self->port &&
+        !(s->is_correction && o->port == o->advertise.port))
         return "port";
-    if (has_setting(s, "leader-port") && o->leader_port == 0)
+    if (leader_port != NULL && leader_port[strspn(leader_port, "0\"'")] == '\0')
         return "leader-port";
-    if (has_setting(s, "cluster") && strcmp(o->cluster, s->token.fields[JOIN_CLUSTER]) != 0)
-        return "cluster";
-    if (has_setting(s, "bootstrap-expect") && o->peer_count == 0 &&
-        o->bootstrap_expect != s->node_count)
+    if (config_value(s, "bootstrap-expect") != NULL && o->peer_count == 0 &&
+        o->bootstrap_expect != setup_member_count(s))
         return "bootstrap-expect";
     return NULL;
 }
 
-int setup_plan(struct setup *s)
+static int refuse_obstacle(struct setup *s, const char *name)
 {
-    const char *obstacle = find_obstacle(s), *leader_port = s->token.fields[JOIN_LEADER_PORT];
-    const bool needs_tls =
-        strcmp(s->token.fields[JOIN_SCHEME], "rediss") == 0 && s->old.tls_cert[0] == '\0';
-    if (advertises_other_member(s))
+    return tool_fail(s->tool, STATUS_FAILED,
+                     "your setting `%s` does not fit the cluster %s; remove it from %s", name,
+                     setup_list(s, ","), s->config);
+}
+
+static int plan_password(struct setup *s)
+{
+    const char *path = setup_path(s, SETUP_SECRET_FILE), *password = s->token.fields[JOIN_PASSWORD];
+    config_add(s, "password-file", path);
+    if (strcmp(s->old_password, password) == 0)
+        return 0;
+    return setup_plan_new_file(s, path, setup_text(s, "%s\n", password), 0640);
+}
+
+int setup_plan_member(struct setup *s)
+{
+    const char *obstacle = find_obstacle(s), *cluster = s->token.fields[JOIN_CLUSTER];
+    const char *leader_port = s->token.fields[JOIN_LEADER_PORT];
+    const struct machine *advertised = setup_find_machine(s, &s->old.advertise);
+    if (advertised != NULL && advertised != s->self && !s->is_correction)
         return tool_fail(
             s->tool, STATUS_FAILED,
             "this machine was set up as %s; to correct that, change `advertise` and `name` in %s",
             s->old.advertise.host, s->config);
     if (obstacle != NULL)
-        return tool_fail(s->tool, STATUS_FAILED,
-                         "your setting `%s` does not fit the cluster %s; remove it from %s",
-                         obstacle, s->token.fields[JOIN_PEERS], s->config);
+        return refuse_obstacle(s, obstacle);
+    if (strcmp(s->old.cluster, cluster) != 0 && !config_inherit(s, "cluster", cluster))
+        return refuse_obstacle(s, "cluster");
     if (s->old.leader_port == 0 && lists_port(s, leader_port))
         return tool_fail(s->tool, STATUS_FAILED,
                          "%s would be both the local port and the leader port; list the machines "
                          "with another port, or set leader-port in %s",
                          leader_port, s->config);
-    if (needs_tls && s->token.fields[JOIN_KEY][0] == '\0')
-        return tool_fail(
-            s->tool, STATUS_FAILED,
-            "the cluster uses your own certificates; first set tls-cert and tls-key in %s",
-            s->config);
-    if (setup_make_home(s) != 0)
+    /* A member keeps even its default name. */
+    if (s->old.peer_count > 0 && (s->has_met_members || (advertised != NULL && !s->is_correction)))
+        config_add(s, "bootstrap-expect", setup_text(s, "%zu", setup_member_count(s)));
+    else if (plan_network(s) != 0)
         return STATUS_FAILED;
-    if (s->old.peer_count == 0 || !setup_has_joined(s)) /* a member keeps even its default name */
-        add_network(s);
-    else
-        add_number(s, "bootstrap-expect", "", s->node_count);
-    add_setting(s, "leader-port", leader_port);
-    add_setting(s, "password-file", s->secret);
-    if (needs_tls) {
-        add_setting(s, "tls-cert", s->certificate);
-        add_setting(s, "tls-key", s->key);
-    }
-    add_storage(s);
+    config_add(s, "leader-port", leader_port);
+    if (plan_password(s) != 0 || setup_plan_tls(s) != 0)
+        return STATUS_FAILED;
+    plan_storage(s);
+    plan_memory(s);
     return 0;
 }

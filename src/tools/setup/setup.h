@@ -1,80 +1,256 @@
-/* `init` and `join` fill a token, and then add what it says to this machine's configuration.
- * They only append settings and create files. Functions return the exit status, unless noted. */
+/* `init` and `join` load this machine's configuration, ask the members, plan all files, and only then write them.
+ * Functions return the exit status, unless noted. Texts live until the command ends. */
 #ifndef KV_TOOLS_SETUP_SETUP_H
 #define KV_TOOLS_SETUP_SETUP_H
 
 #include "kv/options/options.h"
 #include "token.h"
 
-#define SETUP_CONFIG_BYTES  65536u
-#define SETUP_DIR_BYTES     160u /* so that each path fits into a line of the configuration */
-#define SETUP_PATH_BYTES    (SETUP_DIR_BYTES + 20u)
-#define SETUP_ADDRESS_BYTES (OPTIONS_TEXT_MAX + 16)
+#define SETUP_FILES_MAX    16u
+#define SETUP_REDIS_PORT   6379 /* for the leader port, and for a gateway */
+#define SETUP_POLL_MS      100u
+#define SETUP_SECRET_FILE  "kv.secret"
+#define SETUP_TRUSTED_FILE "cluster.crt"
+#define SETUP_WAY_TO_CA    "docs/reference/security.md#from-one-certificate-to-a-ca"
+
+/* From the worst to the best. */
+enum machine_answer {
+    MACHINE_SILENT, /* or not asked */
+    MACHINE_STRANGE, /* it has another password or cluster */
+    MACHINE_PROVED, /* it has the password, but the tool cannot log in, mostly because of TLS */
+    MACHINE_OUTDATES_TOKEN, /* it has TLS, but not that of the token */
+    MACHINE_READY
+};
+
+struct machine {
+    struct options_address address; /* of the local port; in a gateway token, of the leader port */
+    const char *name; /* as the members know it; NULL = they have not met it */
+    enum machine_answer answer;
+    bool runs; /* it answers, or a member hears it */
+    bool is_gone; /* forgotten, or replaced at another address */
+    struct remote remote; /* with its INFO, if it is ready */
+};
+
+struct planned_file {
+    const char *path, *old_text, *text; /* "" = there is no such file */
+    mode_t mode; /* of a new file */
+};
 
 struct setup {
     struct tool *tool;
-    const char *dir, *address, *replaced; /* the options; NULL = not given */
-    bool is_trial, wants_tls, wants_token;
-    char home[SETUP_DIR_BYTES]; /* the absolute path of the directory with these files: */
-    char config[SETUP_PATH_BYTES], secret[SETUP_PATH_BYTES];
-    char certificate[SETUP_PATH_BYTES], key[SETUP_PATH_BYTES];
-    char old_text[SETUP_CONFIG_BYTES], old_password[UPSTREAM_PASSWORD_BYTES];
-    struct options old; /* what old_text says */
+    struct setup_block *blocks; /* of the texts */
+
+    /* The options; NULL = not given: */
+    const char *dir, *address, *replaced;
+    bool is_trial, wants_tls, wants_token, wants_gateway, wants_update, is_added;
+
+    /* This machine before the command: */
+    const char *home, *config, *data_dir; /* absolute paths */
+    struct options old;
+    char old_password[UPSTREAM_PASSWORD_BYTES];
+    bool has_met_members;
+    bool is_correction; /* an earlier command has set it up, but it has met no member */
+    bool node_runs;
+
+    /* The cluster: */
     struct join_token token;
-    struct options_address nodes[OPTIONS_PEERS_MAX];
-    size_t node_count, self;
-    struct buffer added; /* lines for the configuration */
-    bool has_changes;
+    const char *trusted; /* a path of the certificate that verifies the members; NULL = none yet */
+    struct machine machines[OPTIONS_PEERS_MAX];
+    size_t machine_count;
+    struct machine *self, *informant; /* the latter has listed the members; NULL = none */
+
+    /* The plan: */
+    const char *text; /* of the configuration */
+    const char *changes; /* its changed lines, for the operator */
+    struct planned_file files[SETUP_FILES_MAX];
+    size_t file_count;
+    struct options planned; /* what `text` says, after setup_save() */
 };
 
-/* --- addresses.c --- */
+/* --- the commands: init.c, join.c, gateway_token.c, gateway_join.c --- */
 
-/* Appends "HOST[:PORT],…" to s->nodes. */
-int setup_add_nodes(struct setup *s, const char *list);
+int setup_init(struct setup *s);
+int setup_print_token(struct setup *s);
+int setup_update(struct setup *s);
+int setup_renew(struct setup *s);
+int setup_join(struct setup *s);
+int setup_print_gateway_token(struct setup *s);
+int setup_join_as_gateway(struct setup *s);
 
-/* Sets s->self, and applies --replace. */
-int setup_find_self(struct setup *s);
+/* Fills the token and the machines from a member's configuration. */
+int setup_recall_cluster(struct setup *s);
 
-/* Writes HOST:PORT, and returns `out`. */
-const char *setup_address_text(const char *host, unsigned port, char out[SETUP_ADDRESS_BYTES]);
+/* Makes s->self the informant. */
+int setup_ask_own_node(struct setup *s);
 
-/* --- secrets.c --- */
+/* Prints the URL of this member's leader port. */
+void setup_print_url(struct setup *s, const char *password);
 
-/* Puts the node's password and certificate into the token, or new ones. */
-int setup_choose_secrets(struct setup *s);
+/* --- texts.c. If the system fails them, these end the program, so call none while files are half written --- */
+
+char *setup_allocate(struct setup *s, size_t bytes); /* zeroed */
+__attribute__((format(printf, 2, 3))) const char *setup_text(struct setup *s, const char *format,
+                                                             ...);
+const char *setup_copy(struct setup *s, struct bytes text);
+const char *setup_random_hex(struct setup *s, size_t digits);
+
+/* Returns a path at which only this process can read the text. */
+const char *setup_as_file(struct setup *s, const char *text);
+void setup_free_texts(struct setup *s);
+
+/* --- config_text.c. These read and change s->text --- */
+
+/* NULL if the setting is missing. Of a list, only its first line. */
+const char *config_value(struct setup *s, const char *name);
+
+/* Changes the setting where it stands, or appends it. value: NULL turns it into a comment. */
+void config_set(struct setup *s, const char *name, const char *value);
+
+/* The same, but only if the setting is missing. */
+void config_add(struct setup *s, const char *name, const char *value);
+
+/* Adds a setting with the mark of a token. In a correction, also replaces or removes one that has the mark.
+ * Returns false if the machine keeps a value of its own. */
+bool config_inherit(struct setup *s, const char *name, const char *value);
 
 /* --- files.c --- */
 
-/* Sets the paths, and the fields old…. */
+/* Sets the fields about this machine, and s->text. */
 int setup_load(struct setup *s);
 
+/* Returns the path of a file beside the configuration. */
+const char *setup_path(struct setup *s, const char *name);
+
 /* The text of a missing file is "". */
-int setup_read_file(const struct setup *s, const char *path, char *text, size_t text_bytes);
+int setup_read_file(struct setup *s, const char *path, const char **text);
 
-/* Writes the data directory that the node has or will get. */
-void setup_data_dir(const struct setup *s, char out[OPTIONS_TEXT_MAX]);
+/* Plans to write the file, unless it has this text. */
+int setup_plan_file(struct setup *s, const char *path, const char *text, mode_t mode);
 
-/* Creates a missing --dir, and resolves the paths again. */
-int setup_make_home(struct setup *s);
+/* The same, but only a correction may replace an existing file. */
+int setup_plan_new_file(struct setup *s, const char *path, const char *text, mode_t mode);
 
-/* Creates the missing secrets, and appends s->added. With --try, only says so. */
+/* NULL if the file is to stay as it is. */
+const struct planned_file *setup_planned_file(const struct setup *s, const char *path);
+
+/* Checks the options and the ports, and writes the plan. With --try, only shows it. */
 int setup_save(struct setup *s);
+int setup_undo(struct setup *s);
+
+/* --- service.c --- */
+
+/* port: 0 = none. */
+bool setup_port_is_taken(const char *host, uint16_t port);
+int setup_check_ports(struct setup *s);
+
+/* If the service needs a restart and does not start, the old configuration returns. */
+int setup_restart(struct setup *s);
+
+/* Brings the old configuration back, and fails with this reason. */
+int setup_roll_back(struct setup *s, const char *reason);
+
+/* --- addresses.c --- */
+
+/* Reads HOST[:PORT]. Without a port in the text, a->port stays. Returns false if it is no address. */
+bool address_read(struct bytes text, struct options_address *a);
+
+/* The same, with a message. */
+int setup_read_address(struct setup *s, struct bytes text, struct options_address *a);
+
+bool address_is_local(const char *host);
+bool address_has_only_ipv6(const char *host);
+
+/* Returns HOST:PORT. */
+const char *setup_address_text(struct setup *s, const char *host, unsigned port);
+
+/* Appends "HOST[:PORT],…" to the machines. */
+int setup_add_machines(struct setup *s, const char *list);
+
+/* Also finds a host name by its IP address. Port 0 matches any. NULL if there is none. */
+struct machine *setup_find_machine(struct setup *s, const struct options_address *a);
+
+/* Returns the addresses of the machines that are not gone. */
+const char *setup_list(struct setup *s, const char *separator);
+size_t setup_member_count(const struct setup *s);
+
+/* How many of those the old configuration lists, and whether it lists exactly those. */
+size_t setup_known_count(const struct setup *s);
+bool setup_has_same_list(const struct setup *s);
+
+/* --- seat.c --- */
+
+/* Sets s->self, and applies --replace and --add. */
+int setup_find_self(struct setup *s);
+
+/* NULL if the members know no such name. */
+struct machine *setup_find_name(struct setup *s, const char *name);
+
+/* Returns the name of the node that this one replaces, or a free one. */
+const char *setup_choose_name(struct setup *s);
+
+/* --- roster.c --- */
+
+/* Replaces the machine's connection by one that is not connected yet, with the token's TLS and password. */
+struct remote *setup_prepare(struct setup *s, struct machine *m, uint16_t port);
+
+/* Lets the machine prove that it has the token's password, logs in, and sets m->answer. */
+void setup_ask(struct setup *s, struct machine *m);
+
+/* Corrects the machines and their names by what this one knows. It must be ready. */
+void setup_learn_members(struct setup *s, struct machine *informant);
+
+/* Both, for all machines. */
+void setup_ask_all(struct setup *s);
+
+/* --- logins.c --- */
+
+/* False if the token carries users or passwords of applications that the member has changed or removed. */
+bool setup_has_logins_of(struct setup *s, struct remote *member);
+
+/* --- certificates.c --- */
+
+/* Puts the node's CA or shared certificate into the token; with --tls, makes a missing CA. */
+int setup_choose_authority(struct setup *s);
+
+/* Plans the files and settings for the token's TLS, and renews this machine's certificate if it must. */
+int setup_plan_tls(struct setup *s);
+
+/* --- x509.c. All texts are PEM; NULL = OpenSSL has failed --- */
+
+const char *x509_make_key(struct setup *s);
+const char *x509_make_authority(struct setup *s, const char *key);
+
+/* Returns a certificate for all members and localhost, followed by the token's CA. */
+const char *x509_sign(struct setup *s, const char *key);
+
+/* Returns the certificates of a file's text, without a key. */
+const char *x509_certificates(struct setup *s, const char *text);
+bool x509_is_signed_by(const char *certificate, const char *authority);
+bool x509_names(const char *certificate, const char *host);
+bool x509_expires_soon(const char *certificate);
+
+/* --- shared_settings.c --- */
+
+/* Puts the settings that are not the machine's own into the token, with their files. */
+int setup_pack_settings(struct setup *s);
+int setup_unpack_settings(struct setup *s);
 
 /* --- settings.c --- */
 
-/* Fills s->added, or refuses a setting with which the cluster could not work. */
-int setup_plan(struct setup *s);
+/* Plans a member's configuration, or refuses a setting with which the cluster could not work. */
+int setup_plan_member(struct setup *s);
 
-/* Names the settings that all nodes need, but that no token carries. */
-void setup_warn_of_unshared(const struct setup *s);
+/* Sets `peers` and `bootstrap-expect`. */
+void setup_plan_peers(struct setup *s);
 
 /* --- guards.c --- */
 
-/* Both refuse a node of another cluster. */
-int setup_check_init(const struct setup *s);
-int setup_check_join(const struct setup *s);
+/* True if the data directory has writes, or cannot be read. */
+bool setup_has_writes(const struct setup *s);
 
-/* False if the node has met no member, and is at most half configured. */
-bool setup_has_joined(const struct setup *s);
+/* These refuse what would merge two clusters, or abandon data. */
+int setup_check_init(struct setup *s);
+int setup_check_join(struct setup *s);
+int setup_check_gateway(struct setup *s);
 
 #endif

@@ -1,4 +1,4 @@
-#include "token.h"
+#include "setup.h"
 
 #include "kv/base/base64.h"
 
@@ -10,27 +10,60 @@
 #define JOIN_BEGIN            "kv1_"
 #define JOIN_END              "_end"
 #define JOIN_CHECK_BYTES      6u
-#define JOIN_INPUT_BYTES      65536u
+#define JOIN_INPUT_BYTES      (16u << 20) /* for all files at their greatest size */
+#define JOIN_LINE_BYTES       4000u /* a terminal drops what exceeds 4,095 */
 #define JOIN_PASTE_MS         200
 #define JOIN_HOST_LABEL_BYTES 63u /* a host name can begin like a token, but is shorter */
 
+void join_token_init(struct join_token *token)
+{
+    token->setting_count = 0;
+    for (size_t i = 0; i < JOIN_FIELDS; i++)
+        token->fields[i] = "";
+}
+
+const struct join_setting *join_token_setting(const struct join_token *token, const char *name)
+{
+    for (size_t i = 0; i < token->setting_count; i++) {
+        if (strcmp(token->settings[i].name, name) == 0)
+            return &token->settings[i];
+    }
+    return NULL;
+}
+
+static void put_token_text(struct buffer *plain, const char *text)
+{
+    buffer_append(plain, bytes_of(text, strlen(text) + 1));
+}
+
+static bool print_token_lines(struct bytes rest)
+{
+    fputs(JOIN_BEGIN, stdout);
+    for (; rest.size > JOIN_LINE_BYTES; rest = bytes_after(rest, JOIN_LINE_BYTES))
+        printf("%.*s\n", (int)JOIN_LINE_BYTES, rest.data);
+    printf("%.*s" JOIN_END "\n", (int)rest.size, rest.data);
+    return fflush(stdout) == 0 && !ferror(stdout);
+}
+
 int join_token_print(struct tool *t, const struct join_token *token)
 {
-    uint8_t plain[sizeof *token + SHA256_DIGEST_LENGTH];
-    size_t size = 0;
-    struct buffer text;
-    for (size_t i = 0; i < JOIN_FIELDS; i++) {
-        const size_t bytes = strlen(token->fields[i]) + 1;
-        memcpy(plain + size, token->fields[i], bytes);
-        size += bytes;
-    }
-    SHA256(plain, size, plain + size);
+    uint8_t hash[SHA256_DIGEST_LENGTH];
+    struct buffer plain, text;
+    buffer_init(&plain, &t->allocator);
     buffer_init(&text, &t->allocator);
-    base64_encode(bytes_of(plain, size + JOIN_CHECK_BYTES), &text);
-    const bool is_printed = !buffer_failed(&text) &&
-                            printf(JOIN_BEGIN "%.*s" JOIN_END "\n", (int)buffer_size(&text),
-                                   (const char *)text.data) > 0 &&
-                            fflush(stdout) == 0;
+    for (size_t i = 0; i < JOIN_FIELDS; i++)
+        put_token_text(&plain, token->fields[i]);
+    for (size_t i = 0; i < token->setting_count; i++) {
+        put_token_text(&plain, token->settings[i].name);
+        put_token_text(&plain, token->settings[i].value);
+        put_token_text(&plain, token->settings[i].content);
+    }
+    SHA256(plain.data, buffer_size(&plain), hash);
+    buffer_append(&plain, bytes_of(hash, JOIN_CHECK_BYTES));
+    base64_encode(buffer_bytes(&plain), &text);
+    const bool is_printed =
+        !buffer_failed(&plain) && !buffer_failed(&text) && print_token_lines(buffer_bytes(&text));
+    buffer_close(&plain);
     buffer_close(&text);
     return is_printed ? 0
                       : tool_fail(t, STATUS_FAILED, "cannot print the token: %s", strerror(errno));
@@ -56,26 +89,38 @@ static void read_pasted_text(char text[JOIN_INPUT_BYTES])
     }
 }
 
-static bool take_token_fields(struct bytes plain, struct join_token *token)
+static const char *take_token_text(struct setup *s, struct bytes *plain)
 {
+    return setup_copy(s, bytes_take_until(plain, '\0'));
+}
+
+static bool is_one_line(const char *text)
+{
+    return strpbrk(text, "\r\n") == NULL;
+}
+
+static bool take_token(struct setup *s, struct bytes plain)
+{
+    struct join_token *token = &s->token;
     uint8_t hash[SHA256_DIGEST_LENGTH];
     if (plain.size <= JOIN_CHECK_BYTES)
         return false;
     plain.size -= JOIN_CHECK_BYTES;
     SHA256(plain.data, plain.size, hash);
-    if (memcmp(hash, plain.data + plain.size, JOIN_CHECK_BYTES) != 0)
-        return false;
+    bool is_valid = memcmp(hash, plain.data + plain.size, JOIN_CHECK_BYTES) == 0;
     for (size_t i = 0; i < JOIN_FIELDS; i++) {
-        const struct bytes field = bytes_take_until(&plain, '\0');
-        char *text = token->fields[i];
-        if (field.size >= JOIN_FIELD_BYTES)
-            return false;
-        bytes_copy(field, (uint8_t *)text);
-        text[field.size] = '\0';
-        if (i < JOIN_CERTIFICATE && (field.size == 0 || strpbrk(text, "\r\n") != NULL))
-            return false;
+        token->fields[i] = take_token_text(s, &plain);
+        is_valid &= (i >= JOIN_CERTIFICATE && i <= JOIN_CA_KEY) || is_one_line(token->fields[i]);
     }
-    return true;
+    while (plain.size > 0 && token->setting_count < JOIN_SETTINGS_MAX) {
+        struct join_setting *setting = &token->settings[token->setting_count++];
+        setting->name = take_token_text(s, &plain);
+        setting->value = take_token_text(s, &plain);
+        setting->content = take_token_text(s, &plain);
+        is_valid &= is_one_line(setting->value);
+    }
+    return is_valid && plain.size == 0 &&
+           join_token_has(token, JOIN_PASSWORD) != join_token_has(token, JOIN_LOGIN);
 }
 
 static int refuse_token(const struct tool *t, const char *reason)
@@ -86,9 +131,10 @@ static int refuse_token(const struct tool *t, const char *reason)
                      reason);
 }
 
-int join_token_read(struct tool *t, struct join_token *token)
+int join_token_read(struct setup *s)
 {
-    char text[JOIN_INPUT_BYTES] = "";
+    struct tool *t = s->tool;
+    char *text = setup_allocate(s, JOIN_INPUT_BYTES);
     struct buffer plain;
     read_pasted_text(text);
     const char *begin = strstr(text, JOIN_BEGIN);
@@ -101,7 +147,7 @@ int join_token_read(struct tool *t, struct join_token *token)
         return refuse_token(t, "the token's end is cut off");
     buffer_init(&plain, &t->allocator);
     const bool is_whole = base64_decode(bytes_of(begin, (size_t)(end - begin)), &plain) == 0 &&
-                          take_token_fields(buffer_bytes(&plain), token);
+                          take_token(s, buffer_bytes(&plain));
     buffer_close(&plain);
     return is_whole ? 0
                     : refuse_token(t, "the token is damaged: characters are missing or changed");

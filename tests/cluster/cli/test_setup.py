@@ -1,6 +1,7 @@
 """simple-kv init and join, with --dir. tests/docker/test_tour.py runs them with the package."""
 
 import os
+import socket
 import subprocess
 import textwrap
 from pathlib import Path
@@ -9,8 +10,9 @@ from typing import Any
 import pytest
 
 from kvtest import BINARY
+from setuptest import address
 
-HOSTS = ("127.0.0.1", "127.0.0.2", "127.0.0.3")
+HOSTS = (address(1), address(2), address(3))
 
 
 def run(home: Path, *words: str, text: str = "", status: int = 0) -> str:
@@ -33,6 +35,11 @@ def files(home: Path) -> dict[str, str]:
     return {path.name: path.read_text() for path in home.iterdir() if path.is_file()}
 
 
+def has_met_a_member(home: Path) -> None:
+    (home / "data").mkdir()
+    (home / "data/members").write_text(f"node3 {HOSTS[2]} 8080\n")
+
+
 @pytest.fixture
 def token(tmp_path: Path) -> str:
     return init(tmp_path / "first", "--tls").split()[0]
@@ -40,15 +47,16 @@ def token(tmp_path: Path) -> str:
 
 def test_both_commands_can_be_repeated_and_any_member_prints_the_token(tmp_path: Path, token: str) -> None:
     first, second = tmp_path / "first", tmp_path / "second"
-    assert join(second, token) == "rediss://default:PASSWORD@127.0.0.2:6379\n"
+    assert join(second, token) == f"rediss://default:PASSWORD@{address(2)}:6379\n"
     before = files(first), files(second)
     output = init(first)
-    assert output == f"{token}\nrediss://default:{before[1]['kv.secret'].strip()}@127.0.0.1:6379\n"
+    assert output == f"{token}\nrediss://default:{before[1]['kv.secret'].strip()}@{address(1)}:6379\n"
     join(second, output)
     assert run(second, "init", "--token") == token + "\n"
     assert (files(first), files(second)) == before
     assert {"name = node2", "bootstrap-expect = 3", "backup-at = 03:00"} < set(before[1]["simple-kv.conf"].split("\n"))
-    assert [(second / name).stat().st_mode & 0o777 for name in ("kv.secret", "cluster.key")] == [0o640] * 2
+    for name, mode in ("kv.secret", 0o640), ("machine.key", 0o640), ("cluster-ca.key", 0o600):
+        assert (second / name).stat().st_mode & 0o777 == mode
 
 
 def test_a_trial_writes_nothing(tmp_path: Path, token: str) -> None:
@@ -77,10 +85,11 @@ def test_a_setting_that_does_not_fit_is_named(tmp_path: Path, token: str, own: s
 def test_clusters_stay_apart(tmp_path: Path, token: str) -> None:
     assert "only on the first machine" in init(tmp_path, "--address", HOSTS[1], status=1)
     init(tmp_path)
+    has_met_a_member(tmp_path)
     before = files(tmp_path)
     refusal = join(tmp_path, token, status=1)
     assert "another password" in refusal and "If it has your data, keep it" in refusal
-    assert "other addresses" in init(tmp_path, "127.0.0.4", status=1)
+    assert "other addresses" in init(tmp_path, address(4), status=1)
     assert files(tmp_path) == before
 
 
@@ -94,12 +103,13 @@ def test_a_node_with_its_own_writes_can_only_be_the_first(kv: Any, tmp_path: Pat
     assert "its own writes" in join(tmp_path, token, status=1)
     init(tmp_path)
     assert "advertise = " in files(tmp_path)["simple-kv.conf"]
+    assert "its own writes" in join(tmp_path, token, status=1)
 
 
 def test_init_names_what_the_other_machines_lack_or_cannot_use(tmp_path: Path) -> None:
-    (tmp_path / "simple-kv.conf").write_text("databases = 32\n")
-    assert "lacks your setting `databases`" in init(tmp_path, "--try")
-    assert "both the local port and the leader port" in init(tmp_path, "127.0.0.4:6379", status=1)
+    (tmp_path / "simple-kv.conf").write_text("acl-file = /run/secrets/only-for-the-node\n")
+    assert "lacks your setting `acl-file`" in init(tmp_path, "--try")
+    assert "both the local port and the leader port" in init(tmp_path, f"{address(4)}:6379", status=1)
     assert "cannot reach each other" in init(tmp_path, "192.0.2.1", status=2)
     (tmp_path / "kv.secret").write_text("abc\n")
     assert "at least 16" in init(tmp_path, status=1)
@@ -107,7 +117,47 @@ def test_init_names_what_the_other_machines_lack_or_cannot_use(tmp_path: Path) -
 
 def test_a_corrected_address_is_not_ignored(tmp_path: Path, token: str) -> None:
     join(tmp_path, token)
-    assert "change `advertise` and `name`" in join(tmp_path, token, "--address", HOSTS[2], status=1)
+    join(tmp_path, token, "--address", HOSTS[2])
+    lines = set(files(tmp_path)["simple-kv.conf"].splitlines())
+    assert {"name = node3", f"advertise = {HOSTS[2]}:8080", f"bind = {HOSTS[2]}", f"http-bind = {HOSTS[2]}"} < lines
+    has_met_a_member(tmp_path)
+    assert "change `advertise` and `name`" in join(tmp_path, token, status=1)
+
+
+def test_init_corrects_a_typo_and_keeps_the_password_the_ca_and_own_settings(tmp_path: Path) -> None:
+    run(tmp_path, "init", "--tls", *HOSTS[:2], address(31), "--address", HOSTS[0])
+    config = tmp_path / "simple-kv.conf"
+    config.write_text(config.read_text().replace("03:00", "04:00") + "fsync = no\n")
+    before = files(tmp_path)
+    init(tmp_path)
+    after = files(tmp_path)
+    assert after.pop("simple-kv.conf") == before.pop("simple-kv.conf").replace(address(31), HOSTS[2])
+    assert after.pop("machine.crt") != before.pop("machine.crt") and after == before
+
+
+@pytest.mark.parametrize("port, setting", [(6379, "`leader-port`"), (8080, "`port`"), (8090, "`http-port`")])
+def test_a_port_in_use_is_named_first(tmp_path: Path, port: int, setting: str) -> None:
+    with socket.create_server((HOSTS[0], port)):
+        assert setting in init(tmp_path, status=1) and setting in init(tmp_path, "--try", status=1)
+    assert files(tmp_path) == {}
+
+
+def test_with_a_directory_a_memory_limit_is_only_advised(tmp_path: Path) -> None:
+    said = init(tmp_path, "--try")
+    assert "set `max-memory = " in said and "\nmax-memory" not in said
+
+
+def test_a_token_with_many_users_passes_a_terminal(tmp_path: Path) -> None:
+    users = "".join(f"user u{number} on >secret{number} +get\n" for number in range(2000))
+    (tmp_path / "kv.acl").write_text(users)
+    (tmp_path / "simple-kv.conf").write_text(f'\ufeffacl-file: "{tmp_path}/kv.acl"\r\n  history=2h ; safe\r\n')
+    token = init(tmp_path, "--tls").rpartition("rediss:")[0]
+    keyboard, terminal = os.openpty()
+    with open(keyboard, "w") as keys, open(terminal, "rb") as stdin:
+        with subprocess.Popen([BINARY, "join", "--dir", tmp_path / "new", "--address", HOSTS[1]], stdin=stdin):
+            print(token, file=keys, flush=True)
+    assert files(tmp_path / "new")["kv.acl"] == users
+    assert "\nhistory = 2h\n" in files(tmp_path / "new")["simple-kv.conf"]
 
 
 def test_a_pasted_token_is_read_as_meant_or_refused_by_name(tmp_path: Path, token: str) -> None:
@@ -127,13 +177,13 @@ def test_a_pasted_token_is_read_as_meant_or_refused_by_name(tmp_path: Path, toke
 def test_a_machine_at_a_new_address_takes_the_name_of_the_dead_one(tmp_path: Path, token: str) -> None:
     assert "another member" in join(tmp_path, token, "--replace", HOSTS[2], status=2)
     for _ in range(2):
-        join(tmp_path, token, "--replace", HOSTS[2], "--address", "127.0.0.9")
+        join(tmp_path, token, "--replace", HOSTS[2], "--address", address(9))
     text = files(tmp_path)["simple-kv.conf"]
-    assert "name = node3" in text and "advertise = 127.0.0.9:8080" in text and HOSTS[2] not in text
+    assert "name = node3" in text and f"advertise = {address(9)}:8080" in text and HOSTS[2] not in text
 
 
 def test_wrong_addresses_are_refused(tmp_path: Path) -> None:
-    for word in HOSTS[1], "127.0.0", "0.0.0.0", "127.0.0.4:0", "127.0.0.4:70000", "a b", "[", ":", ",":
+    for word in HOSTS[1], "127.0.0", "0.0.0.0", f"{address(4)}:0", f"{address(4)}:70000", "a b", "[", ":", ",":
         init(tmp_path, word, status=2)
     assert "--address" in run(tmp_path, "init", *HOSTS, status=2)
     assert files(tmp_path) == {}

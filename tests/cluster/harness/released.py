@@ -1,5 +1,6 @@
 """The programs of released versions. tests/run.sh runs this file, to build them before its tests begin."""
 
+import fcntl
 import os
 import subprocess
 from pathlib import Path
@@ -32,11 +33,14 @@ def released_program(version):
     skip_in_short_run("the history of git")
     directory = REPOSITORY / "build-test" / f"released-{COMMITS[version]}"
     source = directory / "source"
-    if not (directory / "simple-kv").exists():
-        unpack_release(version, source, "CMakeLists.txt", "include", "src")
-        subprocess.run(["cmake", "-S", source, "-B", directory, "-G", "Ninja", "-DCMAKE_BUILD_TYPE=None",
-                        "-DCMAKE_C_FLAGS=-w"], check=True)
-        subprocess.run(["cmake", "--build", directory, "--target", "simple-kv"], check=True)
+    directory.mkdir(parents=True, exist_ok=True)
+    with open(directory / "lock", "w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)  # the Docker tests do not wait for the other builds
+        if not (directory / "simple-kv").exists():
+            unpack_release(version, source, "CMakeLists.txt", "include", "src")
+            subprocess.run(["cmake", "-S", source, "-B", directory, "-G", "Ninja", "-DCMAKE_BUILD_TYPE=None",
+                            "-DCMAKE_C_FLAGS=-w"], check=True)
+            subprocess.run(["cmake", "--build", directory, "--target", "simple-kv"], check=True)
     return directory / "simple-kv"
 
 

@@ -1,0 +1,128 @@
+/* The files for TLS. A cluster has a CA, or one certificate for all nodes from 0.8.0, or the operator's own certificates. */
+#include "setup.h"
+
+#define CA_KEY_FILE      "cluster-ca.key"
+#define SHARED_KEY_FILE  "cluster.key"
+#define MACHINE_FILE     "machine.crt" /* ends with the CA, where the tools beside the node find it */
+#define MACHINE_KEY_FILE "machine.key"
+
+static bool node_uses(struct setup *s, const char *file)
+{
+    return strcmp(s->old.tls_cert, setup_path(s, file)) == 0;
+}
+
+static int make_authority(struct setup *s)
+{
+    const char **fields = s->token.fields;
+    fields[JOIN_CA_KEY] = x509_make_key(s);
+    fields[JOIN_CERTIFICATE] =
+        fields[JOIN_CA_KEY] != NULL ? x509_make_authority(s, fields[JOIN_CA_KEY]) : NULL;
+    if (fields[JOIN_CERTIFICATE] != NULL)
+        return 0;
+    return tool_fail(s->tool, STATUS_FAILED,
+                     "OpenSSL cannot make the CA; set tls-cert and tls-key in %s", s->config);
+}
+
+int setup_choose_authority(struct setup *s)
+{
+    const char **fields = s->token.fields, *trusted, *own, *ca_key, *shared_key;
+    const bool has_tls = s->old.tls_cert[0] != '\0', is_shared = node_uses(s, SETUP_TRUSTED_FILE);
+    fields[JOIN_SCHEME] = has_tls || s->wants_tls ? "rediss" : "redis";
+    /* The key of the operator's own certificate stays on its machine. */
+    if (has_tls ? !is_shared && !node_uses(s, MACHINE_FILE) : !s->wants_tls)
+        return 0;
+    if (setup_read_file(s, setup_path(s, SETUP_TRUSTED_FILE), &trusted) != 0 ||
+        setup_read_file(s, setup_path(s, MACHINE_FILE), &own) != 0 ||
+        setup_read_file(s, setup_path(s, CA_KEY_FILE), &ca_key) != 0 ||
+        setup_read_file(s, setup_path(s, SHARED_KEY_FILE), &shared_key) != 0)
+        return STATUS_FAILED;
+    if (has_tls && !is_shared && own[0] != '\0' && !x509_is_signed_by(own, trusted))
+        return 0;
+    const enum join_field key =
+        is_shared || (!has_tls && ca_key[0] == '\0') ? JOIN_KEY : JOIN_CA_KEY;
+    fields[JOIN_CERTIFICATE] = trusted;
+    fields[key] = key == JOIN_KEY ? shared_key : ca_key;
+    if (trusted[0] != '\0' && join_token_has(&s->token, key))
+        return 0;
+    if (has_tls)
+        return tool_fail(s->tool, STATUS_FAILED,
+                         "%s lacks " SETUP_TRUSTED_FILE " or %s; copy both from another member",
+                         s->home, is_shared ? SHARED_KEY_FILE : CA_KEY_FILE);
+    fields[JOIN_KEY] = "";
+    return make_authority(s);
+}
+
+static bool is_good_certificate(const struct setup *s, const char *certificate)
+{
+    bool is_good = x509_is_signed_by(certificate, s->token.fields[JOIN_CERTIFICATE]) &&
+                   !x509_expires_soon(certificate);
+    for (const struct machine *m = s->machines; m < s->machines + s->machine_count; m++)
+        is_good &= m->is_gone || x509_names(certificate, m->address.host);
+    return is_good;
+}
+
+/* A renewal keeps the key, so that the running node never reads two files that do not fit. */
+static int plan_machine_certificate(struct setup *s, bool is_renewal)
+{
+    const char *path = setup_path(s, MACHINE_FILE), *key_path = setup_path(s, MACHINE_KEY_FILE);
+    const char *certificate, *key;
+    if (setup_read_file(s, path, &certificate) != 0 || setup_read_file(s, key_path, &key) != 0)
+        return STATUS_FAILED;
+    const bool is_foreign = certificate[0] != '\0' &&
+                            !x509_is_signed_by(certificate, s->token.fields[JOIN_CERTIFICATE]);
+    if ((is_renewal && is_foreign) || (key[0] != '\0' && is_good_certificate(s, certificate)))
+        return 0;
+    key = key[0] != '\0' ? key : x509_make_key(s);
+    certificate = key != NULL ? x509_sign(s, key) : NULL;
+    if (certificate == NULL)
+        return tool_fail(s->tool, STATUS_FAILED,
+                         "OpenSSL cannot sign %s; " CA_KEY_FILE
+                         " must be the key of the first certificate in " SETUP_TRUSTED_FILE,
+                         path);
+    if (setup_plan_file(s, key_path, key, 0640) != 0)
+        return STATUS_FAILED;
+    return (is_foreign ? setup_plan_new_file : setup_plan_file)(s, path, certificate, 0644);
+}
+
+static int plan_token_files(struct setup *s)
+{
+    const char **fields = s->token.fields, *host = s->self->address.host;
+    const bool is_shared = join_token_has(&s->token, JOIN_KEY);
+    config_set(s, "tls-cert", setup_path(s, is_shared ? SETUP_TRUSTED_FILE : MACHINE_FILE));
+    config_set(s, "tls-key", setup_path(s, is_shared ? SHARED_KEY_FILE : MACHINE_KEY_FILE));
+    if (setup_plan_new_file(s, setup_path(s, SETUP_TRUSTED_FILE), fields[JOIN_CERTIFICATE], 0644) !=
+        0)
+        return STATUS_FAILED;
+    if (is_shared && !x509_names(fields[JOIN_CERTIFICATE], host))
+        tool_warn(s->tool, "the cluster's one certificate does not name %s; see " SETUP_WAY_TO_CA,
+                  host);
+    if (is_shared)
+        return setup_plan_new_file(s, setup_path(s, SHARED_KEY_FILE), fields[JOIN_KEY], 0640);
+    const int status =
+        setup_plan_new_file(s, setup_path(s, CA_KEY_FILE), fields[JOIN_CA_KEY], 0600);
+    return status != 0 ? status : plan_machine_certificate(s, false);
+}
+
+int setup_plan_tls(struct setup *s)
+{
+    const bool has_tls = s->old.tls_cert[0] != '\0';
+    const bool is_replaced =
+        s->is_correction && (node_uses(s, MACHINE_FILE) || node_uses(s, SETUP_TRUSTED_FILE));
+    if (has_tls && !is_replaced)
+        return node_uses(s, MACHINE_FILE) && join_token_has(&s->token, JOIN_CA_KEY)
+                   ? plan_machine_certificate(s, true)
+                   : 0;
+    if (join_token_has(&s->token, JOIN_CERTIFICATE))
+        return plan_token_files(s);
+    if (!join_token_has_tls(&s->token)) {
+        config_set(s, "tls-cert", NULL);
+        config_set(s, "tls-key", NULL);
+        return is_replaced ? setup_plan_file(s, setup_path(s, CA_KEY_FILE), "", 0600) : 0;
+    }
+    return has_tls
+               ? 0
+               : tool_fail(
+                     s->tool, STATUS_FAILED,
+                     "the cluster uses your own certificates; first set tls-cert and tls-key in %s",
+                     s->config);
+}

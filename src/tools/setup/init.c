@@ -1,0 +1,157 @@
+/* `init`: begins a cluster. On a member, it prints the token again, or follows a change of the members. */
+#include "setup.h"
+
+#include <ctype.h>
+
+void setup_print_url(struct setup *s, const char *password)
+{
+    const struct options *o = &s->planned;
+    if (join_token_has(&s->token, JOIN_CERTIFICATE))
+        tool_say("Clients must trust the certificate %s.", setup_path(s, SETUP_TRUSTED_FILE));
+    tool_say("For a URL that outlives any machine, run `sudo simple-kv init --token --gateway` "
+             "once all have joined.\n"
+             "This one reaches only this machine, with the password from %s:",
+             o->password_file);
+    printf("%s://default:", o->tls_cert[0] != '\0' ? "rediss" : "redis");
+    for (const char *at = password; *at != '\0'; at++)
+        printf(isalnum((unsigned char)*at) ? "%c" : "%%%02X", (unsigned char)*at);
+    printf("@%s\n", setup_address_text(s, s->self->address.host, o->leader_port));
+    fflush(stdout);
+}
+
+static int fill_token(struct setup *s)
+{
+    const char **fields = s->token.fields;
+    fields[JOIN_PEERS] = setup_list(s, ",");
+    fields[JOIN_CLUSTER] = s->old.cluster;
+    fields[JOIN_LEADER_PORT] =
+        setup_text(s, "%d", s->old.leader_port != 0 ? s->old.leader_port : SETUP_REDIS_PORT);
+    fields[JOIN_PASSWORD] =
+        s->old_password[0] != '\0' ? s->old_password : setup_random_hex(s, JOIN_PASSWORD_DIGITS);
+    return setup_choose_authority(s);
+}
+
+/* A member's own list has the order from which the first nodes have their names. */
+static int recall_machines(struct setup *s)
+{
+    for (s->machine_count = 0; s->machine_count < s->old.peer_count; s->machine_count++) {
+        s->machines[s->machine_count].address = s->old.peers[s->machine_count];
+        if (s->old.peers[s->machine_count].port == 0)
+            return tool_fail(s->tool, STATUS_FAILED,
+                             "a token cannot hold these peers; list IP addresses");
+    }
+    return 0;
+}
+
+int setup_recall_cluster(struct setup *s)
+{
+    const struct options_address *own = &s->old.advertise;
+    if (s->old.peer_count == 0 || s->old.password_file[0] == '\0')
+        return tool_fail(
+            s->tool, STATUS_FAILED,
+            "%s lacks peers or a password; ask a machine on which init or join has run", s->config);
+    int status = recall_machines(s);
+    status = status != 0 ? status : fill_token(s);
+    if (status == 0 && own->host[0] != '\0' && setup_find_machine(s, own) == NULL &&
+        s->machine_count < OPTIONS_PEERS_MAX)
+        s->machines[s->machine_count++].address = *own;
+    return status;
+}
+
+int setup_print_token(struct setup *s)
+{
+    int status = setup_recall_cluster(s);
+    status = status != 0 ? status : setup_pack_settings(s);
+    return status != 0 ? status : join_token_print(s->tool, &s->token);
+}
+
+int setup_init(struct setup *s)
+{
+    int status = 0;
+    for (char **word = s->tool->words; *word != NULL && status == 0; word++)
+        status = setup_add_machines(s, *word);
+    if (status == 0 && setup_has_same_list(s))
+        status = recall_machines(s);
+    status = status != 0 ? status : fill_token(s);
+    status = status != 0 ? status : setup_find_self(s);
+    status = status != 0 ? status : setup_check_init(s);
+    status = status != 0 ? status : setup_plan_member(s);
+    status = status != 0 ? status : setup_pack_settings(s);
+    status = status != 0 ? status : setup_save(s);
+    if (status == 0 && s->machine_count < 3)
+        tool_warn(s->tool, "with fewer than three machines, the leader port survives no failure");
+    status = status != 0 ? status : setup_restart(s);
+    if (status != 0 || s->is_trial)
+        return status;
+    tool_say(
+        "Run `sudo simple-kv join` on the other machines, and paste this token. Keep it secret.");
+    status = join_token_print(s->tool, &s->token);
+    if (status == 0)
+        setup_print_url(s, s->token.fields[JOIN_PASSWORD]);
+    return status;
+}
+
+int setup_ask_own_node(struct setup *s)
+{
+    setup_ask(s, s->self);
+    if (s->self->answer == MACHINE_READY)
+        setup_learn_members(s, s->self);
+    if (s->informant != NULL)
+        return 0;
+    return tool_fail(s->tool, STATUS_CONNECT, "cannot ask this machine's node, %s: %s",
+                     s->self->remote.name, s->self->remote.io.reason);
+}
+
+/* The running node has read the old list. An address with a name is never forgotten here: that would remove a voter. */
+static int forget_left_addresses(struct setup *s)
+{
+    struct remote *r = &s->self->remote;
+    for (const struct machine *m = s->machines; m < s->machines + s->machine_count; m++) {
+        if (m->is_gone && m->name == NULL)
+            remote_try(r, "FORGET %s", setup_address_text(s, m->address.host, m->address.port));
+    }
+    return r->status == 0
+               ? 0
+               : tool_fail(s->tool, r->status, "%s: %s; restart the node", r->name, r->io.reason);
+}
+
+int setup_update(struct setup *s)
+{
+    int status = setup_recall_cluster(s);
+    status = status != 0 ? status : setup_find_self(s);
+    status = status != 0 ? status : setup_ask_own_node(s);
+    if (status != 0)
+        return status;
+    setup_plan_peers(s);
+    status = setup_plan_tls(s);
+    status = status != 0 ? status : setup_save(s);
+    if (status != 0 || s->is_trial)
+        return status;
+    tool_say("The members are %s. The node needs no restart.", setup_list(s, ", "));
+    return forget_left_addresses(s);
+}
+
+int setup_renew(struct setup *s)
+{
+    int status = setup_recall_cluster(s);
+    status = status != 0 ? status : setup_find_self(s);
+    status = status != 0 ? status : setup_plan_tls(s);
+    if (status != 0)
+        return status;
+    if (join_token_has(&s->token, JOIN_KEY))
+        return tool_fail(
+            s->tool, STATUS_FAILED,
+            "the cluster has no CA that could sign a certificate; see " SETUP_WAY_TO_CA);
+    if (!join_token_has(&s->token, JOIN_CA_KEY))
+        return tool_fail(
+            s->tool, STATUS_FAILED,
+            "%s is your own certificate; see docs/guide/security.md#replace-a-certificate",
+            s->old.tls_cert);
+    if (setup_planned_file(s, setup_path(s, SETUP_TRUSTED_FILE)) != NULL)
+        return tool_fail(s->tool, STATUS_FAILED,
+                         "this node has no TLS. To turn it on, run `init --tls %s` on one member, "
+                         "and `join` on the others",
+                         setup_list(s, " "));
+    status = setup_save(s);
+    return status != 0 || s->changes[0] == '\0' ? status : setup_restart(s);
+}

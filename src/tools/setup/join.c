@@ -1,0 +1,148 @@
+/* `join` with a token for members: asks the members, sets this machine up, and reports how its node has linked. */
+#include "setup.h"
+
+#include "../shared/info_text.h"
+#include "../status/differences.h"
+
+#define JOIN_LINK_MS 15000u
+
+/* One member that accepts the token is enough: another one may just be getting new files. But a node without links may have
+ * the same outdated token, unless it is the one that has begun the cluster. */
+static int check_answers(struct setup *s)
+{
+    const struct machine *best = NULL;
+    for (struct machine *m = s->machines; m < s->machines + s->machine_count; m++) {
+        if (m->answer != MACHINE_READY || !setup_has_logins_of(s, &m->remote))
+            best = best == NULL || m->answer > best->answer ? m : best;
+        else if (m == s->machines || remote_number(&m->remote, "peers_linked") > 0)
+            return 0;
+    }
+    const char *reason = best->remote.io.reason;
+    if (best->answer == MACHINE_PROVED)
+        tool_warn(
+            s->tool,
+            "cannot ask %s which names are taken: %s; KV_CA and KV_CERT set the files for TLS",
+            best->remote.name, reason);
+    if (best->answer == MACHINE_PROVED || best->answer == MACHINE_SILENT)
+        return 0;
+    return tool_fail(
+        s->tool, STATUS_FAILED,
+        "%s rejects this token: %s. Nothing was changed.\n`sudo simple-kv init --token` prints a "
+        "current one on any member",
+        best->remote.name,
+        best->answer == MACHINE_STRANGE ? "it has another password, or belongs to another cluster"
+        : best->answer == MACHINE_READY ? "its users or passwords of applications have changed"
+                                        : reason);
+}
+
+/* Returns NULL if the first node has a connection to the second, and else the reason. */
+static const char *find_missing_link(struct setup *s, struct machine *from,
+                                     const struct machine *to)
+{
+    const struct upstream_reply peers = remote_try(&from->remote, "PEERS");
+    const char *reason = "no answer";
+    for (struct bytes rest = peers.text; peers.kind == '$' && rest.size > 0;) {
+        const struct bytes line = bytes_take_until(&rest, '\n');
+        struct options_address a = {0};
+        if (!address_read(info_text_word(line, "address"), &a) || setup_find_machine(s, &a) != to)
+            continue;
+        if (info_text_word(line, "round_trip_ms").size > 0)
+            return NULL;
+        const char *told = strstr(setup_copy(s, line), "reason=");
+        reason = told != NULL && strcmp(told, "reason=-") != 0 ? told + strlen("reason=") : reason;
+    }
+    return reason;
+}
+
+static const char *describe_missing_link(struct setup *s, struct machine *from,
+                                         const struct machine *to)
+{
+    const char *reason = from->answer == MACHINE_READY ? find_missing_link(s, from, to) : NULL;
+    if (reason == NULL)
+        return "";
+    return setup_text(s, "\n  %s cannot connect to TCP port %u of %s: %s", from->address.host,
+                      to->address.port, to->address.host, reason);
+}
+
+/* Two nodes have two connections, one from each side. Returns a line for each one that is missing. */
+static const char *list_missing_links(struct setup *s)
+{
+    const char *lines = "";
+    if (s->self->answer == MACHINE_SILENT)
+        setup_ask(s, s->self);
+    for (struct machine *m = s->machines; m < s->machines + s->machine_count; m++) {
+        if (m == s->self || !m->runs || m->is_gone)
+            continue;
+        lines = setup_text(s, "%s%s", lines, describe_missing_link(s, s->self, m));
+        lines = setup_text(s, "%s%s", lines, describe_missing_link(s, m, s->self));
+    }
+    return lines;
+}
+
+static void report_links(struct setup *s)
+{
+    const uint64_t end_ms = upstream_clock_ms() + JOIN_LINK_MS;
+    struct waiting waiting = {0};
+    const char *missing;
+    s->self->answer = MACHINE_SILENT;
+    while (*(missing = list_missing_links(s)) != '\0' && upstream_clock_ms() < end_ms)
+        waiting_sleep(&waiting, SETUP_POLL_MS, "the members", "they connect to this node");
+    if (missing[0] != '\0')
+        tool_warn(s->tool,
+                  "this machine has not fully joined. The nodes must reach each other in both "
+                  "directions, but:%s",
+                  missing);
+    else
+        tool_say("This machine has joined. `sudo simple-kv status` shows when all %zu are up.",
+                 setup_member_count(s));
+    if (s->self->answer == MACHINE_READY)
+        status_print_differences(&s->self->remote);
+}
+
+static void report_outcome(struct setup *s)
+{
+    const char *silent = "";
+    bool has_answer = false;
+    for (const struct machine *m = s->machines; m < s->machines + s->machine_count; m++) {
+        has_answer |= m != s->self && m->runs;
+        if (m != s->self && m->remote.name != NULL)
+            silent = setup_text(s, "%s\n  %s: %s", silent, m->remote.name, m->remote.io.reason);
+    }
+    if (!has_answer)
+        tool_warn(
+            s->tool,
+            "this machine has not joined yet, because no member answers:%s\nStart them, and open "
+            "TCP port %u between all machines. Then repeat this command to check the result",
+            silent, s->machines->address.port);
+    else if (s->informant != NULL && !s->is_trial &&
+             (s->dir == NULL || (s->node_runs && s->file_count == 0)))
+        report_links(s);
+    if (s->replaced != NULL || s->is_added)
+        tool_say("Once this node has joined, run on each other member: %s",
+                 s->dir == NULL ? "sudo simple-kv init --update"
+                                : "simple-kv init --update --dir DIR");
+}
+
+int setup_join(struct setup *s)
+{
+    int status = setup_add_machines(s, s->token.fields[JOIN_PEERS]);
+    if (status != 0)
+        return status;
+    setup_ask_all(s);
+    status = check_answers(s);
+    status = status != 0 ? status : setup_find_self(s);
+    status = status != 0 ? status : setup_check_join(s);
+    status = status != 0 ? status : setup_unpack_settings(s);
+    if (status != 0)
+        return status;
+    config_inherit(s, "leader-port", s->token.fields[JOIN_LEADER_PORT]);
+    status = setup_plan_member(s);
+    status = status != 0 ? status : setup_save(s);
+    status = status != 0 ? status : setup_restart(s);
+    if (status != 0)
+        return status;
+    if (!s->is_trial)
+        setup_print_url(s, "PASSWORD"); /* so that the output can be logged */
+    report_outcome(s);
+    return 0;
+}

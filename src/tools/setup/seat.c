@@ -1,0 +1,149 @@
+/* Finds this machine's place among the members, and its name. */
+#include "setup.h"
+
+#include <netdb.h>
+#include <unistd.h>
+
+static int detect_self(struct setup *s)
+{
+    size_t count = 0;
+    s->self = setup_find_machine(s, &s->old.advertise);
+    if (s->self != NULL)
+        return 0;
+    for (size_t i = 0; i < s->machine_count; i++) {
+        if (address_is_local(s->machines[i].address.host)) {
+            s->self = &s->machines[i];
+            count++;
+        }
+    }
+    if (count == 1)
+        return 0;
+    return tool_fail(
+        s->tool, STATUS_USAGE,
+        "this machine has %s of the addresses %s. Say which one leads to it: --address HOST.\n"
+        "A machine with a new address needs `join --replace OLD` or `join --add`",
+        count == 0 ? "none" : "several", setup_list(s, ","));
+}
+
+/* Returns the address from which this machine reaches the members, or NULL. A datagram socket sends nothing to find it. */
+static const char *find_source_address(struct setup *s)
+{
+    const struct machine *member = s->informant != NULL ? s->informant : s->machines;
+    char *ip = setup_allocate(s, INET6_ADDRSTRLEN);
+    struct sockaddr_storage own;
+    struct addrinfo *to;
+    if (getaddrinfo(member->address.host, "1", &(struct addrinfo){.ai_socktype = SOCK_DGRAM},
+                    &to) != 0)
+        return NULL;
+    const int probe = socket(to->ai_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+    if (connect(probe, to->ai_addr, to->ai_addrlen) == 0 &&
+        getsockname(probe, (struct sockaddr *)&own, &(socklen_t){sizeof own}) == 0)
+        uv_ip_name((struct sockaddr *)&own, ip, INET6_ADDRSTRLEN);
+    close(probe);
+    freeaddrinfo(to);
+    return ip[0] != '\0' ? ip : NULL;
+}
+
+/* With --dir, the command may run in a container, whose address the members cannot reach. */
+static int choose_new_address(struct setup *s)
+{
+    if (s->old.advertise.host[0] != '\0')
+        s->address = setup_address_text(s, s->old.advertise.host, s->old.advertise.port);
+    else if (s->dir == NULL)
+        s->address = find_source_address(s);
+    return s->address != NULL ? 0
+                              : tool_misused(s->tool, "%s also needs this machine's --address",
+                                             s->is_added ? "--add" : "--replace");
+}
+
+/* A forgotten member may return, but an address that its node has left means nothing any more. */
+static bool is_seat(const struct machine *m)
+{
+    return m != NULL && (!m->is_gone || m->name != NULL);
+}
+
+static int refuse_unlisted(struct setup *s, const char *address)
+{
+    return tool_misused(
+        s->tool,
+        "%s is not in the cluster; expected one of %s. A further machine needs `join --add`",
+        address, setup_list(s, ","));
+}
+
+static int take_over_seat(struct setup *s, struct options_address own)
+{
+    struct options_address old = {0};
+    if (setup_read_address(s, bytes_text(s->replaced), &old) != 0)
+        return STATUS_USAGE;
+    struct machine *dead = setup_find_machine(s, &old);
+    if (!is_seat(dead)) /* unless the command is repeated */
+        return is_seat(s->self) && s->self->name != NULL ? 0 : refuse_unlisted(s, s->replaced);
+    own.port = own.port != 0 ? own.port : dead->address.port;
+    const struct machine *owner = setup_find_machine(s, &own);
+    if (owner != NULL && owner != dead && !owner->is_gone)
+        return tool_misused(
+            s->tool, "%s is another member; --address takes the new machine's address", s->address);
+    if (owner != dead && dead->runs)
+        return tool_fail(s->tool, STATUS_FAILED,
+                         "%s still runs; nothing was changed. Stop it first, or use --add",
+                         s->replaced);
+    s->self = dead;
+    dead->address = own;
+    return 0;
+}
+
+static int add_seat(struct setup *s, const struct options_address *own)
+{
+    const uint16_t usual =
+        config_value(s, "port") != NULL ? s->old.port : s->machines->address.port;
+    s->self = &s->machines[s->machine_count];
+    return setup_add_machines(s,
+                              setup_address_text(s, own->host, own->port != 0 ? own->port : usual));
+}
+
+static int find_given_self(struct setup *s)
+{
+    struct options_address own = {0};
+    if (setup_read_address(s, bytes_text(s->address), &own) != 0)
+        return STATUS_USAGE;
+    s->self = setup_find_machine(s, &own);
+    if (s->replaced != NULL)
+        return take_over_seat(s, own);
+    if (s->self != NULL)
+        return 0;
+    return s->is_added ? add_seat(s, &own) : refuse_unlisted(s, s->address);
+}
+
+int setup_find_self(struct setup *s)
+{
+    if (s->address == NULL && (s->is_added || s->replaced != NULL) && choose_new_address(s) != 0)
+        return STATUS_USAGE;
+    const int status = s->address != NULL ? find_given_self(s) : detect_self(s);
+    if (status != 0)
+        return status;
+    if (!is_seat(s->self) && !s->is_added)
+        return refuse_unlisted(s, s->self->address.host);
+    s->self->is_gone = false;
+    return 0;
+}
+
+struct machine *setup_find_name(struct setup *s, const char *name)
+{
+    for (struct machine *m = s->machines; m < s->machines + s->machine_count; m++) {
+        if (m->name != NULL && strcmp(m->name, name) == 0)
+            return m;
+    }
+    return NULL;
+}
+
+const char *setup_choose_name(struct setup *s)
+{
+    size_t number = 1;
+    if (s->self->name != NULL)
+        return s->self->name;
+    for (const struct machine *m = s->machines; m < s->self; m++)
+        number += !m->is_gone;
+    while (setup_find_name(s, setup_text(s, "node%zu", number)) != NULL)
+        number++;
+    return setup_text(s, "node%zu", number);
+}

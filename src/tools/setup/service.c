@@ -1,0 +1,136 @@
+/* Restarts the package's service, and never leaves it down. */
+#define _GNU_SOURCE /* environ */
+#include "setup.h"
+
+#include <signal.h>
+#include <spawn.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#define SETUP_START_MS 5000u
+
+bool setup_port_is_taken(const char *host, uint16_t port)
+{
+    union {
+        struct sockaddr any;
+        struct sockaddr_in v4;
+        struct sockaddr_in6 v6;
+    } address;
+    if (port == 0 ||
+        (uv_ip4_addr(host, port, &address.v4) != 0 && uv_ip6_addr(host, port, &address.v6) != 0))
+        return false;
+    const int probe = socket(address.any.sa_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    if (probe < 0)
+        return false;
+    setsockopt(probe, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int));
+    const bool is_taken = bind(probe, &address.any, sizeof address) != 0 && errno == EADDRINUSE;
+    close(probe);
+    return is_taken;
+}
+
+static bool is_freed_by_restart(const struct setup *s, uint16_t port)
+{
+    const struct local_node *n = &s->tool->local;
+    if (!s->node_runs && !options_are_for_gateway(&s->old))
+        return false;
+    if (n->has_read_service_file)
+        return port == n->port || port == n->leader_port || port == s->old.http_port;
+    return port == s->old.port || port == s->old.leader_port || port == s->old.http_port;
+}
+
+int setup_check_ports(struct setup *s)
+{
+    const struct options *o = &s->planned;
+    const struct {
+        const char *setting, *host;
+        uint16_t number;
+    } ports[] = {{"port", o->bind, o->port},
+                 {"leader-port", o->bind, o->leader_port},
+                 {"http-port", o->http_bind, o->http_port}};
+    if (s->dir != NULL && s->self != NULL && !address_is_local(s->self->address.host))
+        return 0; /* the files are for another machine, or for a container */
+    for (size_t i = 0; i < sizeof ports / sizeof ports[0]; i++) {
+        if (!is_freed_by_restart(s, ports[i].number) &&
+            setup_port_is_taken(ports[i].host, ports[i].number))
+            return tool_fail(s->tool, STATUS_FAILED,
+                             "another program listens on port %u; nothing was changed. Stop it, or "
+                             "set another `%s` in %s",
+                             ports[i].number, ports[i].setting, s->config);
+    }
+    return 0;
+}
+
+/* A repeated command interrupts no node, but finishes the work of one that was interrupted. */
+static bool needs_restart(const struct setup *s)
+{
+    const struct local_node *n = &s->tool->local;
+    const bool is_renewed =
+        setup_planned_file(s, s->old.tls_cert) != NULL; /* the node reloads it */
+    if (s->file_count > (size_t)is_renewed)
+        return true;
+    if (options_are_for_gateway(&s->old))
+        return !setup_port_is_taken(s->old.bind, s->old.port);
+    return !n->is_found || n->leader_port != s->old.leader_port ||
+           strcmp(n->password, s->old_password) != 0 ||
+           (s->old.name[0] != '\0' && strcmp(n->name, s->old.name) != 0) ||
+           (n->certificate[0] == '\0' && s->old.tls_cert[0] != '\0');
+}
+
+/* The service may not be ready before the next machine has joined. So if the new node runs,
+ * this stops waiting after a while; systemd goes on with the job. False if the restart failed. */
+static bool await_restart(const struct setup *s, pid_t systemctl)
+{
+    const struct local_node *old = &s->tool->local;
+    int result;
+    for (unsigned ms = 0; ms < SETUP_START_MS; uv_sleep(SETUP_POLL_MS)) {
+        const pid_t ended = waitpid(systemctl, &result, WNOHANG);
+        if (ended != 0)
+            return ended == systemctl && result == 0;
+        if (!old->is_found || kill(old->process, 0) != 0)
+            ms += SETUP_POLL_MS;
+    }
+    kill(systemctl, SIGKILL);
+    waitpid(systemctl, &result, 0);
+    tool_say("The node is still starting: it loads data, or waits for the other machines.");
+    return true;
+}
+
+static bool run_systemctl(const struct setup *s, char *verb)
+{
+    char *argv[] = {(char[]){"systemctl"}, verb, (char[]){"simple-kv"}, NULL};
+    pid_t child;
+    return posix_spawnp(&child, argv[0], NULL, NULL, argv, environ) == 0 && await_restart(s, child);
+}
+
+int setup_roll_back(struct setup *s, const char *reason)
+{
+    const char *state = "Nothing was changed";
+    if (s->file_count > 0) {
+        /* Otherwise, systemd refuses to start a service that has failed several times. */
+        const bool is_back = setup_undo(s) == 0 && run_systemctl(s, (char[]){"reset-failed"}) &&
+                             run_systemctl(s, (char[]){"restart"});
+        state = is_back ? "The service runs with its old configuration again"
+                        : "The service does not start with its old configuration either";
+    }
+    return tool_fail(s->tool, STATUS_FAILED,
+                     "%s. %s; read `sudo journalctl -u simple-kv`, and repeat this command", reason,
+                     state);
+}
+
+int setup_restart(struct setup *s)
+{
+    if (s->dir != NULL && !s->is_trial && (s->file_count > 0 || !s->node_runs))
+        tool_say("Start the %s with: simple-kv --config %s",
+                 options_are_for_gateway(&s->planned) ? "gateway" : "node", s->config);
+    if (s->dir != NULL || !needs_restart(s))
+        return 0;
+    tool_say("%s the service simple-kv.", s->is_trial ? "Would restart" : "Restarting");
+    if (s->is_trial || run_systemctl(s, (char[]){"restart"}))
+        return 0;
+    if (access("/run/systemd/system", F_OK) != 0 && !s->node_runs)
+        return tool_fail(s->tool, STATUS_FAILED,
+                         "the files are written, but systemd does not run; start `simple-kv "
+                         "--config %s` yourself",
+                         s->config);
+    return setup_roll_back(s, "`systemctl restart simple-kv` failed");
+}

@@ -1,0 +1,69 @@
+"""The token for an application's machine."""
+
+import base64
+import re
+import socket
+from typing import Any
+
+import pytest
+import redis
+
+from kvtest import eventually, free_ports
+from setuptest import Machine, Site, begin, site_fixture  # noqa: F401
+
+
+def counts(url: str) -> int:
+    try:
+        return redis.from_url(url.strip()).incr("visits")
+    except redis.RedisError:
+        return 0
+
+
+def application_machine(site: Site) -> Machine:
+    machine = site.machine(9)
+    machine.add(f"data-dir = {machine.home}/data\nport = {free_ports(1)[0]}")
+    return machine
+
+
+@pytest.mark.parametrize("tls", [[], ["--tls"]])
+def test_a_token_leads_to_a_url_until_it_is_revoked(site: Site, tls: list[str]) -> None:
+    first, second, _ = machines = site.machines()
+    begin(machines, *tls)
+    assert second.token("--gateway", "--try") == "" and first.client().acl_users() == ["default"]
+    made = second.run("init", "--token", "--gateway")
+    content = base64.b64decode(made.stdout.strip()[4:-4])
+    assert b"KEY" not in content and first.files()["kv.secret"].strip().encode() not in content
+    app = application_machine(site)
+    url = app.run("join", token=made.stdout).stdout
+    app.start()
+    eventually(lambda: counts(url), 20, "the URL works")
+    assert "needs no change" in app.join(made.stdout)
+    assert "is for a gateway" in app.refusal("join", token=first.token())
+
+    assert first.client().acl_deluser(*re.findall(r"token-\w+-\w+", made.stderr)) == 2
+    eventually(lambda: all(m.client(8080).acl_users() == ["default"] for m in machines), 20, "all nodes know")
+    assert "prints a new token" in app.refusal("join", token=made.stdout)
+    new_url = app.run("join", token=first.token("--gateway")).stdout
+    app.kill()
+    app.start()
+    eventually(lambda: counts(new_url), 20, "the new URL works")
+    assert not counts(url)
+
+
+def test_neither_a_member_nor_a_node_with_data_becomes_a_gateway(kv: Any, site: Site) -> None:
+    first, second, third = machines = site.machines()
+    begin(machines)
+    token = first.token("--gateway")
+    assert "is for a member" in second.refusal("join", token=token)
+    app = application_machine(site)
+    assert kv.node(data_dir=app.home / "data", fsync="always").cmd("SET a 1") == "OK"
+    assert "its own writes" in app.refusal("join", token=token)
+
+    third.kill()
+    app = application_machine(site)
+    with socket.create_server(("127.0.0.1", int(app.setting("port")))):
+        assert "another program listens" in app.refusal("join", token=token)
+    assert f"{third.host}:6379" in app.join(token, "--try").partition("Would")[0]
+    first.kill()
+    second.kill()
+    assert "open these TCP ports" in app.refusal("join", token=token)

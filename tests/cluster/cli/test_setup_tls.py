@@ -1,0 +1,83 @@
+"""The CA of init --tls, and the one certificate of 0.8.0."""
+
+import re
+import signal
+import subprocess
+from pathlib import Path
+
+from kvtest import BINARY, REPOSITORY, eventually
+from released import released_program
+from setuptest import Site, address, begin, environment, site_fixture  # noqa: F401
+
+
+def test_one_file_trusts_two_clusters_and_a_machine_at_a_new_address(site: Site, tmp_path: Path) -> None:
+    staging, production, new = site.machines()
+    staging.run("init", "--tls", staging.host)
+    new.join(production.run("init", "--tls", production.host, address(9)).stdout, "--replace", address(9))
+    both = tmp_path / "both.crt"
+    both.write_text(staging.files()["cluster.crt"] + production.files()["cluster.crt"])
+    for machine in staging, production, new:
+        machine.start()
+        assert machine.is_trusted_by(both) and machine.is_trusted_by(both, "localhost")
+    assert new.is_trusted_by(both, production.host) and not new.is_trusted_by(staging.home / "cluster.crt")
+    assert new.files()["machine.key"] != production.files()["machine.key"]
+
+
+def test_a_certificate_is_renewed_only_if_it_expires_soon_or_lacks_the_address(site: Site) -> None:
+    machine = site.machine(1)
+    machine.run("init", "--tls", machine.host)
+    for days, host, is_renewed in (200, machine.host, False), (20, machine.host, True), (200, address(9), True):
+        subprocess.run(f"openssl req -x509 -subj /CN=x -key machine.key -CA cluster.crt -CAkey cluster-ca.key -days "
+                       f"{days} -addext subjectAltName=IP:{host} -out machine.crt".split(), cwd=machine.home, check=True)
+        before = machine.files()
+        machine.run("init", "--tls")
+        assert [name for name, text in machine.files().items() if text != before[name]] == ["machine.crt"] * is_renewed
+    machine.start()
+    assert machine.is_trusted_by(machine.home / "cluster.crt")
+
+
+def test_a_renewal_spares_the_operators_certificate_and_turns_no_tls_on(site: Site) -> None:
+    machine = site.machine(1)
+    machine.run("init", machine.host)
+    assert "has no TLS" in machine.refusal("init", "--tls")
+    machine.run("init", "--tls", machine.host)
+    subprocess.run("openssl req -x509 -subj /CN=x -key machine.key -out machine.crt".split(), cwd=machine.home, check=True)
+    assert "your own certificate" in machine.refusal("init", "--tls")
+    assert "needs no change" in machine.run("init", "--tls", machine.host).stderr
+
+
+def test_a_cluster_of_0_8_0_works_with_both_tokens_and_gets_a_ca_as_the_reference_says(site: Site) -> None:
+    first, second, dead = machines = site.machines()
+    first.program = released_program("0.8.0")
+    token = begin(machines, "--tls")
+    first.program = BINARY
+    before = first.files()
+    first.run("init", "--tls", *(machine.host for machine in machines))
+    assert first.files() == before and "has no CA" in first.refusal("init", "--tls")
+    older = site.machine(2)
+    older.program = released_program("0.8.0")
+    older.join(first.token())
+    assert older.files()["cluster.key"] == before["cluster.key"]
+
+    dead.kill()
+    eventually(lambda: "1 down" in first.tool("status"), 20, "the loss is noticed")
+    new = site.machine(4)
+    assert "does not name" in new.join(token, "--replace", dead.host)
+    new.start()
+    assert "has joined" in new.join(token)
+    for member in first, second:
+        member.run("init", "--update")
+    assert f"leaves out {new.host}" in first.run("init", "--token", "--gateway").stderr
+
+    page = (REPOSITORY / "docs/reference/security.md").read_text().partition("### From one certificate to a CA")[2]
+    once, on_each = re.findall(r"```text\n(.*?)```", page, re.S)[:2]
+    for machine, script in (first, once), (first, on_each), (second, on_each), (new, on_each):
+        script = script.replace("/etc/simple-kv", str(machine.home)).replace("sudo ", "")
+        subprocess.run(["sh", "-ec", script.replace("simple-kv init", f"{BINARY} init --dir {machine.home}")],
+                       cwd=site.directory, env=environment(), check=True)
+        machine.process.send_signal(signal.SIGTERM)
+        machine.process.wait()
+        machine.start()
+    assert all(machine.is_trusted_by(site.directory / "ca.crt") for machine in (first, second, new))
+    first.wait_whole(3)
+    assert "leaves out" not in first.run("init", "--token", "--gateway").stderr
