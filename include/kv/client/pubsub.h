@@ -106,9 +106,14 @@ static inline bool pubsub_is_about_keys(struct bytes name)
 /* True if the message would show the user the name of a key that the user may not access. */
 bool pubsub_hides(const struct user *u, const struct message *m);
 
-/* Passes a message of the node itself to one session, if it has subscribed to the channel by name: as a channel, or as
- * a pattern. A client that listens to all channels expects only the messages of other clients. */
-void pubsub_tell(struct session *s, struct moment now, const struct message *m);
+/* Passes a message of the node itself to one session, if it has exactly this subscription. A client with another
+ * matching pattern expects only the messages of other clients. */
+void pubsub_tell(struct session *s, struct moment now, const struct message *m,
+                 enum topic_kind kind, struct bytes name);
+
+/* True if the session may be Lettuce, waiting for Sentinel's news with PSUBSCRIBE *. An application's own listener
+ * looks the same, except behind a gateway, where no client needs the news. */
+bool pubsub_is_lettuce_watching(const struct session *s);
 
 /* Sends an earlier message to one session, once for each of its subscriptions that match. */
 void pubsub_repeat(struct session *s, struct moment now, const struct message *m);

@@ -60,8 +60,8 @@ enum obstacle session_state_obstacle(const struct session *s)
         return OBSTACLE_STATE;
     if (state->has_too_many_scripts)
         return OBSTACLE_SCRIPT;
-    if (subscriber != NULL &&
-        (s->tracker != NULL || s->is_target || state->sentinel_topics > 0 || monitor_is_on(s)))
+    if (subscriber != NULL && (s->tracker != NULL || s->is_target || state->sentinel_topics > 0 ||
+                               monitor_is_on(s) || pubsub_is_lettuce_watching(s)))
         return OBSTACLE_OBSERVER;
     if (s->transaction != NULL && !transaction_is_carried(s))
         return OBSTACLE_TRANSACTION;

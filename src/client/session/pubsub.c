@@ -9,6 +9,7 @@
 #include "kv/client/pubsub.h"
 
 #include "session_internal.h"
+#include "state_items.h"
 
 #include "kv/base/check.h"
 #include "kv/peer/roles.h"
@@ -427,15 +428,20 @@ void pubsub_publish_held(struct clients *clients, struct moment now)
     held_messages_claim(clients);
 }
 
-void pubsub_tell(struct session *s, struct moment now, const struct message *m)
+void pubsub_tell(struct session *s, struct moment now, const struct message *m,
+                 enum topic_kind kind, struct bytes name)
 {
-    static const enum topic_kind kinds[] = {TOPIC_CHANNEL, TOPIC_PATTERN};
-    struct delivery d = {.clients = s->clients, .now = now, .message = m};
-    for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) {
-        struct topic *topic = topics_find(&s->clients->mesh->topics, kinds[i], m->channel);
-        if (pubsub_find(s, topic) != NULL)
-            deliver(&d, topic, s);
-    }
+    struct topic *topic = topics_find(&s->clients->mesh->topics, kind, name);
+    if (pubsub_find(s, topic) != NULL)
+        deliver(&(struct delivery){.clients = s->clients, .now = now, .message = m}, topic, s);
+}
+
+bool pubsub_is_lettuce_watching(const struct session *s)
+{
+    /* Spring appends its own name. */
+    struct bytes library = session_label(s, SESSION_LIBRARY_NAME), name = bytes_text("Lettuce");
+    return library.size >= name.size && bytes_equal(bytes_of(library.data, name.size), name) &&
+           pubsub_has(s, TOPIC_PATTERN, bytes_text("*")) && !state_is_from_gateway(s);
 }
 
 void pubsub_repeat(struct session *s, struct moment now, const struct message *m)

@@ -195,10 +195,17 @@ static const struct {
               {TOPIC_PATTERN, PUBSUB_SWITCH_CHANNEL},
               {TOPIC_CHANNEL, PUBSUB_SLAVE_CHANNEL},
               {TOPIC_PATTERN, PUBSUB_SLAVE_CHANNEL}};
-#define MARKED_COUNT (sizeof MARKED / sizeof MARKED[0])
+#define MARKED_COUNT   (sizeof MARKED / sizeof MARKED[0])
+#define MARKED_LETTUCE 0x80u /* pubsub_is_lettuce_watching(); to 0.8.0, an unknown form */
+
+static void tell_by_name(struct session *s, struct moment now, const struct message *m)
+{
+    pubsub_tell(s, now, m, TOPIC_CHANNEL, m->channel);
+    pubsub_tell(s, now, m, TOPIC_PATTERN, m->channel);
+}
 
 static void announce(struct session *s, struct moment now, const struct member *was,
-                     const struct member *is)
+                     const struct member *is, bool is_lettuce)
 {
     const char *cluster = s->clients->replica->config.cluster;
     struct place from = place_of(s, was), to = place_of(s, is);
@@ -206,12 +213,14 @@ static void announce(struct session *s, struct moment now, const struct member *
     struct message m = {.kind = TOPIC_CHANNEL, .channel = bytes_text(PUBSUB_SWITCH_CHANNEL)};
     snprintf(text, sizeof text, "%s %s %u %s %u", cluster, from.host, from.port, to.host, to.port);
     m.text = bytes_text(text);
-    pubsub_tell(s, now, &m);
+    tell_by_name(s, now, &m);
+    if (is_lettuce)
+        pubsub_tell(s, now, &m, TOPIC_PATTERN, bytes_text("*"));
     snprintf(text, sizeof text, "slave %s:%u %s %u @ %s %s %u", from.host, from.port, from.host,
              from.port, cluster, to.host, to.port);
     m.channel = bytes_text(PUBSUB_SLAVE_CHANNEL);
     m.text = bytes_text(text);
-    pubsub_tell(s, now, &m);
+    tell_by_name(s, now, &m);
 }
 
 void sentinel_mark(struct session *s, const struct buffer *out)
@@ -227,6 +236,7 @@ void sentinel_mark(struct session *s, const struct buffer *out)
     if (s->subscriber != NULL && is_complete && may_wait) {
         for (unsigned i = 0; i < MARKED_COUNT; i++)
             mark |= (unsigned)pubsub_has(s, MARKED[i].kind, bytes_text(MARKED[i].name)) << i;
+        mark |= pubsub_is_lettuce_watching(s) ? MARKED_LETTUCE : 0;
     }
     if (mark != 0)
         mark |= (unsigned)s->form << MARKED_COUNT;
@@ -236,7 +246,8 @@ void sentinel_mark(struct session *s, const struct buffer *out)
 /* Tells a subscriber whose tunnel has ended. */
 static void announce_marked(struct session *s, struct moment now, const struct member *is)
 {
-    unsigned mark = s->route->passage.marked, form = mark >> MARKED_COUNT;
+    unsigned mark = s->route->passage.marked, form = (mark & ~MARKED_LETTUCE) >> MARKED_COUNT;
+    bool is_lettuce = (mark & MARKED_LETTUCE) != 0;
     if (form > REPLY_RESP3)
         return;
     s->form = (enum reply_form)form;
@@ -244,7 +255,9 @@ static void announce_marked(struct session *s, struct moment now, const struct m
         if ((mark >> i & 1) != 0) /* out of memory, the connection ends without the message */
             pubsub_subscribe(s, MARKED[i].kind, bytes_text(MARKED[i].name));
     }
-    announce(s, now, s->route->passed_to, is);
+    if (is_lettuce)
+        pubsub_subscribe(s, TOPIC_PATTERN, bytes_text("*"));
+    announce(s, now, s->route->passed_to, is, is_lettuce);
     pubsub_end(s);
 }
 
@@ -275,7 +288,7 @@ void sentinel_turn(struct clients *clients, struct moment now)
     list_for_each (item, &clients->sessions) {
         struct session *s = container_of(item, struct session, all);
         if (was != NULL && s->subscriber != NULL)
-            announce(s, now, was, is);
+            announce(s, now, was, is, pubsub_is_lettuce_watching(s));
     }
 }
 

@@ -3,8 +3,12 @@
 import os
 import subprocess
 
-from kvtest import REPOSITORY, eventually
-from leadertest import connect, followers, leader_port, start_cluster, wait_leader
+import pytest
+
+from gateway import start_gateway
+from kvtest import REPOSITORY, Lab, eventually
+from leadertest import ask, connect, followers, leader_port, start_cluster, wait_leader
+from resp import Resp
 from securitytest import SafeLab, password_of, user_line
 from sentineltest import PATIENT, Counter, address
 
@@ -60,6 +64,40 @@ def test_each_subscriber_gets_the_news_in_its_own_form_and_then_the_end(kv):
         assert [conn.rest() for conn in (plain, pushed, pattern)] == [b""] * 3
         assert gone.value("PUBLISH", "news", "next") == 1
         assert other.reply().plain() == [b"message", b"news", b"next"]
+
+
+def listen(conn: Resp, library: str = "Lettuce(spring-data-redis_v4.0.0)", pattern: str = "*") -> Resp:
+    conn.value("CLIENT", "SETINFO", "lib-name", library)
+    conn.value("PSUBSCRIBE", pattern)
+    return conn
+
+
+@pytest.mark.parametrize("fault", ["kill", "pause", "stop"])
+def test_lettuce_gets_the_news_only_at_a_failover_and_never_through_a_gateway(kv: Lab, fault: str) -> None:
+    """With Spring's read-from, Lettuce asks for the master again only after a message for its PSUBSCRIBE *."""
+    def expect_no_news(*listeners: Resp) -> None:
+        ask(rest[0], "PUBLISH", "+own", "text")
+        for conn in listeners:
+            assert conn.reply().plain()[2:] == [b"+own", b"text"]
+
+    cluster = start_cluster(kv)
+    gateway = start_gateway(kv, cluster)
+    old, rest = wait_leader(cluster), followers(cluster)
+    with (listen(connect(rest[0]), "Lettuce") as plain,
+          listen(connect(rest[1], protocol=3)) as spring,
+          listen(gateway.client()) as behind_gateway,
+          listen(connect(rest[0]), "redis-py") as other_library,
+          listen(connect(rest[0]), pattern="+*") as other_pattern):
+        expect_no_news(plain, spring, behind_gateway, other_library, other_pattern)
+        getattr(old, fault)()
+        news = [b"pmessage", b"*", b"+switch-master", switch(old, wait_leader(rest))]
+        for conn, kind in (plain, "*"), (spring, ">"):
+            reply = conn.reply()
+            assert (reply.kind, reply.plain(), conn.rest()) == (kind, news, b"")
+        with listen(connect(rest[0])) as again:
+            expect_no_news(again, behind_gateway, other_library, other_pattern)
+    if old.running:
+        old.kill()
 
 
 def test_without_a_next_leader_the_connection_ends(kv):
