@@ -81,6 +81,13 @@ password: null
 existingSecret: ""
 existingSecretPasswordKey: password
 
+# With a password, the chart adds the user "gateway-sidecar" and the secret NAME-gateway, and its notes print a gateway
+# for the pods of your applications. With acl.existingSecret, they also print a line that you must add to that file.
+# To replace the password without closing connections, upgrade to "OLD\nNEW", and then to "NEW\nOLD". Run
+# `simple-kv failover`, and upgrade to "NEW". Wait two minutes after each upgrade.
+gateway:
+  password: null
+
 # Further users, as lines of the users file: "NAME CLASS SHA-256 [PREFIX ...]".
 users: []
 

@@ -77,3 +77,5 @@ image:
   registry: ""
 automountServiceAccountToken: null
 commonAnnotations: {}
+gateway:
+  password: null

@@ -54,26 +54,27 @@ options.client-password-file must be in extraVolumeMounts, or be /run/secrets/si
 
 {{/* Prints no password. */}}
 {{- define "simple-kv.checkLogins" -}}
-{{- $names := list "default" -}}
+{{- $gateway := include "simple-kv.gatewayPassword" . -}}
+{{- $names := empty $gateway | ternary (list "default") (list "default" "gateway-sidecar") -}}
 {{- range include "simple-kv.users" . | splitList "\n" | compact -}}
 {{- $name := splitList " " . | first -}}
 {{- if or (has $name $names) (gt (len $name) 64) }}
-users: the name {{ $name }} is taken, or has more than 64 bytes; "default" is reserved, and so is "metrics" with serviceMonitor.password
+users: the name {{ $name }} is taken, or has more than 64 bytes; "default" is reserved, and so are "metrics" with serviceMonitor.password, and "gateway-sidecar" with gateway.password
 {{- end -}}
 {{- $names = append $names $name -}}
 {{- end -}}
-{{- with .Values.password -}}
+{{- range $key, $file := dict "password" .Values.password "gateway.password" $gateway }}{{ with $file -}}
 {{- $lines := regexSplit "\r?\n" . -1 | compact -}}
 {{- $isValid := has (len $lines) (list 1 2) -}}
-{{- $mayBeOpen := not (get ($.Values.options | default dict) "client-password-file") -}}
+{{- $mayBeOpen := and (eq $key "password") (not (get ($.Values.options | default dict) "client-password-file")) -}}
 {{- range $lines -}}
 {{- $fits := and (ge (len .) 16) (le (len .) 512) (not (regexMatch "^[ \\x{feff}]|[[:cntrl:]]| $" .)) -}}
 {{- $isValid = and $isValid (or $fits (and (eq . "none") $mayBeOpen)) -}}
 {{- end -}}
 {{- if not $isValid }}
-password must have one or two lines of 16 to 512 bytes, without control characters, and without blanks at their ends
+{{ $key }} must have one or two lines of 16 to 512 bytes, without control characters, and without blanks at their ends
 {{- end -}}
-{{- end -}}
+{{- end }}{{ end -}}
 {{- end -}}
 
 {{- define "simple-kv.checkContainer" -}}

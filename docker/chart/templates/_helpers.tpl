@@ -102,9 +102,14 @@ first, unless another chart gives it another form. */}}
 {{- end -}}
 {{- end -}}
 
-{{/* The name of the secret with the ACL file, or nothing. */}}
-{{- define "simple-kv.aclSecret" -}}
+{{- define "simple-kv.existingAclSecret" -}}
 {{- get (.Values.acl | default dict) "existingSecret" | default "" -}}
+{{- end -}}
+
+{{/* The name of the secret with the ACL file, or nothing. A node reads only one such file. */}}
+{{- define "simple-kv.aclSecret" -}}
+{{- $ofGateway := include "simple-kv.gatewayPassword" . | empty | ternary "" (print (include "simple-kv.name" .) "-gateway") -}}
+{{- include "simple-kv.existingAclSecret" . | default $ofGateway -}}
 {{- end -}}
 
 {{/* The name of the pods' service account, or nothing. */}}

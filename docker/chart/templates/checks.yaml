@@ -11,6 +11,9 @@
 {{- if and .tls.clientCertificates (not .tls.existingSecret) }}
 {{- fail "tls.clientCertificates needs tls.existingSecret" }}
 {{- end }}
+{{- if and .shards (include "simple-kv.gatewayPassword" $) }}
+{{- fail "a gateway cannot serve shards: remove gateway.password, and use a client for Redis Cluster" }}
+{{- end }}
 {{- range $key := list "podLabels" "commonLabels" }}
 {{- if hasKey (get $.Values $key | default dict) "app" }}
 {{- fail (print $key " cannot change the label app, because the services select the nodes by it") }}
@@ -32,7 +35,7 @@
 {{- if eq (empty .serviceMonitor.password) (empty .serviceMonitor.existingSecret) }}
 {{- fail "Prometheus must log in: set either serviceMonitor.password or serviceMonitor.existingSecret" }}
 {{- end }}
-{{- if and .serviceMonitor.existingSecret (not .users) (not (include "simple-kv.aclSecret" $)) }}
+{{- if and .serviceMonitor.existingSecret (not .users) (not (include "simple-kv.existingAclSecret" $)) }}
 {{- fail "add the user of serviceMonitor.existingSecret to users, with the class monitor, or to the ACL file, with +info" }}
 {{- end }}
 {{- if and .networkPolicy.enabled (not .networkPolicy.monitoring) }}

@@ -17,6 +17,7 @@ import pytest
 import yaml
 
 from apiserver import ApiServer
+from gateway import WITHOUT_NODE_VARIABLES
 from kvtest import REPOSITORY, Conn, Node, eventually
 from securitytest import PASSWORD, Client, replace_text
 
@@ -61,7 +62,7 @@ def render(values=None, release="simple-kv", chart=CHART):
 
 class Release(ApiServer):
     """Unlike `helm template`, an upgrade sees the objects and the values of the earlier revisions.
-    install and upgrade return the objects afterwards."""
+    install and upgrade return the objects afterwards, and keep Helm's output in `notes`."""
 
     def __init__(self, directory, name="simple-kv"):
         if helm("version", "--short").startswith("v3."):
@@ -70,8 +71,8 @@ class Release(ApiServer):
         self.name = name
 
     def _run(self, command, chart, *words, values):
-        helm(command, self.name, chart, *words, "--namespace", NAMESPACE, "--disable-openapi-validation", "--no-hooks",
-             values=values, config=self.config)
+        self.notes = helm(command, self.name, chart, *words, "--namespace", NAMESPACE, "--disable-openapi-validation",
+                          "--no-hooks", values=values, config=self.config)
         return {name: item for name, item in self.objects.items() if not name.startswith("Secret/sh.helm.")}
 
     def install(self, chart, values=None):
@@ -87,6 +88,11 @@ def pod_of(item):
     return item["spec"].get("template", item)["spec"]
 
 
+def sidecar_in(notes: str) -> dict:
+    """The lines that the chart's notes print for the spec of an application's pod."""
+    return yaml.safe_load(re.search(r"^  initContainers:\n(  .*\n)+", notes, re.M)[0])
+
+
 def readiness_of(stateful_set):
     path = pod_of(stateful_set)["containers"][0]["readinessProbe"]["httpGet"]["path"]
     return {"/readyz": "local", "/readyz?leader": "leader"}[path]
@@ -99,7 +105,8 @@ def variables_of(stateful_set, pod_name=None, namespace=NAMESPACE):
 
 
 def secret(files):
-    return {"kind": "Secret", "data": {key: base64.b64encode(text.encode()).decode() for key, text in files.items()}}
+    return {"apiVersion": "v1", "kind": "Secret", "metadata": {},
+            "data": {key: base64.b64encode(text.encode()).decode() for key, text in files.items()}}
 
 
 def files_of(source):
@@ -139,6 +146,7 @@ class Pod(Node):
             files = {}
             if "secret" in volume:
                 files = files_of(objects["Secret/" + volume["secret"]["secretName"]])
+                files = {item["path"]: files[item["key"]] for item in volume["secret"].get("items", [])} or files
             elif "configMap" in volume:
                 files = files_of(objects["ConfigMap/" + volume["configMap"]["name"]])
             for key, text in files.items():
@@ -156,6 +164,8 @@ class Pod(Node):
         self.stop()
 
     def port_named(self, name):
+        if isinstance(name, int):
+            return name
         return next(port["containerPort"] for port in self.container["ports"] if port["name"] == name)
 
 
@@ -224,6 +234,20 @@ class Pods:
             pod.mount(objects)
             if not pod.process:
                 pod.start()
+
+    def start_sidecar(self, notes: str, objects: dict) -> Pod:
+        """Runs the gateway of the notes on the client's host, and waits for its probes and a leader."""
+        spec = sidecar_in(notes)
+        item = {"kind": "Pod", "spec": {**spec, "containers": spec["initContainers"]}}
+        pod = Pod(self.lab.directory, "app", item, host=self.client_host.address, net=self.client_host,
+                  prefix=self.prefix)
+        pod.env.update(WITHOUT_NODE_VARIABLES)
+        self.lab.nodes.append(pod)
+        pod.mount(objects)
+        pod.start().wait_log("the leader is at")
+        for probe in "startupProbe", "livenessProbe":
+            eventually(lambda: self.get(pod, **pod.container[probe]["httpGet"]).startswith("HTTP/1.1 200"), 60, probe)
+        return pod
 
     def delete(self, name):
         if self[name].running:

@@ -5,6 +5,9 @@ from leadertest import leader_port
 from resp import Resp
 from webtest import Web
 
+# A gateway refuses the variables that the harness sets for nodes.
+WITHOUT_NODE_VARIABLES = {"KV_IO_THREADS": "", "KV_REPLICATION_BACKLOG": "", "KV_LINK_COMPRESSION": ""}
+
 
 class Gateway(Node):
     """One `simple-kv --gateway`. Keyword options become flags, as for a Node. Its clients use `host` and `port`."""
@@ -15,8 +18,7 @@ class Gateway(Node):
         super().__init__(directory, name, **{"gateway": addresses, "port": port, "http_port": http_port,
                                              "password_file": None, **options})
         del self.options["name"]
-        # A gateway refuses the variables that the harness sets for nodes.
-        self.env = {"KV_IO_THREADS": "", "KV_REPLICATION_BACKLOG": "", "KV_LINK_COMPRESSION": "", **self.env}
+        self.env = {**WITHOUT_NODE_VARIABLES, **self.env}
 
     def status(self, path):
         with self.inside():

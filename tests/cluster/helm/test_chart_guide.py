@@ -6,10 +6,9 @@ import subprocess
 
 import yaml
 
-from chart import DOCUMENT, NAMESPACE, Pods, needs_helm, render, secret
-from gateway import start_gateway
+from chart import CHART, DOCUMENT, NAMESPACE, Pods, Release, needs_helm, render, secret
 from kvtest import eventually
-from securitytest import PASSWORD
+from securitytest import PASSWORD, Client, password_of
 
 pytestmark = needs_helm
 
@@ -67,7 +66,8 @@ def test_a_running_release_gets_tls(network, kv):
 
     commands, name = re.match(r"(.*)kubectl create secret tls (\S+)", block("openssl req"), re.S).groups()
     subprocess.run(["sh", "-ec", commands], cwd=kv.directory, check=True)
-    objects = render({**values, **yaml.safe_load(block("tls:"))})
+    values |= yaml.safe_load(block("tls:")) | {"gateway": {"password": password_of("gateway")}}
+    objects = render(values)
     objects[f"Secret/{name}"] = secret({key: (kv.directory / key).read_text() for key in ("tls.crt", "tls.key")})
     pods.apply(objects, rolls=True)
 
@@ -81,12 +81,14 @@ def test_a_running_release_gets_tls(network, kv):
     eventually(lambda: pods.ask(FIRST, "SENTINEL", "get-master-addr-by-name", "simple-kv", port="kv", tls=tls) in [
         [pod.host.encode(), b"6379"] for pod in pods.pods.values()], 60, "Sentinel clients get the IP address of a pod")
 
-    host = re.search(r"`KV_GATEWAY`.*?`(.*?)`", GUIDE).group(1)
-    gateway = start_gateway(kv, [], gateway=f"{host}:6379", gateway_ca=kv.directory / "tls.crt", net=pods.client_host,
-                            gateway_password_file=pods[FIRST].env["KV_PASSWORD_FILE"], prefix=pods.prefix)
+    with Release(kv.directory) as release:
+        release.objects[f"Secret/{name}"] = objects[f"Secret/{name}"]
+        release.install(CHART, values)
+    assert re.search(r"`KV_GATEWAY`.*?`(.*?)`", GUIDE).group(1) in release.notes
+    pods.start_sidecar(release.notes, objects)
 
     def read():
-        with gateway.client() as client:
+        with pods.client_host.entered(), Client("127.0.0.1", 6379) as client:
             client.ask("AUTH", PASSWORD)
             return client.ask("GET", "fruit").plain()
 
