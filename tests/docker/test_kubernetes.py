@@ -11,6 +11,7 @@ import pytest
 import yaml
 
 import compose_cluster as kv
+from chart import sidecar_in
 from kubernetes import MACHINE, TIMEOUT_S, Kubernetes
 from released import LAST, unpack_release
 
@@ -97,25 +98,25 @@ def test_the_manifest_is_restarted_under_load_shrunk_and_taken_over(kubernetes):
     assert "2 of 2 nodes are linked, 2 vote" in kubernetes.shell(example("helm test"))
 
 
-def start_gateway(kubernetes):
-    pod = yaml.safe_load(example("initContainers:"))
+def start_gateway(kubernetes, notes):
+    pod = sidecar_in(notes)
     pod["containers"] = [{"name": "app", "image": IMAGE, "command": ["sleep", "infinity"],
                           "securityContext": pod["initContainers"][0]["securityContext"]}]
-    kubernetes.kubectl("create", "secret", "generic", "gateway", "--from-file=password=gateway.secret")
     kubernetes.kubectl("create", "-f", "-", stdin=json.dumps(
         {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "app"}, "spec": pod}))
     kubernetes.kubectl("wait", "--for=condition=Ready", "pod/app", "--timeout=120s")
 
 
 def test_a_release_is_installed_operated_shrunk_and_removed(kubernetes):
-    kubernetes.shell(example("user gateway on").splitlines()[0] + "\n" + example("secret generic acl"))
-    set_values(kubernetes, acl={"existingSecret": "acl"})
+    kubernetes.shell(example("gateway: {password"))
     notes = kubernetes.shell(example("helm install"))
     kubernetes.shell(example("helm test"))
     assert "3 of 3 up" in kubernetes.shell(notes.split("to test them:")[1])
     kubernetes.shell(example("simple-kv failover"))
     assert "is_leader:1" in call(kubernetes, "INFO", "all", node=NODES[1])
-    start_gateway(kubernetes)
+    kubernetes.shell(example("get secret simple-kv-gateway") + example("secret generic acl"))
+    upgrade(kubernetes, acl={"existingSecret": "acl"})
+    start_gateway(kubernetes, notes)
     assert kubernetes.shell('kubectl exec app -- env "REDISCLI_AUTH=$(cat kv.secret)" redis-cli INCR n') == "1\n"
 
     # More than the 64 MiB of /dev/shm.

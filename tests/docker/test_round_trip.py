@@ -1,5 +1,6 @@
 """Redis, one node, three nodes, one node, and Redis again, as from-redis.md and versions.md describe it."""
 
+import json
 import re
 from collections.abc import Iterator
 from pathlib import Path
@@ -10,10 +11,11 @@ import compose_cluster as kv
 from compose_project import TIMEOUT_S, Project, blocks
 
 GUIDE = "docs/guide/from-redis.md"
-ONE_NODE, THREE_NODES = blocks(GUIDE, "yaml")
+ONE_NODE, THREE_NODES, SIDECAR = blocks(GUIDE, "yaml")
 STATUS_OF_ONE, STATUS_OF_THREE = blocks(GUIDE, "console", "simple-kv status")
 [CLEAN_UP] = blocks(GUIDE, "sh", ".kept")
 [CREATE_SECRET] = blocks(GUIDE, "sh", "kv.secret")
+[CREATE_LOGIN] = blocks(GUIDE, "sh", "gateway.secret")
 [FORGET] = blocks(GUIDE, "sh", "simple-kv forget")
 [REMOVE] = blocks(GUIDE, "sh", "--remove-orphans")
 [UPGRADE] = blocks("docs/reference/versions.md", "sh", "redis2")
@@ -30,6 +32,10 @@ ENTRYPOINT []
 """
 
 WEB = {"profiles": ["web"], "depends_on": {"redis": {"condition": "service_healthy"}}}
+# It passes the lines of /tmp/in over one connection, and cannot reconnect.
+WORKER = {"image": kv.REDIS_IMAGE, "stop_signal": "SIGKILL", "command": [
+    "sh", "-c", "echo AUTH secret >/tmp/in; until redis-cli -e -a secret DBSIZE >&2; do sleep 0.2; done; "
+    "tail -n +1 -f /tmp/in | nc 127.0.0.1 6379"]}
 
 
 class Trip(Project):
@@ -80,6 +86,23 @@ class Trip(Project):
         self.wait_for_status(STATUS_OF_THREE)
         self.reach("three")
 
+    def add_the_gateway(self) -> None:
+        self.type(CREATE_LOGIN)
+        (self.directory / "sidecar.yml").write_text(SIDECAR.replace("simple-kv:redis", kv.REDIS_IMAGE))
+        (self.directory / "sidecar.json").write_text(json.dumps({"services": {"worker": WORKER}}))
+        self.compose("up", "-d")
+
+    def add_job(self, number: int) -> None:
+        worker = self.container("worker")
+        kv.until("the worker's login", lambda: "+OK" in kv.docker("logs", worker), TIMEOUT_S)
+        kv.docker("exec", worker, "sh", "-c", "echo RPUSH jobs job >>/tmp/in")
+        kv.until(f"job {number}", lambda: kv.docker("logs", worker).split()[-1] == f":{number}", TIMEOUT_S)
+
+    def remove_the_gateway(self) -> None:
+        kv.docker("rm", "-f", "-v", self.container("worker"), self.container("gateway"))
+        for path in self.directory.glob("sidecar.*"):
+            path.unlink()
+
     def clean_up(self) -> None:
         assert ".kept" in kv.docker("exec", self.container("redis"), "ls", "-R", "/data")
         self.type(CLEAN_UP)
@@ -94,6 +117,7 @@ class Trip(Project):
         self.wait_for_three()
 
     def lose_the_first_node(self) -> None:
+        self.type("docker compose exec redis simple-kv failover redis1:8080")
         kv.docker("kill", self.container("redis"))
         for name in NODES[1:]:
             kv.until(f"{name} to have a leader", lambda name=name: self.ask(name, "PING") == ["PONG"], TIMEOUT_S)
@@ -130,7 +154,11 @@ def test_no_write_is_lost_on_the_way_from_redis_to_three_nodes_and_back(trip: Tr
     trip.grow()
     trip.clean_up()
     trip.upgrade()
+    trip.add_the_gateway()
+    trip.add_job(1)
     trip.lose_the_first_node()
+    trip.add_job(2)
+    trip.remove_the_gateway()
     trip.start_through_the_application()
     trip.shrink()
     trip.use_redis("redis-again")
