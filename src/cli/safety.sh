@@ -129,6 +129,7 @@ await_safety() { # NODE [RESTARTS]: false unless it is safe to stop within SPARE
 safe_to_stop() {
     local word=${1-$NODE}
     [[ $# -lt 2 && (-n $word || $#:${#NAMES[@]} == 0:1) ]] || misused "safe-to-stop takes one node"
+    # shellcheck disable=SC2034 # for find_member
     MEANT=(safe-to-stop "$word")
     find_member "${word:-${NAMES[0]}}" # a wrong address or password must not look like a node that is down
     if [[ -z $word ]]; then # the node at the only address, even if another member is called node1
