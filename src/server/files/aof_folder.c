@@ -21,16 +21,22 @@
 
 /* --- files --------------------------------------------------------------------------------- */
 
-/* The file gets the permissions of the base, so that the backup job can still read it. Returns a descriptor or an error. */
-static int aof_create(const struct aof_list *l, int folder, const char *name)
+/* A new file gets the permissions of the base, so that the backup job can still read it. */
+static void aof_inherit_mode(const struct aof_list *l, int fd)
 {
     struct stat base;
+    if (aof_list_count(l) > 0 && fstatat(l->directory, aof_list_path(l, 0), &base, 0) == 0)
+        fchmod(fd, (base.st_mode & 0666) | S_IRUSR | S_IWUSR);
+}
+
+/* Returns a descriptor or an error. */
+static int aof_create(const struct aof_list *l, int folder, const char *name)
+{
     unlinkat(folder, name, 0);
     int fd = openat(folder, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, DIRECTORY_FILE_MODE);
     if (fd < 0)
         return -errno;
-    if (aof_list_count(l) > 0 && fstatat(l->directory, aof_list_path(l, 0), &base, 0) == 0)
-        fchmod(fd, (base.st_mode & 0666) | S_IRUSR | S_IWUSR);
+    aof_inherit_mode(l, fd);
     return fd;
 }
 
@@ -65,9 +71,23 @@ static int aof_copy_across(const struct aof_list *l, int from, int to, const cha
     return error;
 }
 
+static bool aof_name_nameless(const struct aof_list *l, int dump)
+{
+    char path[32];
+    struct stat status;
+    snprintf(path, sizeof path, "/proc/self/fd/%d", dump);
+    return fstat(dump, &status) == 0 && status.st_nlink == 0 &&
+           linkat(AT_FDCWD, path, l->directory, OWN_AOF_UNFINISHED, AT_SYMLINK_FOLLOW) == 0;
+}
+
 int aof_folder_stage(const struct aof_list *l, int dump)
 {
-    return aof_copy(l, dump, l->directory, OWN_AOF_UNFINISHED);
+    unlinkat(l->directory, OWN_AOF_UNFINISHED, 0);
+    if (!aof_name_nameless(l, dump))
+        return aof_copy(l, dump, l->directory, OWN_AOF_UNFINISHED);
+    aof_inherit_mode(l, dump);
+    int error = directory_outcome(fsync(dump)); /* the count of links must be durable, too */
+    return directory_is_unsupported(error) ? directory_outcome(fdatasync(dump)) : error;
 }
 
 static int aof_move_staged(const struct aof_list *l, int folder, const char *name)

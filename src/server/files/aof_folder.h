@@ -4,7 +4,8 @@
 
 #include "kv/formats/aof_list.h"
 
-/* Copies a dump to OWN_AOF_UNFINISHED, with the permissions of the present base. dump: a descriptor. */
+/* Copies a dump to OWN_AOF_UNFINISHED, with the permissions of the present base. A dump without a name gets this
+ * name instead, which takes no space. dump: a descriptor. */
 int aof_folder_stage(const struct aof_list *l, int dump);
 
 /* Gives the present files a second name, if there are any. kept: as for own_aof_publish(). */

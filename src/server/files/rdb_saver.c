@@ -37,6 +37,7 @@ static void look_for_dump(struct rdb_saver *s, const struct options *o, int dire
         !saver_finds_aof(s->host->loop, directory))
         return;
     s->saves->name = o->dump_name;
+    s->known_ms = loop_now(s->host->loop).wall_ms;
     s->appends = o->append_only == OPTIONS_APPEND_YES;
     s->saves->may_be_old = o->data_dir[0] != '\0';
     s->saves->last_s = exists ? (uint64_t)status.st_mtime : 0;
@@ -133,7 +134,8 @@ static void finish_save(struct rdb_saver *s, const char *kept, const char *warni
     s->saves->succeeded = s->saves->begun;
     s->saves->count++;
     s->saves->took_ms = loop_now(l).mono_ms - s->saves->begun_mono_ms;
-    s->saves->last_s = loop_now(l).wall_ms / 1000;
+    s->known_ms = loop_now(l).wall_ms;
+    s->saves->last_s = s->known_ms / 1000;
     s->saves->saved_records = s->records;
     s->saves->may_be_old = false;
     if (l->options->dump_dir[0] != '\0') /* an earlier try may have failed */
@@ -275,17 +277,38 @@ bool rdb_saver_is_busy(const struct rdb_saver *s)
     return s->converter != NULL && !s->waits;
 }
 
+/* False for a dump that an operator has put there for the next start, even if it has the bytes of the last save. */
+static bool saver_finds_own_dump(const struct rdb_saver *s)
+{
+    struct stat status;
+    int directory = open(s->saves->directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (directory < 0)
+        return false;
+    bool is_own = own_dump_is(directory, s->saves->name) &&
+                  fstatat(directory, s->saves->name, &status, 0) == 0;
+    close(directory);
+    return is_own &&
+           status.st_ctim.tv_sec * 1000 + status.st_ctim.tv_nsec / 1000000 <= (int64_t)s->known_ms;
+}
+
+static bool stop_writes_dump(const struct rdb_saver *s)
+{
+    if (s->saves->at_stop != RDB_STOP_BY_RULES)
+        return s->saves->at_stop == RDB_STOP_SAVE;
+    return s->saves->rules[0] != '\0' ||
+           (s->appends && s->may_wait && s->saves->name != NULL && saver_finds_own_dump(s));
+}
+
 bool rdb_saver_stop(struct rdb_saver *s, bool may_wait)
 {
     struct loop *l = s->host->loop;
     const struct replica *r = &l->node->replica;
     if (!s->is_stopping) {
-        bool by_rules = s->saves->at_stop == RDB_STOP_BY_RULES && s->saves->rules[0] != '\0';
         s->is_stopping = true;
         s->may_wait = may_wait && !replica_is_paused(r); /* a script has left half a request */
         end_save(s);
         s->saves->wanted = s->saves->begun;
-        s->skips_dump = !by_rules && s->saves->at_stop != RDB_STOP_SAVE;
+        s->skips_dump = !stop_writes_dump(s);
         if (!s->skips_dump || s->appends)
             s->last_save = rdb_saves_ask(s->saves, loop_now(l), (struct oplog_position){0, 0});
         if (s->last_save != 0 && s->may_wait)
