@@ -243,6 +243,7 @@ const struct subcommand backup_subcommand = {
              "  --with-users   also save the users of ACL SETUSER, with their password hashes\n"
              "  --strict       save all shards and all writes, or fail and leave FILE as it "
              "is\n" COPY_USAGE,
+    .holds_data = true,
     .run = run_backup};
 
 const struct subcommand export_subcommand = {
@@ -256,4 +257,5 @@ const struct subcommand export_subcommand = {
              "\n"
              "  --for VERSION  omit and report data that this earlier version cannot "
              "import\n" COPY_USAGE,
+    .holds_data = true,
     .run = run_export};

@@ -56,4 +56,5 @@ static int run_check(struct tool *t)
 const struct subcommand check_subcommand = {.name = "check",
                                             .summary =
                                                 "verify a data directory, a backup or a dump.rdb",
+                                            .holds_data = true,
                                             .run = run_check};

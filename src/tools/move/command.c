@@ -204,4 +204,5 @@ const struct subcommand move_subcommand = {.name = "move",
                                            .summary = "migrate from a running Redis, or back",
                                            .usage = MOVE_USAGE,
                                            .handles_signals = true,
+                                           .holds_data = true,
                                            .run = run_move};

@@ -1,5 +1,7 @@
 #include "user_shell.h"
 
+#include "../shared/container.h"
+
 #include <errno.h>
 #include <signal.h>
 #include <spawn.h>
@@ -29,8 +31,10 @@ static int run_bash(const struct user_shell *s, char *script)
     posix_spawnattr_init(&attributes);
     posix_spawnattr_setsigdefault(&attributes, &ignored);
     posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSIGDEF);
+    container_toggle_limits(s->tool);
     int error = posix_spawnp(&child, name, NULL, &attributes,
                              (char *[]){name, option, script, NULL}, environ);
+    container_toggle_limits(s->tool);
     posix_spawnattr_destroy(&attributes);
     if (error != 0 || waitpid(child, &status, 0) != child)
         return tool_fail(s->tool, STATUS_FAILED, "--then needs bash: %s",

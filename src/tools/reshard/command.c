@@ -96,4 +96,5 @@ const struct subcommand reshard_subcommand = {.name = "reshard",
                                               .usage = RESHARD_USAGE,
                                               .handles_signals = true,
                                               .may_need_no_node = true,
+                                              .holds_data = true,
                                               .run = run_reshard};

@@ -5,7 +5,6 @@
 #include "../shared/info_text.h"
 #include "../shared/target.h"
 #include "../shared/waiting.h"
-#include "container.h"
 #include "delivery.h"
 #include "saved_users.h"
 
@@ -321,24 +320,14 @@ static int carry_out(struct tool *t, struct order *o)
     return status;
 }
 
-static int restore_files(struct tool *t)
+static int run_restore(struct tool *t)
 {
     return carry_out(t, &(struct order){.asks = true});
 }
 
-static int import_keys(struct tool *t)
-{
-    return carry_out(t, &(struct order){.is_import = true});
-}
-
-static int run_restore(struct tool *t)
-{
-    return container_run(t, restore_files);
-}
-
 static int run_import(struct tool *t)
 {
-    return container_run(t, import_keys);
+    return carry_out(t, &(struct order){.is_import = true});
 }
 
 const struct subcommand restore_subcommand = {
@@ -357,6 +346,7 @@ const struct subcommand restore_subcommand = {
              "  --partial           continue although the files do not cover all hash slots\n"
              "  --skip-unsupported  skip unsupported data, instead of writing nothing\n"
              "  -n, --node NODE     connect to this node\n",
+    .holds_data = true,
     .run = run_restore};
 
 const struct subcommand import_subcommand = {
@@ -379,4 +369,5 @@ const struct subcommand import_subcommand = {
              "ADDRESS is redis://[USER:PASSWORD@]HOST[:PORT], or rediss://… for TLS. Append\n"
              "/NUMBER to copy only one database. REDIS_PASSWORD supplies a missing password.\n"
              "REDIS_CA, REDIS_CERT and REDIS_CERT_KEY work like their KV_ counterparts.\n",
+    .holds_data = true,
     .run = run_import};

@@ -3,8 +3,8 @@
 #include "delivery.h"
 
 #include "../shards/fanout.h"
+#include "../shared/container.h"
 #include "../shared/current.h"
-#include "container.h"
 #include "copies.h"
 #include "kv/base/fields.h"
 #include "payload.h"

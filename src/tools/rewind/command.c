@@ -2,7 +2,6 @@
  *
  * A job of the chart sets SIMPLE_KV_JOB to its way to undo. The rewind says that before it writes, because a pod can be
  * killed, and leaves out its commands for a shell. */
-#include "../restore/container.h"
 #include "../shared/history_lock.h"
 #include "../shared/output.h"
 #include "rewinding.h"
@@ -67,7 +66,7 @@ static int write_earlier(struct rewinding *w)
     return status;
 }
 
-static int rewind_as_requested(struct tool *t)
+static int run_rewind(struct tool *t)
 {
     struct rewinding *w = calloc(1, sizeof *w);
     if (w == NULL)
@@ -95,14 +94,10 @@ static int rewind_as_requested(struct tool *t)
     return status;
 }
 
-static int run_rewind(struct tool *t)
-{
-    return container_run(t, rewind_as_requested);
-}
-
 const struct subcommand rewind_subcommand = {
     .name = "rewind",
     .summary = "undo a flush or other writes (point-in-time recovery)",
     .usage = REWIND_USAGE,
     .may_need_no_node = true,
+    .holds_data = true,
     .run = run_rewind};

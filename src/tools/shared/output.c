@@ -1,6 +1,8 @@
 #define _GNU_SOURCE /* fopencookie, O_TMPFILE, renameat2 */
 #include "output.h"
 
+#include "container.h"
+
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -11,6 +13,9 @@
 #define OUTPUT_FILE_MODE   0640
 #define OUTPUT_LINKS_MAX   40 /* as in Linux */
 #define OUTPUT_PACKERS_MAX 4 /* threads; a node gives up a backup that falls too far behind */
+
+/* The room that a container must have for each such thread. A thread maps up to half of it. Without threads, zstd takes 4 MiB. */
+#define OUTPUT_PACKER_ROOM_BYTES (UINT64_C(128) << 20)
 
 /* --- writing ---------------------------------------------------------------------------------- */
 
@@ -99,18 +104,24 @@ static int output_create(struct output *o)
     return o->has_part ? 0 : errno;
 }
 
+static int output_count_packers(void)
+{
+    uint64_t processors = (uint64_t)sysconf(_SC_NPROCESSORS_ONLN);
+    uint64_t count = container_room_bytes() / OUTPUT_PACKER_ROOM_BYTES;
+    count = count < processors ? count : processors;
+    return count < OUTPUT_PACKERS_MAX ? (int)count : OUTPUT_PACKERS_MAX;
+}
+
 /* Returns an errno, or 0. */
 static int output_begin_packing(struct output *o)
 {
     const char *suffix = strrchr(o->path, '.');
-    long processors = sysconf(_SC_NPROCESSORS_ONLN);
     if (suffix == NULL || strcmp(suffix, ".zst") != 0)
         return 0;
     if ((o->zstd = ZSTD_createCCtx()) == NULL)
         return ENOMEM;
     ZSTD_CCtx_setParameter(o->zstd, ZSTD_c_checksumFlag, 1);
-    ZSTD_CCtx_setParameter(o->zstd, ZSTD_c_nbWorkers,
-                           processors < OUTPUT_PACKERS_MAX ? (int)processors : OUTPUT_PACKERS_MAX);
+    ZSTD_CCtx_setParameter(o->zstd, ZSTD_c_nbWorkers, output_count_packers());
     return 0;
 }
 

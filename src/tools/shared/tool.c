@@ -1,5 +1,7 @@
 #include "tool.h"
 
+#include "container.h"
+
 #include <stdlib.h>
 #include <unistd.h>
 
@@ -66,7 +68,7 @@ int tool_run(const struct subcommand *command, const char *program, char **argum
     tool_begin(t);
     int status = command->usage != NULL ? tool_read_arguments(t, arguments) : 0;
     tool_command_start(t, NULL, start); /* -u changes the variables */
-    status = status != 0 ? status : command->run(t);
+    status = status != 0 ? status : container_run(t);
     tool_end(t);
     free(t->nodes);
     free(t);

@@ -41,6 +41,7 @@ struct tool {
     const char *cli; /* begins advice such as "sudo KV_NODES=… simple-kv status" */
     struct allocator allocator;
     struct steps steps;
+    struct container_limits *other_limits; /* for container_toggle_limits(); may be NULL */
     char password[UPSTREAM_PASSWORD_BYTES];
     struct {
         bool is_watched;
@@ -59,6 +60,7 @@ struct subcommand {
     const char *usage;
     bool handles_signals; /* so tool_last_words() and tool_unfinished() do not work after one */
     bool reads_no_keys; /* so its connections refuse a long reply */
+    bool holds_data; /* so it gets only the memory that its container has left: container.h */
     bool needs_only_info; /* so a local gateway and its login can stand in for a node */
     bool may_need_no_node; /* so it calls target_require_one() itself, if it needs one */
     int (*run)(struct tool *t); /* returns the exit status */

@@ -17,6 +17,9 @@
 /* A connection idles for at most two of these. The shortest timeout of Redis is a second. */
 #define KEEPER_TICK_NS 250000000u
 
+/* Each connection has a keeper, whose whole stack counts for the limit of container.h. */
+#define KEEPER_STACK_BYTES (256u << 10)
+
 int upstream_fail(struct upstream *c, const char *format, ...)
 {
     va_list arguments;
@@ -46,8 +49,10 @@ static void keep(void *context)
 
 int upstream_keep_alive(struct upstream *c)
 {
+    const uv_thread_options_t options = {UV_THREAD_HAS_STACK_SIZE, KEEPER_STACK_BYTES};
     c->keeper.runs = c->keeper.has_sent = true;
-    if (uv_cond_init(&c->keeper.stop) == 0 && uv_thread_create(&c->keeper.thread, keep, c) == 0)
+    if (uv_cond_init(&c->keeper.stop) == 0 &&
+        uv_thread_create_ex(&c->keeper.thread, &options, keep, c) == 0)
         return 0;
     c->keeper.runs = false;
     return upstream_fail(c, "this program cannot start a thread");

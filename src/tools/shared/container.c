@@ -24,6 +24,14 @@
 
 #define CONTAINER_TEXT_BYTES 4096u
 
+/* Clients, or temporary files in memory, can still fill the container. Then the kernel should kill the tool first. */
+#define CONTAINER_OOM_SCORE 1000
+
+struct container_limits {
+    struct rlimit data, stack;
+    long oom_score;
+};
+
 /* Returns `text`, which is empty after an error. */
 static const char *container_read(uint64_t pid, const char *name, char text[CONTAINER_TEXT_BYTES])
 {
@@ -43,8 +51,7 @@ static uint64_t container_status_bytes(uint64_t pid, const char *field)
     return line == NULL ? 0 : strtoull(line + strlen(field), NULL, 10) << 10;
 }
 
-/* Returns UINT64_MAX without a limit. */
-static uint64_t container_room_bytes(void)
+uint64_t container_room_bytes(void)
 {
     uint64_t bytes = memory_group_free_bytes();
     if (bytes == UINT64_MAX)
@@ -53,41 +60,62 @@ static uint64_t container_room_bytes(void)
     return bytes - bytes / CONTAINER_SPARE_PART;
 }
 
-/* Clients, or temporary files in memory, can still fill the container. Then the kernel should kill the tool first. */
-static void container_yield_to_node(void)
+static struct container_limits container_read_limits(void)
 {
+    char text[CONTAINER_TEXT_BYTES];
+    struct container_limits limits = {0};
+    (void)getrlimit(RLIMIT_DATA, &limits.data);
+    (void)getrlimit(RLIMIT_STACK, &limits.stack);
+    limits.oom_score = strtol(container_read((uint64_t)getpid(), "oom_score_adj", text), NULL, 10);
+    return limits;
+}
+
+void container_toggle_limits(const struct tool *t)
+{
+    if (t->other_limits == NULL)
+        return;
+    const struct container_limits wanted = *t->other_limits;
+    *t->other_limits = container_read_limits();
+    (void)setrlimit(RLIMIT_DATA, &wanted.data);
+    (void)setrlimit(RLIMIT_STACK, &wanted.stack);
     FILE *file = fopen("/proc/self/oom_score_adj", "we");
     if (file == NULL)
         return;
-    (void)fputs("1000", file);
+    (void)fprintf(file, "%ld", wanted.oom_score);
     (void)fclose(file);
 }
 
-/* Each connection has a thread, whose whole stack counts for RLIMIT_DATA. libuv takes its size from RLIMIT_STACK. */
-static void container_shrink_stacks(uint64_t room)
+/* The whole stack of a thread counts for RLIMIT_DATA, and libuv takes its size from RLIMIT_STACK. Returns false if it lowers nothing. */
+static bool container_lower_limits(struct container_limits *limits, uint64_t room)
 {
-    struct rlimit given;
-    uint64_t bytes = room / CONTAINER_STACK_PART;
-    bytes = bytes > CONTAINER_STACK_BYTES_MIN ? bytes : CONTAINER_STACK_BYTES_MIN;
-    if (getrlimit(RLIMIT_STACK, &given) == 0 && bytes < given.rlim_cur)
-        (void)setrlimit(RLIMIT_STACK, &(struct rlimit){bytes, given.rlim_max});
+    uint64_t mapped = container_status_bytes((uint64_t)getpid(), "VmData:");
+    uint64_t stack = room / CONTAINER_STACK_PART;
+    if (mapped == 0 || limits->data.rlim_cur < mapped + room)
+        return false;
+    limits->data.rlim_cur = mapped + room;
+    stack = stack > CONTAINER_STACK_BYTES_MIN ? stack : CONTAINER_STACK_BYTES_MIN;
+    if (stack < limits->stack.rlim_cur)
+        limits->stack.rlim_cur = stack;
+    return true;
 }
 
-int container_run(struct tool *t, int (*run)(struct tool *t))
+int container_run(struct tool *t)
 {
-    struct rlimit given;
-    uint64_t self = (uint64_t)getpid(), room = container_room_bytes();
-    uint64_t mapped = container_status_bytes(self, "VmData:");
-    if (room == UINT64_MAX || mapped == 0 || getrlimit(RLIMIT_DATA, &given) != 0 ||
-        given.rlim_cur < mapped + room)
-        return run(t);
-    container_yield_to_node();
-    container_shrink_stacks(room);
-    (void)setrlimit(RLIMIT_DATA, &(struct rlimit){mapped + room, given.rlim_max});
-    int status = run(t);
-    (void)setrlimit(RLIMIT_DATA, &given);
+    const struct subcommand *command = t->command;
+    bool yields = command->holds_data || command->usage != NULL;
+    uint64_t self = (uint64_t)getpid(), room = yields ? container_room_bytes() : UINT64_MAX;
+    if (room == UINT64_MAX)
+        return command->run(t);
+    struct container_limits limits = container_read_limits();
+    bool is_limited = command->holds_data && container_lower_limits(&limits, room);
+    limits.oom_score = CONTAINER_OOM_SCORE;
+    t->other_limits = &limits;
+    container_toggle_limits(t);
+    int status = command->run(t);
+    container_toggle_limits(t);
+    t->other_limits = NULL;
     /* A buffer that doubles can fail when a third of the room is in use. */
-    if (status == STATUS_FAILED && container_status_bytes(self, "VmHWM:") > room / 3)
+    if (is_limited && status == STATUS_FAILED && container_status_bytes(self, "VmHWM:") > room / 3)
         tool_say("This container had %" PRIu64 " MiB of memory left for the command. If it needs "
                  "more, raise the limit, or run it in a container of its own.",
                  room >> 20);
