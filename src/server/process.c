@@ -2,6 +2,8 @@
 #include "kv/server/process.h"
 
 #include "kv/base/check.h"
+#include "kv/base/hash.h"
+#include "kv/client/problems.h"
 #include "kv/commands/event_texts.h"
 #include "kv/options/running.h"
 #include "kv/server/converter.h"
@@ -195,6 +197,46 @@ static bool has_ended(void *owner, const struct session *s)
     return socket_has_ended(&container_of(s, struct conn, session)->socket);
 }
 
+/* --- the memory limit ------------------------------------------------------------------------ */
+
+#define HOST_LIMIT_PERIOD_MS 1000u
+
+static void host_read_limit(struct host *h)
+{
+    struct node *n = h->loop->node;
+    uint64_t bytes = memory_limit_of_ram();
+    bytes = bytes < h->address_limit_bytes ? bytes : h->address_limit_bytes;
+    if (bytes == 0 || bytes == n->mesh.settings.process_bytes)
+        return;
+    memory_tune_malloc(bytes);
+    settings_tell_process_limit(&n->mesh.settings, bytes);
+    n->replica.eviction.room_bytes = eviction_room_bytes(bytes);
+}
+
+static void host_warn_of_ram(struct host *h)
+{
+    char text[PROBLEM_TEXT_BYTES];
+    struct problem_details d = {0};
+    enum problem_id id;
+    const uint32_t before = h->ram_warning;
+    h->ram_warning = 0;
+    if (!problem_of_ram(&h->loop->node->clients, &id, &d))
+        return;
+    problem_text(PROBLEM_TABLE[id].line, &d, text, sizeof text);
+    h->ram_warning = hash_checksum(bytes_text(text));
+    if (h->ram_warning != before)
+        log_write(&h->loop->log, LOG_LEVEL_WARN, "%s", text);
+}
+
+void host_tick(struct host *h, uint64_t mono_ms)
+{
+    if (mono_ms < h->limit_due_mono_ms)
+        return;
+    h->limit_due_mono_ms = mono_ms + HOST_LIMIT_PERIOD_MS;
+    host_read_limit(h);
+    host_warn_of_ram(h);
+}
+
 /* --- turns ---------------------------------------------------------------------------------- */
 
 void host_begin(struct host *h, struct loop *loop, struct heap *heap, uint16_t port)
@@ -207,9 +249,8 @@ void host_begin(struct host *h, struct loop *loop, struct heap *heap, uint16_t p
                        .system_bytes = uv_get_total_memory()};
     process_read_names(h);
     loop->turn_begin_ns = 0; /* the start of the node is not a turn */
-    uint64_t limit_bytes = memory_limit_bytes();
-    memory_tune_malloc(limit_bytes);
-    settings_tell_process_limit(&loop->node->mesh.settings, limit_bytes);
+    h->address_limit_bytes = memory_limit_of_addresses();
+    host_read_limit(h);
     const bool is_redis = loop->options->stands_for_redis;
     loop->node->clients.host = (struct node_host){.owner = h,
                                                   .stands_for_redis = is_redis,

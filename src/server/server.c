@@ -326,6 +326,7 @@ static void on_tick(uv_timer_t *timer)
     tick_conns(s, now);
     credentials_tick(&s->credentials, false);
     systemd_tick(&s->systemd, &s->loop.node->clients, now.mono_ms);
+    host_tick(&s->host, now.mono_ms);
     daemon_tick(&s->daemon);
     aside_tick(&s->loop, s->argv);
     rdb_saver_tick(&s->saver);

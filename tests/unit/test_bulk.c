@@ -128,3 +128,31 @@ CLIENT_TEST(bulk_adds_up_the_small_writes_of_a_request)
     assert_resp(p, "DBSIZE", ":0");
     assert_non_null(strstr(repeat(p, "'SET',k,i"), "-OOM this script"));
 }
+
+static bool has_room_until_a_write(void *owner, uint64_t bytes, uint64_t limit_bytes)
+{
+    const struct replica *r = owner;
+    (void)bytes;
+    (void)limit_bytes;
+    return r->request.records == 0;
+}
+
+CLIENT_TEST(bulk_judges_a_transaction_again_only_beyond_its_words)
+{
+    struct pair *p = start_with(state, "'PING'");
+    struct node *n = p->nodes[0].node;
+    n->clients.host.owner = &n->replica;
+    n->clients.host.has_room = has_room_until_a_write;
+    send_long(p, "MULTI");
+    for (unsigned i = 0; i < 600; i++)
+        send_long(p, "SET @ @");
+    send_long(p, "SET last 1");
+    send_long(p, "EXEC");
+    assert_resp(p, "DEL last", ":1");
+    for (unsigned i = 0; i < 100; i++)
+        send_long(p, "RPUSH a @");
+    send_long(p, "MULTI");
+    for (unsigned i = 0; i < 30; i++)
+        send_long(p, i % 2 == 0 ? "RENAME a b" : "RENAME b a");
+    assert_non_null(strstr(send_long(p, "EXEC"), "-OOM this script or transaction"));
+}

@@ -36,12 +36,28 @@ void bulk_refuse(struct command_call *call, const struct bulk *b, const char *ad
 /* Like bulk_fits(), but calls bulk_refuse() if it returns false. */
 bool bulk_admits(struct command_call *call, const struct bulk *b, const char *advice);
 
+/* The same for EXEC. b: the words of all its commands. */
+bool bulk_admits_transaction(struct command_call *exec, const struct bulk *b);
+
+/* True within a transaction that has written no more than its words have shown. The call's words are then not judged again. */
+bool bulk_is_admitted(const struct command_call *call);
+
 /* Within a script or transaction, before a command that may write: replies with OOM and returns false if the request must write no
  * more. Either its many small writes have filled the memory, or the transaction lacks a command that did not fit. */
 bool bulk_admits_more(struct command_call *call);
 
 /* Adds the records that the words of a well-formed call name, such as the members of SADD. */
 void bulk_add_words(struct bulk *b, const struct command_call *call);
+
+/* The commands of a transaction so far. */
+struct bulk_queue {
+    struct bulk all;
+    struct bytes key; /* borrowed; of the last write */
+    uint64_t string_bytes; /* that the transaction has written to this key */
+};
+
+/* Like bulk_add_words(), but also counts what adds up only over many commands. */
+void bulk_add_queued(struct bulk_queue *q, const struct command_call *call);
 
 struct mesh;
 

@@ -49,6 +49,7 @@ struct bulk_guard {
     uint64_t refused_bytes; /* by `scratch`, until the reply says so */
     uint64_t request_step, reply_step; /* the sizes at which the kernel was last asked */
     bool has_refused; /* since the last EXEC began */
+    uint64_t admitted_step; /* the size for which that EXEC was admitted */
 };
 
 struct clients {

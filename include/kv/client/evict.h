@@ -31,7 +31,7 @@ void evict_configure(struct clients *clients);
 
 struct mesh;
 
-/* Returns the lowest maxmemory of this node and its linked peers; UINT64_MAX = none. Each node has all keys, so it applies
+/* Returns the lowest effective maxmemory of this node and its linked peers; UINT64_MAX = none. Each node has all keys, so it applies
  * to all. *peer: out, borrowed; the name of the peer that has it, or "" for this node. */
 uint64_t evict_lowest_limit(const struct mesh *mesh, const char **peer);
 

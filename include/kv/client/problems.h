@@ -59,4 +59,8 @@ const char *problem_of_state(const struct clients *clients, enum problem_id id, 
 bool problem_of_replicas(const struct clients *clients, struct moment now,
                          struct problem_details *d);
 
+/* True if the process has too little RAM for maxmemory. Then sets *id, d->n to the MiB of data that fit, and d->limit to the
+ * MiB of RAM that it should have. */
+bool problem_of_ram(const struct clients *clients, enum problem_id *id, struct problem_details *d);
+
 #endif

@@ -137,6 +137,18 @@
     X(MEMORY_LOW, WARNING, BOTH, "the-memory-is-almost-full", "The memory is almost full", "",     \
       "At the limit, the node refuses writes. Raise `--max-memory` on all nodes, let keys "        \
       "expire, or set `--max-memory-policy` if this is a cache.")                                  \
+    X(CACHE_TIGHT, WARNING, BOTH, "the-memory-is-almost-full",                                     \
+      "The cache holds less than its limit",                                                       \
+      "the cache evicts above {n} MiB, because its container or machine is too small; maxmemory "  \
+      "needs {limit} MiB of RAM",                                                                  \
+      "It has room for {n} MiB, and its limit needs {limit} MiB of RAM. Add RAM, or lower "        \
+      "`--max-memory`.")                                                                           \
+    X(MEMORY_TIGHT, WARNING, BOTH, "the-memory-is-almost-full",                                    \
+      "The node has too little RAM for its limit",                                                 \
+      "the node may be killed above {n} MiB of data, because its container or machine is too "     \
+      "small; maxmemory needs {limit} MiB of RAM",                                                 \
+      "The kernel may kill it above {n} MiB of data, and its limit needs {limit} MiB of RAM. Add " \
+      "RAM, or lower `--max-memory`.")                                                             \
     X(CLIENTS_FULL, ERRORS, BOTH, "there-are-too-many-clients",                                    \
       "This node refuses clients, because there are too many", "",                                 \
       "Raise `--max-clients`, or check whether the clients close their connections.")              \

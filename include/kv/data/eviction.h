@@ -35,6 +35,7 @@ struct eviction {
     uint64_t owed_bytes; /* that this node's clients have added since it last had room */
     uint64_t unshared_bytes; /* … and since a peer last had all their writes */
     uint64_t level_bytes; /* see eviction_follow_level() */
+    uint64_t room_bytes; /* eviction_room_bytes() of this process; 0 = unknown */
     uint64_t visits; /* of the hand, since the start */
     uint64_t turn_visits; /* that the requests of this turn have made beyond their own budgets */
     uint64_t arriving; /* record_hash() of the key of which a delta has last brought a record */
@@ -78,6 +79,16 @@ static inline bool eviction_is_by_frequency(const struct node_config *config)
     return config->eviction_policy == EVICTION_ALLKEYS_LFU ||
            config->eviction_policy == EVICTION_VOLATILE_LFU;
 }
+
+/* Returns the data that fits into a process with this memory limit, beside its buffers and saves. Both: 0 = unknown. */
+uint64_t eviction_room_bytes(uint64_t process_bytes);
+
+/* Returns the effective limit of a node with this maxmemory and room; 0 = none. Only the `allkeys-` policies lower it to the room,
+ * because a `volatile-` one could evict every lock. */
+uint64_t eviction_limit_within(const struct replica *r, uint64_t limit_bytes, uint64_t room_bytes);
+
+/* Returns the effective limit of this node. */
+uint64_t eviction_limit_bytes(const struct replica *r);
 
 /* From now on, the node evicts no key of the log that this policy of its leader protects. */
 void eviction_obey(struct replica *r, enum eviction_policy policy);

@@ -15,6 +15,13 @@
 #define HEADROOM_SHARE_BYTES_MAX (UINT64_C(64) << 20)
 #define HEADROOM_SHARE_PART      64u
 
+/* Returns the RAM that data and headroom need together, rounded up. */
+static inline uint64_t headroom_process_mib(const struct node_config *config)
+{
+    uint64_t bytes = config->max_memory_bytes + config->max_memory_bytes / 4;
+    return ((bytes + (1U << 20) - 1) >> 20) + 25;
+}
+
 static inline uint64_t headroom_share_bytes(const struct node_config *config)
 {
     uint64_t bytes = HEADROOM_SHARE_BYTES_MIN + config->max_memory_bytes / HEADROOM_SHARE_PART;

@@ -8,6 +8,12 @@
 /* Returns the most resident memory that the machine, the process' cgroup and its parents, and ulimit -v allow. */
 uint64_t memory_limit_bytes(void);
 
+/* The part of that limit that an operator can change: the machine and the cgroups. Returns 0 if the process is out of descriptors. */
+uint64_t memory_limit_of_ram(void);
+
+/* The other part: ulimit -v. Ask before the threads start, or their stacks count twice. */
+uint64_t memory_limit_of_addresses(void);
+
 /* Returns how much more memory the processes of this cgroup and its parents may take together. The page cache counts as free.
  * UINT64_MAX = there is no limit, or their use is unknown. */
 uint64_t memory_group_free_bytes(void);

@@ -15,6 +15,9 @@ struct host {
     uint16_t port; /* listening port */
     uint32_t converters; /* processes of converter.h */
     int memory_meter; /* open until the process ends */
+    uint64_t address_limit_bytes; /* from ulimit -v */
+    uint64_t limit_due_mono_ms; /* when the memory limit is read again */
+    uint32_t ram_warning; /* checksum of the last warning about that limit; 0 = none applies */
     uint64_t longest_ns; /* longest turn since the last reset */
     uint64_t commands; /* counted up to the end of the last turn */
     /* As in struct node_process. */
@@ -25,6 +28,9 @@ struct host {
 
 /* Connects h to the node and starts to measure. h, loop and heap: borrowed until the loop ends. */
 void host_begin(struct host *h, struct loop *loop, struct heap *heap, uint16_t port);
+
+/* Follows the memory limit, which an operator can change while the node runs. */
+void host_tick(struct host *h, uint64_t mono_ms);
 
 /* Measures a turn. Must be the last call in every turn. */
 void host_end_turn(struct host *h);

@@ -54,11 +54,16 @@ static uint64_t bulk_undo_bytes(const struct bulk *b)
            b->tombstones * BULK_UNDO_TOMBSTONE_BYTES + b->keys * BULK_UNDO_KEY_BYTES;
 }
 
+static uint64_t bulk_encoded_bytes(const struct bulk *b)
+{
+    return b->records * (RECORD_HEADER_BYTES + RECORD_PART_HEAD) + b->record_bytes;
+}
+
 /* No peer needs more than this node: it gathers the records where this node has them in the log or the backlog. */
 static uint64_t bulk_needed_bytes(const struct command_call *call, const struct bulk *b)
 {
     const struct replica *r = call->replica;
-    uint64_t encoded = b->records * (RECORD_HEADER_BYTES + RECORD_PART_HEAD) + b->record_bytes;
+    uint64_t encoded = bulk_encoded_bytes(b);
     uint64_t stored = b->added_bytes + bulk_tombstone_bytes(call, b);
     if (bulk_is_logged(call))
         return stored + encoded + bulk_undo_bytes(b);
@@ -96,11 +101,19 @@ static bool bulk_has_room(const struct clients *clients, uint64_t bytes, uint64_
            host->has_room(host->owner, bytes + bytes / BULK_ERROR_PART + left, limit_bytes);
 }
 
+static bool bulk_was_judged_by_exec(const struct command_call *call, uint64_t bytes)
+{
+    struct bulk shown = {0};
+    if (bulk_is_admitted(call))
+        bulk_add_words(&shown, call);
+    return bytes <= bulk_needed_bytes(call, &shown);
+}
+
 bool bulk_fits(struct command_call *call, const struct bulk *b)
 {
     const struct clients *clients = call->clients;
     uint64_t bytes = bulk_needed_bytes(call, b);
-    return bytes < BULK_SMALL_BYTES ||
+    return bytes < BULK_SMALL_BYTES || bulk_was_judged_by_exec(call, bytes) ||
            (bulk_has_room(clients, bytes, bulk_lowest_process_limit(clients->mesh)) &&
             bulk_has_room(clients, BULK_ADDRESSES_PER_BYTE * bytes, UINT64_MAX));
 }
@@ -129,13 +142,31 @@ bool bulk_admits(struct command_call *call, const struct bulk *b, const char *ad
 
 /* --- scripts and transactions ---------------------------------------------------------------- */
 
+static uint64_t bulk_step(uint64_t encoded_bytes, uint64_t records)
+{
+    return (2 * encoded_bytes + records * BULK_UNDO_KEY_BYTES) / BULK_SMALL_BYTES;
+}
+
+bool bulk_admits_transaction(struct command_call *exec, const struct bulk *b)
+{
+    exec->clients->bulk.admitted_step = bulk_step(bulk_encoded_bytes(b), b->records) + 1;
+    return bulk_admits(exec, b, "split the transaction");
+}
+
+bool bulk_is_admitted(const struct command_call *call)
+{
+    const struct replica_request *q = &call->replica->request;
+    return call->in_exec && !call->in_script &&
+           bulk_step(q->bytes, q->records) <= call->clients->bulk.admitted_step;
+}
+
 /* Asks the kernel once for each BULK_SMALL_BYTES that the request may have taken. */
 static bool bulk_request_may_grow(struct command_call *call)
 {
     const struct replica_request *q = &call->replica->request;
     struct bulk_guard *guard = &call->clients->bulk;
-    uint64_t step = (2 * q->bytes + q->records * BULK_UNDO_KEY_BYTES) / BULK_SMALL_BYTES;
-    if (step > guard->request_step &&
+    uint64_t step = bulk_step(q->bytes, q->records);
+    if (step > guard->request_step && !bulk_is_admitted(call) &&
         !bulk_fits(call, &(struct bulk){.added_bytes = BULK_SMALL_BYTES}))
         return false;
     guard->request_step = step;

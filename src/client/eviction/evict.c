@@ -82,12 +82,16 @@ static bool has_level_peer(const struct mesh *mesh, struct moment now)
 
 uint64_t evict_lowest_limit(const struct mesh *mesh, const char **peer)
 {
-    uint64_t own = mesh->replica->config.max_memory_bytes, lowest = own != 0 ? own : UINT64_MAX;
+    uint64_t own = eviction_limit_bytes(mesh->replica), lowest = own != 0 ? own : UINT64_MAX;
     *peer = "";
     list_for_each (item, &mesh->links) {
         const struct link *l = container_of(item, struct link, all);
         uint64_t bytes = l->limit_bytes != 0 ? l->limit_bytes : l->option_limit_bytes;
-        if (bytes == 0 || bytes >= lowest || l->member == NULL)
+        if (bytes == 0 || bytes == UINT64_MAX || l->member == NULL)
+            continue;
+        bytes = eviction_limit_within(mesh->replica, bytes,
+                                      eviction_room_bytes(l->member->process_bytes));
+        if (bytes >= lowest)
             continue;
         lowest = bytes;
         *peer = l->member->name;

@@ -93,6 +93,9 @@ static bool large_admits_everywhere(struct command_call *call, uint64_t value_by
 
 bool large_admits_write(struct command_call *call, uint64_t value_bytes)
 {
+    if (value_bytes > LARGE_VALUE_BYTES && bulk_is_admitted(call) &&
+        value_bytes <= large_words_bytes(call))
+        return true;
     return large_admits_everywhere(call, value_bytes, 0);
 }
 

@@ -70,7 +70,7 @@ static unsigned own_crowding(const struct clients *clients)
     const struct link *source = clients->mesh->delta_source;
     uint64_t free_bytes = headroom_waiting_bytes(&r->config);
     uint64_t data = source != NULL && !source->delta_in.scrub ? store_data_bytes(r->store) : 0;
-    uint64_t data_max = r->config.max_memory_bytes + free_bytes / 2;
+    uint64_t data_max = eviction_limit_bytes(r) + free_bytes / 2;
     uint64_t waiting = r->outbox.blocked ? 0 : waiting_bytes(r);
     if (data > data_max || waiting > most_waiting_bytes(r))
         return MEMBER_IS_OVERFULL;

@@ -2,6 +2,7 @@
 #include "kv/client/problems.h"
 
 #include "kv/client/clients.h"
+#include "kv/data/headroom.h"
 #include "kv/data/replica.h"
 #include "kv/disk/storage.h"
 #include "kv/peer/clocks.h"
@@ -121,4 +122,16 @@ const char *clients_state_reason(const struct clients *clients, char text[NODE_R
     snprintf(text, NODE_REASON_BYTES, "-");
     state_level(clients, text);
     return text;
+}
+
+bool problem_of_ram(const struct clients *clients, enum problem_id *id, struct problem_details *d)
+{
+    const struct replica *r = clients->replica;
+    uint64_t room = r->eviction.room_bytes;
+    if (room == 0 || room >= r->config.max_memory_bytes)
+        return false;
+    *id = eviction_limit_bytes(r) == room ? PROBLEM_CACHE_TIGHT : PROBLEM_MEMORY_TIGHT;
+    d->n = room >> 20;
+    d->limit = headroom_process_mib(&r->config);
+    return true;
 }

@@ -158,7 +158,7 @@ void tracking_forget(struct session *s)
  * half of the free memory is for what malloc adds to so small allocations. */
 static uint64_t table_bytes_max(const struct replica *r)
 {
-    uint64_t limit = r->config.max_memory_bytes, keys = r->config.tracked_keys_max;
+    uint64_t limit = eviction_limit_bytes(r), keys = r->config.tracked_keys_max;
     uint64_t most = (keys != 0 ? keys : UINT32_MAX) * TABLE_BYTES_PER_KEY;
     if (limit != 0) {
         uint64_t data = eviction_counted_bytes(r), room = limit > data ? (limit - data) / 2 : 0;

@@ -102,23 +102,23 @@ static void run_queued(struct command_call *exec, size_t exec_begun, struct byte
     exec->quit = exec->quit || call.quit;
 }
 
-/* The records of a shorter queue are small together. */
-#define SHORT_QUEUE_BYTES (64u << 10)
+/* The records of a shorter queue are small together, even if each one repeats a long key. */
+#define SHORT_QUEUE_BYTES (3u << 10)
 
 /* Many small writes must fit together, or the transaction would stop halfway. */
 static bool queue_fits_memory(struct command_call *exec, const struct transaction *t)
 {
     struct bytes queue = buffer_bytes(&t->queue);
     if (queue.size < SHORT_QUEUE_BYTES)
-        return true;
+        return bulk_admits_transaction(exec, &(struct bulk){0});
     struct resp_reader words = {0};
     struct command_call call;
-    struct bulk b = {0};
+    struct bulk_queue q = {0};
     buffer_init(&words.words, exec->replica->allocator);
     while (queue.size > 0 && transaction_take(exec, &queue, &words, &call))
-        bulk_add_words(&b, &call);
+        bulk_add_queued(&q, &call);
     buffer_close(&words.words);
-    return bulk_admits(exec, &b, "split the transaction");
+    return bulk_admits_transaction(exec, &q.all);
 }
 
 /* Checks the node's state, which may have changed since the commands were queued. */

@@ -150,6 +150,8 @@ static void tell_memory(const struct facts *f)
     fact_number(f, "maxmemory", r->config.max_memory_bytes, "memory_limit_bytes",
                 "Value of --max-memory, 0 = no limit");
     tell_human(f, "maxmemory_human", r->config.max_memory_bytes);
+    fact_number(f, "maxmemory_effective", eviction_limit_bytes(r), "memory_effective_limit_bytes",
+                "Value of --max-memory, or less for a cache whose container is too small");
     fact_number(f, NULL, r->counters.memory_refusals, "memory_refusals_total",
                 "Writes refused at --max-memory");
     fact_number(f, NULL, f->clients->throttle.waits, "memory_waits_total",

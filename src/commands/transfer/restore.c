@@ -345,7 +345,7 @@ static int write_for_good(struct restore *b, struct moment now, struct record *r
  * record frees some, also below the limit. */
 static bool make_room_for(struct replica *r, const struct record *rec)
 {
-    uint64_t limit = r->config.max_memory_bytes;
+    uint64_t limit = eviction_limit_bytes(r);
     uint64_t wanted = store_entry_bytes(rec->key.size, rec->value.size, rec->expires_ms != 0);
     while (restore_free_some(r) && limit != 0 && eviction_counted_bytes(r) + wanted > limit)
         continue;
@@ -379,7 +379,7 @@ static void write_shown(struct restore *b, struct moment now, struct record rec)
              (unsigned)rec.database);
     } else if (!make_room_for(clients->replica, &rec) && !frees_memory(b, now, &rec)) {
         fail(b, "memory is full at %" PRIu64 " bytes (--max-memory) at offset %" PRIu64,
-             clients->replica->config.max_memory_bytes, b->reader.offset);
+             eviction_limit_bytes(clients->replica), b->reader.offset);
     } else {
         int error = write_for_good(b, now, &rec);
         if (error != 0) {

@@ -225,9 +225,13 @@ void trial_finish(struct restore_trial *t)
         buffer_printf(&t->obstacles,
                       "obstacle:with these keys, the node needs about %" PRIu64
                       " bytes, but %s%s is full at %" PRIu64
-                      " (--max-memory); raise the limit on all nodes, or delete keys\n",
+                      " (--max-memory%s); raise the limit on all nodes, or delete keys\n",
                       t->needed_bytes, t->limited_peer[0] != '\0' ? "the memory of " : "its memory",
-                      t->limited_peer, t->limit_bytes);
+                      t->limited_peer, t->limit_bytes,
+                      eviction_is_on(&t->replica->config) &&
+                              t->limit_bytes < t->replica->config.max_memory_bytes
+                          ? ", or what its container has room for"
+                          : "");
 }
 
 void trial_answer(const struct restore_trial *t, uint64_t keys, struct reply *reply)

@@ -12,6 +12,10 @@
  * their way do not take the other nodes over the limit, which would then free the same room again. */
 #define RESERVE_PART 64u
 
+/* A cache leaves these bytes and this part of its container free, but at most half. */
+#define CONTAINER_FREE_BYTES (UINT64_C(16) << 20)
+#define CONTAINER_FREE_PART  8u
+
 /* Clients may add this part of the limit while the search for keys to evict lags. */
 #define LAG_PART 64u
 
@@ -109,6 +113,23 @@ static bool is_guarded(const struct replica *r, const struct record *key)
 
 /* --- how much ------------------------------------------------------------------------------ */
 
+uint64_t eviction_room_bytes(uint64_t process_bytes)
+{
+    uint64_t spare = CONTAINER_FREE_BYTES + process_bytes / CONTAINER_FREE_PART;
+    return spare < process_bytes / 2 ? process_bytes - spare : process_bytes / 2;
+}
+
+uint64_t eviction_limit_within(const struct replica *r, uint64_t limit_bytes, uint64_t room_bytes)
+{
+    bool takes_any_key = r->config.eviction_policy != EVICTION_NONE && !eviction_needs_expiry(r);
+    return room_bytes < limit_bytes && room_bytes != 0 && takes_any_key ? room_bytes : limit_bytes;
+}
+
+uint64_t eviction_limit_bytes(const struct replica *r)
+{
+    return eviction_limit_within(r, r->config.max_memory_bytes, r->eviction.room_bytes);
+}
+
 uint64_t eviction_counted_bytes(const struct replica *r)
 {
     bool counts_expired = r->counts_expired && !eviction_is_on(&r->config);
@@ -138,7 +159,7 @@ bool eviction_can_hold(const struct replica *r, uint64_t limit_bytes, uint64_t b
 
 static uint64_t limit_for_clients(const struct replica *r)
 {
-    uint64_t limit = r->config.max_memory_bytes;
+    uint64_t limit = eviction_limit_bytes(r);
     return r->has_peers ? limit - limit / RESERVE_PART : limit;
 }
 
@@ -156,7 +177,7 @@ uint64_t eviction_follow_level(struct replica *r)
 
 bool eviction_is_behind(const struct replica *r)
 {
-    uint64_t lag = r->config.max_memory_bytes / LAG_PART;
+    uint64_t lag = eviction_limit_bytes(r) / LAG_PART;
     return r->eviction.owed_bytes > lag &&
            store_data_bytes(r->store) > r->eviction.level_bytes + lag;
 }
@@ -166,7 +187,7 @@ static bool keeps_restored_keys(const struct replica *r)
 {
     struct record restore;
     if ((r->eviction.owed_bytes != 0 && r->eviction.watchers == 0) ||
-        store_data_bytes(r->store) > restore_limit_bytes(r->config.max_memory_bytes) ||
+        store_data_bytes(r->store) > restore_limit_bytes(eviction_limit_bytes(r)) ||
         !cluster_records_find(r->store, bytes_text(RESTORE_RECORD_NAME), &restore))
         return false;
     return !bytes_are_zero(restore.value) ||
@@ -175,8 +196,7 @@ static bool keeps_restored_keys(const struct replica *r)
 
 bool eviction_is_due(struct replica *r)
 {
-    uint64_t limit =
-        r->eviction.owed_bytes != 0 ? limit_for_clients(r) : r->config.max_memory_bytes;
+    uint64_t limit = r->eviction.owed_bytes != 0 ? limit_for_clients(r) : eviction_limit_bytes(r);
     if (eviction_is_on(&r->config) && store_data_bytes(r->store) > limit &&
         eviction_can_make_room(r, 0) && !keeps_restored_keys(r))
         return true;
@@ -226,7 +246,7 @@ void eviction_note_growth(struct replica *r, uint64_t origin, uint64_t bytes)
     e->unshared_bytes += is_own(r, origin) ? bytes : 0;
     w->added_bytes += bytes;
     e->added_bytes += bytes;
-    if (e->added_bytes <= r->config.max_memory_bytes / ADDED_PART)
+    if (e->added_bytes <= eviction_limit_bytes(r) / ADDED_PART)
         return;
     e->added_bytes /= 2;
     for (uint32_t i = 0; i < EVICTION_WRITERS; i++)
@@ -375,8 +395,8 @@ static bool find_least_worth(struct replica *r, struct eviction_run *run,
  * uses that each has seen, the two sides of a split would evict all keys between them. */
 static bool find_victim(struct replica *r, struct eviction_run *run, struct store_candidate *c)
 {
-    bool by_merges = r->has_peers && store_data_bytes(r->store) >
-                                         r->config.max_memory_bytes + r->eviction.owed_bytes;
+    bool by_merges = r->has_peers &&
+                     store_data_bytes(r->store) > eviction_limit_bytes(r) + r->eviction.owed_bytes;
     bool by_worth =
         r->config.eviction_policy == EVICTION_VOLATILE_TTL || eviction_is_by_frequency(&r->config);
     return by_merges || by_worth ? find_least_worth(r, run, c) : find_unused(r, run, c);

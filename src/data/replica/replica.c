@@ -318,7 +318,7 @@ bool replica_admits_bytes(const struct replica *r, uint64_t bytes)
 
 uint64_t replica_expired_excess(const struct replica *r)
 {
-    uint64_t limit = r->config.max_memory_bytes, expired = store_expired_bytes(r->store);
+    uint64_t limit = eviction_limit_bytes(r), expired = store_expired_bytes(r->store);
     if (limit == 0 || expired == 0)
         return 0;
     uint64_t data = store_data_bytes(r->store), room = limit > data ? limit - data : 0;

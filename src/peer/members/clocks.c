@@ -134,7 +134,7 @@ static bool is_trusted(const struct mesh *mesh, struct moment now)
 
 static bool is_nearly_full(const struct replica *r)
 {
-    uint64_t limit = r->config.max_memory_bytes;
+    uint64_t limit = eviction_limit_bytes(r);
     return limit != 0 && eviction_counted_bytes(r) > limit - limit / NEARLY_FULL_PART;
 }
 

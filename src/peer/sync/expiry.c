@@ -23,7 +23,7 @@
 
 static bool is_short(const struct replica *r)
 {
-    uint64_t limit = r->config.max_memory_bytes;
+    uint64_t limit = eviction_limit_bytes(r);
     return limit != 0 && eviction_counted_bytes(r) > limit - limit / SHORT_PART;
 }
 

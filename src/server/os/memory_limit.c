@@ -2,6 +2,7 @@
 #define _GNU_SOURCE /* MAP_ANONYMOUS */
 #include "kv/server/memory_limit.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
 #include <malloc.h>
@@ -36,6 +37,12 @@ static uint64_t memory_lower(uint64_t a, uint64_t b)
     return a < b ? a : b;
 }
 
+/* A lack of descriptors must not look as if the limit had been lifted. */
+static uint64_t memory_of_unopened_file(void)
+{
+    return errno == EMFILE || errno == ENFILE || errno == ENOMEM ? 0 : UINT64_MAX;
+}
+
 /* Returns UINT64_MAX if the file is missing, or says "max". */
 static uint64_t memory_read_limit(const char *root, const char *group, const char *name)
 {
@@ -43,7 +50,7 @@ static uint64_t memory_read_limit(const char *root, const char *group, const cha
     (void)snprintf(path, sizeof path, "%s%s/%s", root, group, name);
     FILE *file = fopen(path, "re");
     if (file == NULL)
-        return UINT64_MAX;
+        return memory_of_unopened_file();
     uint64_t bytes = fgets(text, sizeof text, file) != NULL ? strtoull(text, NULL, 10) : 0;
     (void)fclose(file);
     return bytes != 0 ? bytes : UINT64_MAX;
@@ -136,7 +143,7 @@ uint64_t memory_resident_bytes(void)
 }
 
 /* ulimit -v also counts what is mapped but not resident, such as most of the stacks and libraries. */
-static uint64_t memory_limit_of_addresses(void)
+uint64_t memory_limit_of_addresses(void)
 {
     struct rlimit addresses;
     if (getrlimit(RLIMIT_AS, &addresses) != 0 || addresses.rlim_cur == RLIM_INFINITY)
@@ -153,18 +160,23 @@ static uint64_t memory_least_of_groups(memory_reader *reader)
     uint64_t least = UINT64_MAX;
     FILE *groups = fopen("/proc/self/cgroup", "re");
     if (groups == NULL)
-        return least;
+        return memory_of_unopened_file();
     while (fgets(line, sizeof line, groups) != NULL)
         least = memory_lower(least, memory_least_of_group(line, reader));
     (void)fclose(groups);
     return least;
 }
 
+uint64_t memory_limit_of_ram(void)
+{
+    uint64_t machine = uv_get_total_memory();
+    return memory_lower(machine != 0 ? machine : UINT64_MAX,
+                        memory_least_of_groups(memory_read_limit));
+}
+
 uint64_t memory_limit_bytes(void)
 {
-    uint64_t least = uv_get_total_memory() != 0 ? uv_get_total_memory() : UINT64_MAX;
-    least = memory_lower(least, memory_limit_of_addresses());
-    return memory_lower(least, memory_least_of_groups(memory_read_limit));
+    return memory_lower(memory_limit_of_ram(), memory_limit_of_addresses());
 }
 
 uint64_t memory_group_free_bytes(void)

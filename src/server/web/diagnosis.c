@@ -252,6 +252,9 @@ static void check_limits(struct diagnosis *g, const struct node *n)
         report(g, PROBLEM_MEMORY_FULL, &d);
     else if (limit != 0 && used >= limit / 100 * FULL_PERCENT && !eviction_can_make_room(r, 0))
         report(g, PROBLEM_MEMORY_LOW, &d);
+    enum problem_id shortage;
+    if (problem_of_ram(&n->clients, &shortage, &d))
+        report(g, shortage, &d);
     if (n->clients.session_count >= r->config.max_clients)
         report(g, PROBLEM_CLIENTS_FULL, &d);
     else if (n->clients.session_count >= (uint64_t)r->config.max_clients * FULL_PERCENT / 100)

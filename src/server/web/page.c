@@ -153,7 +153,7 @@ static void print_memory(struct page *p)
 
 static void print_memory_limit(struct page *p)
 {
-    uint64_t limit = p->loop->node->replica.config.max_memory_bytes;
+    uint64_t limit = eviction_limit_bytes(&p->loop->node->replica);
     if (limit == 0) {
         buffer_append_text(p->out, "no limit");
         return;

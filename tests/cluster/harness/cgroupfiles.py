@@ -17,3 +17,10 @@ def container(mib, version=2, name="memory.max"):
         return container(mib, 3 - version, name)
     mounts = f"mount -t tmpfs none /sys/fs/cgroup && cd /sys/fs/cgroup && mkdir memory && echo {mib << 20} >{file}"
     return {"prefix": ["unshare", "-m", "sh", "-c", f'({mounts}) && exec "$@"', "sh"], "binary": PLAIN_BINARY}
+
+
+def resize(pid: int, mib: int) -> None:
+    """Changes the limit of a process that container() has started."""
+    file, = Path(f"/proc/{pid}/root/sys/fs/cgroup").rglob("memory.*")
+    file.with_name("new").write_text(str(mib << 20))
+    file.with_name("new").replace(file)
