@@ -22,8 +22,10 @@ enum opcode {
     END = 255
 };
 
-#define VERSION_WITH_CHECKSUM 5u
-#define MODULE_NAME_BYTES     9u
+#define VERSION_WITH_CHECKSUM   5u
+#define END_BYTES               9u /* with the checksum */
+#define COMMAND_BEGINNING_BYTES 16u
+#define MODULE_NAME_BYTES       9u
 
 /* A server that sends a dump without saving it first marks the end with that many hexadecimal digits. */
 #define TRANSFER_MARK_BYTES 40u
@@ -171,13 +173,27 @@ static void read_file_entry(struct reading *f, uint8_t type)
     }
 }
 
-static bool is_transfer_mark(struct bytes rest)
+/* As in an append-only file: "*3\r\n$", or "#TS:" before a time. */
+static bool begins_with_command(struct bytes rest)
 {
-    for (size_t i = 0; i < rest.size; i++) {
-        if (rest.data[i] == 0 || strchr("0123456789abcdef", rest.data[i]) == NULL)
-            return false;
+    uint64_t count;
+    if (rest.size >= 4 && memcmp(rest.data, "#TS:", 4) == 0)
+        return true;
+    const struct bytes line = bytes_take_until(&rest, '\r');
+    return line.size > 0 && line.data[0] == '*' && bytes_parse_u64(bytes_after(line, 1), &count) &&
+           rest.size >= 2 && memcmp(rest.data, "\n$", 2) == 0;
+}
+
+/* A value in an old tail may contain a dump. So only one after an end counts: that of this dump, or that of the tail. */
+static bool finds_another_dump(struct rdb_reader *r)
+{
+    for (uint64_t at = 0; rdb_has(r, END_BYTES + RDB_MAGIC_BYTES); at++) {
+        if ((at <= TRANSFER_MARK_BYTES && rdb_is_file(r->rest)) ||
+            (r->rest.data[0] == END && rdb_is_file(bytes_after(r->rest, END_BYTES))))
+            return true;
+        r->rest = bytes_after(r->rest, 1);
     }
-    return rest.size == TRANSFER_MARK_BYTES;
+    return false;
 }
 
 static void read_end(struct rdb_reader *r, uint64_t version)
@@ -186,13 +202,20 @@ static void read_end(struct rdb_reader *r, uint64_t version)
     uint64_t stated = version >= VERSION_WITH_CHECKSUM ? rdb_take_fixed(r, 8) : 0;
     if (stated != 0 && stated != computed) /* 0 comes from "rdbchecksum no" */
         rdb_fail(r, -EBADMSG, "the checksum is wrong");
-    rdb_has(r, TRANSFER_MARK_BYTES + 1);
-    if (r->rest.size == 0 || is_transfer_mark(r->rest))
+}
+
+/* redis-cli --rdb leaves the tail of a longer file that it overwrites. Redis ignores any tail, even one with data. */
+static void read_tail(struct rdb_reader *r, uint64_t version)
+{
+    rdb_has(r, COMMAND_BEGINNING_BYTES);
+    if (r->rest.size == 0)
         return;
-    if (r->rest.data[0] == '*' || r->rest.data[0] == '#')
+    if (begins_with_command(r->rest))
         rdb_fail(r, -EMSGSIZE, "commands follow");
-    else
+    else if (version < VERSION_WITH_CHECKSUM) /* one damaged byte can look like its end */
         rdb_fail(r, -EBADMSG, "other bytes follow the end");
+    else if (finds_another_dump(r))
+        rdb_fail(r, -EBADMSG, "another dump follows the end");
 }
 
 int rdb_read_file(const struct rdb_source *source, const struct rdb_visitor *visitor,
@@ -214,8 +237,11 @@ int rdb_read_file(const struct rdb_source *source, const struct rdb_visitor *vis
         read_file_entry(&f, type);
     if (r->error == 0)
         read_end(r, version);
+    const uint64_t offset = rdb_offset(r);
+    if (r->error == 0)
+        read_tail(r, version);
     *outcome = (struct rdb_outcome){
-        .offset = rdb_offset(r), .why = r->why, .type = type, .is_at_end = type == END};
+        .offset = offset, .why = r->why, .type = type, .is_at_end = type == END};
     buffer_close(&f.key_name);
     rdb_reader_close(r);
     return r->error;

@@ -35,7 +35,7 @@ struct rdb_visitor {
 };
 
 struct rdb_outcome {
-    uint64_t offset; /* how far the file was read */
+    uint64_t offset; /* how far the dump was read; bytes after its end do not count */
     const char
         *why; /* constant; NULL after success, and after an error of the source or the visitor */
     uint8_t type; /* of the last entry */
@@ -46,6 +46,7 @@ struct rdb_outcome {
 bool rdb_is_file(struct bytes beginning);
 
 /* The checksum comes last, so nothing that the visitor gets is certain before this function has returned 0.
+ * Bytes after the checksum are ignored, unless they are commands or another dump.
  *
  * Returns  0; -EILSEQ if it is no dump.rdb; -EBADMSG if it is damaged; -ENOTSUP for an unknown type; -E2BIG;
  *          -EMSGSIZE if commands follow, as in an append-only file; -ENOMEM; or an error of source or visitor.

@@ -122,7 +122,7 @@ def test_nodes_with_the_same_dump_agree_and_a_late_one_undoes_no_write(kv, tmp_p
 @pytest.mark.parametrize("change, reason", [
     (lambda dump: dump[:-20], "ends too early"),
     (lambda dump: dump.replace(b"the empty key", b"the emptY key"), "checksum is wrong"),
-    (lambda dump: dump + b"x", "other bytes follow"),
+    (lambda dump: dump + dump, "another dump follows"),
     (lambda dump: dump[:9] + b"\x63" + dump[9:], "unknown type 99 at offset 9"),
     (lambda dump: dump + b"*1\r\n$8\r\nFLUSHALL\r\n", "redis-cli SAVE")])
 def test_a_dump_that_cannot_be_read_changes_nothing(kv, tmp_path, redis, change, reason):
