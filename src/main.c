@@ -48,10 +48,11 @@ static void open_closed_streams(void)
 
 static int run(int argc, char **argv)
 {
-    if ((argc == 2 || argc == 6) && strcmp(argv[0], CONVERTER_PROGRAM_NAME) == 0) {
+    if ((argc == 3 || argc == 7) && strcmp(argv[0], CONVERTER_PROGRAM_NAME) == 0) {
         crash_set_role("converter");
-        return argc == 2 ? sync_answer_run(stdin, stdout, argv[1])
-                         : sync_answer_save(stdin, stdout, argv + 1);
+        bool compresses = argv[1][0] == 'y';
+        return argc == 3 ? sync_answer_run(stdin, stdout, argv[2], compresses)
+                         : sync_answer_save(stdin, stdout, argv + 2, compresses);
     }
     const struct subcommand *command = argc > 1 ? subcommands_find(argv[1]) : NULL;
     if (command != NULL)

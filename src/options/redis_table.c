@@ -107,7 +107,7 @@ static const struct redis_setting REDIS_TABLE[] = {
     MISSED("SORT and scripts compare bytes", "locale-collate", "|c|posix"),
     MISSED("set the score in the service or the container", "oom-score-adj", "no"),
     NO_EFFECT("the node has its own journal and snapshots",
-              "stop-writes-on-bgsave-error rdbcompression rdbchecksum rdb-del-sync-files "
+              "stop-writes-on-bgsave-error rdbchecksum rdb-del-sync-files "
               "rdb-save-incremental-fsync rdb-version-check sanitize-dump-payload "
               "no-appendfsync-on-rewrite auto-aof-rewrite-percentage auto-aof-rewrite-min-size "
               "aof-load-corrupt-tail-max-size aof-use-rdb-preamble "

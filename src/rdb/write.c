@@ -80,7 +80,7 @@ static void write_element(struct rdb_writer *w, uint8_t kind, struct bytes name,
         w->last_name_bytes = name.size;
     }
     if (w->type->value == TYPE_VALUE_TEXT)
-        rdb_put_string(&w->body, value);
+        rdb_put_value(&w->body, value, w->compresses);
     if (w->type->value == TYPE_VALUE_SCORE) {
         double score = score_read(value);
         uint64_t bits;
@@ -95,7 +95,9 @@ void rdb_writer_add(struct rdb_writer *w, uint8_t kind, struct bytes name, struc
     if (type != w->type || type->kind == RECORD_KEY)
         rdb_writer_reset(w);
     w->type = type;
-    if (type->kind == RECORD_KEY)
+    if (type->kind == RECORD_KEY && w->compresses)
+        rdb_put_value(&w->body, value, true);
+    else if (type->kind == RECORD_KEY)
         buffer_append(&w->body, value);
     else if (type->value == TYPE_VALUE_STREAM)
         rdb_writer_add_to_stream(w, kind, name, value);
@@ -109,7 +111,10 @@ int rdb_writer_finish(struct rdb_writer *w, unsigned version)
         return rdb_writer_finish_fields(w);
     if (w->type->value == TYPE_VALUE_STREAM)
         rdb_writer_finish_stream(w, version);
-    rdb_put_length(&w->head, w->type->kind == RECORD_KEY ? buffer_size(&w->body) : w->count);
+    if (w->type->kind != RECORD_KEY)
+        rdb_put_length(&w->head, w->count);
+    else if (!w->compresses || buffer_size(&w->body) == 0) /* otherwise the body has the length */
+        rdb_put_length(&w->head, buffer_size(&w->body));
     if (buffer_failed(&w->head) || buffer_failed(&w->body))
         return -ENOMEM;
     return w->type->value == TYPE_VALUE_STREAM && version >= RDB_WRITE_VERSION_7_0

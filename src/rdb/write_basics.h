@@ -41,4 +41,7 @@ static inline void rdb_put_string(struct buffer *out, struct bytes string)
     buffer_append(out, string);
 }
 
+/* The same, but with `compresses` as a number or in LZF, if that is shorter. string: not in `out`. */
+void rdb_put_value(struct buffer *out, struct bytes string, bool compresses);
+
 #endif

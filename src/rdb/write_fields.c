@@ -52,8 +52,10 @@ int rdb_writer_finish_fields(struct rdb_writer *w)
         uint64_t deadline = written_deadline(w, i);
         if (!w->for_valkey)
             rdb_put_length(&w->body, deadline == 0 ? 0 : deadline - earliest + 1);
-        rdb_put_string(&w->body, rdb_take_string(&r));
-        rdb_put_string(&w->body, rdb_take_string(&r));
+        const struct bytes field = r.rest;
+        rdb_skip_string(&r);
+        rdb_skip_string(&r);
+        buffer_append(&w->body, bytes_of(field.data, field.size - r.rest.size));
         if (w->for_valkey)
             rdb_put_fixed(&w->body, deadline == 0 ? UINT64_MAX : deadline, DEADLINE_BYTES);
     }

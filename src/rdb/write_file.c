@@ -31,14 +31,14 @@ void rdb_write_database(struct buffer *out, uint64_t database)
     rdb_put_length(out, database);
 }
 
-void rdb_write_key(struct buffer *out, const struct record *key, uint8_t type)
+void rdb_write_key(struct buffer *out, const struct record *key, uint8_t type, bool compresses)
 {
     if (key->expires_ms != 0) {
         rdb_put_byte(out, MARK_EXPIRY_MS);
         rdb_put_fixed(out, key->expires_ms < INT64_MAX ? key->expires_ms : INT64_MAX, 8);
     }
     rdb_put_byte(out, type);
-    rdb_put_string(out, key->key);
+    rdb_put_value(out, key->key, compresses);
 }
 
 void rdb_write_end(struct buffer *out, uint64_t crc)

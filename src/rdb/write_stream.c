@@ -114,6 +114,17 @@ static void begin_stream_node(struct rdb_written_stream *s, struct xid id, struc
     pack_number(s, 0);
 }
 
+/* The body ends with a listpack of `size` bytes, whose length is at string_at. */
+static void compress_stream_node(struct rdb_writer *w, size_t string_at, size_t size)
+{
+    struct buffer *plain = &w->stream.node;
+    buffer_truncate(plain, 0);
+    buffer_append(plain, bytes_after(buffer_bytes(&w->body), buffer_size(&w->body) - size));
+    buffer_truncate(&w->body, string_at);
+    w->body.failed = buffer_failed(plain);
+    rdb_put_value(&w->body, buffer_bytes(plain), true);
+}
+
 static void end_stream_node(struct rdb_writer *w)
 {
     _Static_assert(WRITTEN_NODE_ENTRIES <= 127, "the number of entries takes one byte");
@@ -124,6 +135,7 @@ static void end_stream_node(struct rdb_writer *w)
     if (s->node_entries == 0 || buffer_failed(&w->body))
         return;
     rdb_put_string(&w->body, xid_write(s->master_id, id));
+    const size_t string_at = buffer_size(&w->body);
     rdb_put_length(&w->body, size);
     rdb_put_fixed(&w->body, size, 4);
     rdb_put_fixed(&w->body,
@@ -131,6 +143,8 @@ static void end_stream_node(struct rdb_writer *w)
     rdb_put_byte(&w->body, s->node_entries);
     buffer_append(&w->body, bytes_after(buffer_bytes(&s->node), 1));
     rdb_put_byte(&w->body, 255);
+    if (w->compresses && !buffer_failed(&w->body))
+        compress_stream_node(w, string_at, size);
     buffer_truncate(&s->node, 0);
     s->node_entries = s->node_elements = 0;
     w->count++;

@@ -38,6 +38,7 @@ SYMBOLS_OF = {  # … but for these files
     "db/hyperloglog_math": {"llround", "sqrt"}, "disk/history": {"qsort"}, "disk/flatten_rounds": {"qsort"},
     "script/fiber": {"getcontext", "makecontext", "setcontext", "_setjmp", "longjmp", "mmap", "mprotect", "munmap"},
     "rdb/read_input": {"lzf_decompress"}, "rdb/read_value": {"strtod"}, "rdb/read_xstream": {"qsort"},
+    "rdb/write_string": {"lzf_compress"},
     "peer/link/compression": {f"ZSTD_{name}" for name in (
         "createCCtx", "freeCCtx", "CCtx_setParameter", "compressStream2", "isError", "getErrorName",
         "createDCtx", "freeDCtx", "DCtx_setParameter", "decompressStream")},

@@ -86,6 +86,7 @@ struct node_config {
     uint64_t tracked_keys_max; /* --tracking-table-max-keys; 0 = no limit */
     uint32_t max_clients;
     uint32_t idle_timeout_s; /* the node closes clients that are idle for longer; 0 = never */
+    uint32_t compresses_dumps; /* rdbcompression: 0 or 1 */
     uint32_t acl_log_length; /* entries of ACL LOG */
     uint32_t keepalive_s; /* for socket_accept() */
     enum verbosity verbosity; /* the log of the server follows it */

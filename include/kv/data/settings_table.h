@@ -53,6 +53,8 @@
     X(MAX_VALUE, "proto-max-bulk-len", SIZE, CONFIG(max_value_bytes),                              \
       TRANSLATED(AT_MOST(SIZE, MAX_VALUE, NULL)),                                                  \
       .least = SETTING_MIB, .most = 512 * SETTING_MIB, .usual = 16 * SETTING_MIB)                  \
+    X(RDB_COMPRESSION, "rdbcompression", WORD, CONFIG(compresses_dumps), DIRECT,                   \
+      .words = "no, yes", .most = 1, .usual = 1)                                                   \
     X(SAVE, "save", TEXT, CODE, TRANSLATED(SPECIAL(SAVE)), .alias = NULL)                          \
     X(SLOWER_THAN, "slowlog-log-slower-than", NUMBER, SLOWLOG(threshold_us), DIRECT,               \
       .least = -1, .most = INT64_MAX, .usual = 10000)                                              \

@@ -1,7 +1,7 @@
 /* Writes the value of one key in the format of Redis, for a dump.rdb or for DUMP.
  *
  * The format states the number of elements before them. So the writer collects a whole value in memory. It uses the
- * plain types, without compression: every server loads them, and packs small keys again. */
+ * plain types: every server loads them, and packs small keys again. */
 #ifndef KV_RDB_WRITE_H
 #define KV_RDB_WRITE_H
 
@@ -37,6 +37,7 @@ struct rdb_writer {
     size_t last_at, last_name_at, last_name_bytes; /* the last element in the body */
     struct buffer deadlines; /* 8 bytes for each field, up to the last one that has a deadline */
     bool for_valkey;
+    bool compresses; /* LZF needs up to 512 KiB of stack, so this is not for commands */
     struct rdb_written_stream stream;
 };
 

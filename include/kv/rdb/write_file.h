@@ -15,7 +15,7 @@ void rdb_write_fact(struct buffer *out, const char *name, const char *value);
 void rdb_write_database(struct buffer *out, uint64_t database);
 
 /* Appends what comes before a value. key: only its name and expiry are used. type: from rdb_writer_finish(). */
-void rdb_write_key(struct buffer *out, const struct record *key, uint8_t type);
+void rdb_write_key(struct buffer *out, const struct record *key, uint8_t type, bool compresses);
 
 /* crc: of all bytes of the file so far. */
 void rdb_write_end(struct buffer *out, uint64_t crc);

@@ -7,7 +7,8 @@
 
 #include "kv/client/host.h"
 
-/* The argv[0] of such a process. Its one argument is a directory for temporary files, or empty. For a save, it is
+/* The argv[0] of such a process. Its first argument is "y" or "n", for rdbcompression.
+ * The second is a directory for temporary files, or empty. For a save, it is
  * the data directory, and four more follow: the name of the dump, an enum converter_files, appenddirname and appendfilename. */
 #define CONVERTER_PROGRAM_NAME "simple-kv-sync"
 

@@ -2,15 +2,21 @@
 #ifndef KV_TOOLS_EXPORT_RDB_H
 #define KV_TOOLS_EXPORT_RDB_H
 
+#include <stdbool.h>
 #include <stdio.h>
 
 #define EXPORT_RDB_CLASH_BYTES 272u
 
+struct export_rdb_form {
+    const char *fact, *value; /* for the beginning of the file; borrowed */
+    bool compresses; /* like Redis with `rdbcompression yes` */
+};
+
 /* Converts a backup or snapshot, compressed or not, and writes the number of keys to `messages`. Keeps one key at a time
  * in memory. Returns the exit status: 0, or 1 with the reason written to `messages`. The file then lacks its end, so no
- * server loads it. repl_id: names the source of the data in the file; NULL = none.
+ * server loads it. form: NULL = no fact, and no compression.
  * clash: gets a copy of the warning if two libraries have the same function, so that only simple-kv loads the file; else "". */
-int exchange_export_rdb(FILE *in, FILE *out, FILE *messages, const char *repl_id,
+int exchange_export_rdb(FILE *in, FILE *out, FILE *messages, const struct export_rdb_form *form,
                         char clash[EXPORT_RDB_CLASH_BYTES]);
 
 #endif

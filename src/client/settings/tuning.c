@@ -105,6 +105,9 @@ static bool tuning_parse(enum setting_id id, struct bytes value, int64_t *number
     *number = 0;
     if (id == SETTING_SAVE)
         return rdb_saves_are_rules(value) || tuning_refuse(reason, "Invalid save parameters");
+    if (id == SETTING_RDB_COMPRESSION)
+        return setting_parse(row, value, number) ||
+               tuning_refuse(reason, "argument must be 'yes' or 'no'");
     if (row->kind == SETTING_KIND_WORD) {
         snprintf(reason, TUNING_REASON_BYTES, "argument(s) must be one of the following: %s",
                  row->words);

@@ -130,7 +130,6 @@ static const struct setting fixed_settings[] = {
     {"maxmemory-samples", .text = "5"},
     {"no-appendfsync-on-rewrite", .text = "no"},
     {"rdbchecksum", .text = "yes"},
-    {"rdbcompression", .text = "yes"},
     {"repl-backlog-size", .text = "1048576"},
     {"repl-backlog-ttl", .text = "3600"},
     {"repl-timeout", .text = "60"},

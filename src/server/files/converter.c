@@ -66,6 +66,7 @@ static int converter_spawn(struct converter *c, int fd)
     posix_spawn_file_actions_t actions;
     char name[] = CONVERTER_PROGRAM_NAME, directory[OPTIONS_TEXT_MAX], dump[OPTIONS_TEXT_MAX];
     char files[] = {(char)c->files, '\0'}, folder[OPTIONS_TEXT_MAX], single[OPTIONS_TEXT_MAX];
+    char compresses[] = {c->host->loop->node->replica.config.compresses_dumps ? 'y' : 'n', '\0'};
     snprintf(folder, sizeof folder, "%s", c->host->loop->options->append_dir);
     snprintf(single, sizeof single, "%s", c->host->loop->options->append_name);
     snprintf(dump, sizeof dump, "%s", c->host->loop->options->dump_name);
@@ -82,10 +83,11 @@ static int converter_spawn(struct converter *c, int fd)
         error = posix_spawn_file_actions_addclosefrom_np(&actions, STDERR_FILENO + 1);
     /* This path also works after an upgrade has replaced the program. */
     if (error == 0)
-        error = posix_spawn(&c->pid, "/proc/self/exe", &actions, NULL,
-                            (char *[]){name, directory, c->session == NULL ? dump : NULL, files,
-                                       folder, single, NULL},
-                            environ);
+        error =
+            posix_spawn(&c->pid, "/proc/self/exe", &actions, NULL,
+                        (char *[]){name, compresses, directory, c->session == NULL ? dump : NULL,
+                                   files, folder, single, NULL},
+                        environ);
     posix_spawn_file_actions_destroy(&actions);
     return error;
 }

@@ -187,7 +187,7 @@ static int put_key(struct aof_node *a, struct dumping *d, struct record key)
     if (key.expires_ms != 0)
         key.expires_ms -= (uint64_t)a->node->replica.config.expiry_delay_ms;
     rdb_write_database(&d->frame, key.database);
-    rdb_write_key(&d->frame, &key, payload.data[0]);
+    rdb_write_key(&d->frame, &key, payload.data[0], false);
     int error = put_bytes(d, buffer_bytes(&d->frame));
     buffer_truncate(&d->frame, 0);
     payload.size -= FOOTER_BYTES + strlen("\r\n");

@@ -114,7 +114,7 @@ static int rdb_export_end_key(struct exchange *x)
     e->database = x->database;
     if (e->database > e->greatest_database)
         e->greatest_database = e->database;
-    rdb_write_key(&x->buffer, &key, (uint8_t)type);
+    rdb_write_key(&x->buffer, &key, (uint8_t)type, e->writer.compresses);
     buffer_append(&x->buffer, buffer_bytes(&e->writer.head));
     return rdb_export_put(e, buffer_bytes(&e->writer.body));
 }
@@ -156,13 +156,13 @@ static int rdb_export_library(struct exchange *x, struct bytes code)
     return e->clash[0] != '\0' || look_for_clash(e, code) ? 0 : exchange_out_of_memory(x);
 }
 
-static int rdb_export_all(struct rdb_export *e, const char *repl_id)
+static int rdb_export_all(struct rdb_export *e, const struct export_rdb_form *form)
 {
     static const struct export_format RDB = {
         .add = rdb_export_add, .end_key = rdb_export_end_key, .library = rdb_export_library};
     rdb_write_beginning(&e->x.buffer);
-    if (repl_id != NULL)
-        rdb_write_fact(&e->x.buffer, "repl-id", repl_id);
+    if (form != NULL)
+        rdb_write_fact(&e->x.buffer, form->fact, form->value);
     int result = export_keys(&e->x, &RDB);
     if (result == 0)
         result = rdb_export_flush(e);
@@ -172,14 +172,15 @@ static int rdb_export_all(struct rdb_export *e, const char *repl_id)
     return rdb_export_flush(e);
 }
 
-int exchange_export_rdb(FILE *in, FILE *out, FILE *messages, const char *repl_id,
+int exchange_export_rdb(FILE *in, FILE *out, FILE *messages, const struct export_rdb_form *form,
                         char clash[EXPORT_RDB_CLASH_BYTES])
 {
     struct rdb_export e = {.clash = clash};
     clash[0] = '\0';
     exchange_begin(&e.x, in, out, messages);
     rdb_writer_init(&e.writer, &e.x.allocator);
-    int result = rdb_export_all(&e, repl_id);
+    e.writer.compresses = form != NULL && form->compresses;
+    int result = rdb_export_all(&e, form);
     rdb_writer_close(&e.writer);
     if (e.trial.node != NULL)
         aof_node_close(&e.trial);

@@ -16,6 +16,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/prctl.h>
+#include <time.h>
 #include <unistd.h>
 
 #define MESSAGES_BYTES    4096u
@@ -74,25 +75,31 @@ static void prepare_process(FILE *in, const char *directory)
 }
 
 /* Returns NULL, or the reason of a failure, which may be in `text`. text: zeroed. */
-static const char *convert_backup(FILE *in, FILE *dump, const char *repl_id,
+static const char *convert_backup(FILE *in, FILE *dump, const struct export_rdb_form *form,
                                   char text[MESSAGES_BYTES], char clash[EXPORT_RDB_CLASH_BYTES])
 {
     FILE *messages = fmemopen(text, MESSAGES_BYTES - 1, "w");
     if (messages == NULL)
         return strerror(errno);
-    int status = exchange_export_rdb(in, dump, messages, repl_id, clash);
+    int status = exchange_export_rdb(in, dump, messages, form, clash);
     fclose(messages);
     return status == 0 ? NULL : last_message(text);
 }
 
-int sync_answer_run(FILE *in, FILE *out, const char *directory)
+int sync_answer_run(FILE *in, FILE *out, const char *directory, bool compresses)
 {
+    /* A start tells dumps apart by their size and both ends. With an old tail, only the beginning can differ. */
+    char made[48];
+    struct timespec now;
+    clock_gettime(CLOCK_REALTIME, &now);
+    snprintf(made, sizeof made, "%lld.%09ld", (long long)now.tv_sec, now.tv_nsec);
+    const struct export_rdb_form form = {"made-at", made, compresses};
     char text[MESSAGES_BYTES] = "", clash[EXPORT_RDB_CLASH_BYTES] = "";
     prepare_process(in, directory);
     FILE *dump = flat_file_temporary();
     if (dump == NULL)
         return answer_error(out, strerror(errno));
-    const char *reason = convert_backup(in, dump, NULL, text, clash);
+    const char *reason = convert_backup(in, dump, &form, text, clash);
     if (reason == NULL && clash[0] != '\0') /* the answer has no room for a warning */
         reason = clash;
     int status = reason == NULL ? answer_dump(out, dump) : answer_error(out, reason);
@@ -133,8 +140,9 @@ static const char *publish_save(struct own_dump *d, char *const *arguments, char
     return text;
 }
 
-int sync_answer_save(FILE *in, FILE *out, char *const *arguments)
+int sync_answer_save(FILE *in, FILE *out, char *const *arguments, bool compresses)
 {
+    const struct export_rdb_form form = {"repl-id", SAVED_REPL_ID, compresses};
     const char *directory = arguments[SAVE_DIRECTORY];
     char kept_aof[GIVEN_FILE_NAME_BYTES] = "";
     char text[MESSAGES_BYTES] = "", clash[EXPORT_RDB_CLASH_BYTES] = "";
@@ -142,7 +150,7 @@ int sync_answer_save(FILE *in, FILE *out, char *const *arguments)
     prepare_process(in, directory);
     int error = own_dump_create(&d, directory);
     const char *reason =
-        error != 0 ? strerror(-error) : convert_backup(in, d.file, SAVED_REPL_ID, text, clash);
+        error != 0 ? strerror(-error) : convert_backup(in, d.file, &form, text, clash);
     if (reason == NULL)
         reason = publish_save(&d, arguments, kept_aof, text);
     own_dump_close(&d);

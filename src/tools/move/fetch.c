@@ -104,7 +104,7 @@ static void put_key(struct copier *c, struct bytes name, uint64_t expires_ms, st
         rdb_write_database(&f->frame, f->redis.database);
     f->database_written = f->redis.database;
     rdb_write_key(&f->frame, &(struct record){.key = name, .expires_ms = expires_ms},
-                  payload.data[0]);
+                  payload.data[0], false);
     put_frame(f);
     put(f, bytes_after(payload, 1));
 }

@@ -15,7 +15,7 @@ from resp import Resp
 SETTINGS = {"appendfsync": "always", "lua-time-limit": "9000", "client-query-buffer-limit": "3000000",
             "latency-monitor-threshold": "7", "loglevel": "verbose", "maxclients": "500", "maxmemory": "90000000",
             "proto-max-bulk-len": "2000000", "save": "900 5", "slowlog-log-slower-than": "500", "slowlog-max-len": "64",
-            "tcp-keepalive": "60", "timeout": "300", "tracking-table-max-keys": "9"}
+            "tcp-keepalive": "60", "timeout": "300", "tracking-table-max-keys": "9", "rdbcompression": "no"}
 
 
 def shown(node, *names):

@@ -1,0 +1,41 @@
+"""redis-cli --rdb leaves the tail of a longer file that it overwrites."""
+
+import gzip
+import subprocess
+from pathlib import Path
+from typing import Any
+
+from likeredis import commands, convert, directory_with, dump_of
+from resp import Resp
+
+DUMP = dump_of({"k": "v"})
+
+
+def test_each_nightly_backup_can_be_checked_restored_and_loaded(kv: Any, tmp_path: Path) -> None:
+    node, file, nights = kv.node().wait_ready(), tmp_path / "backup.rdb", []
+    with Resp(node.host, node.port) as conn:
+        for count in 90000, 40000, 40000:  # the last two files differ only far from both ends
+            conn.value("DEL", "list")
+            conn.value("RPUSH", "list", *range(count), len(nights))
+            subprocess.run(["redis-cli", "-p", str(node.port), "--rdb", file], check=True)
+            nights.append(file.read_bytes())
+    assert len(nights[0]) == len(nights[2]) and kv.run("--check", file).returncode == 0
+    node.cmd("DEL list")
+    assert kv.run("restore", "--yes", file, env={"KV_NODES": node.address}).returncode == 0
+    assert node.cmd("LLEN list") == "40001"
+    for night in 1, 2:
+        other = kv.node(data_dir=directory_with(tmp_path / "other", {"dump.rdb": nights[night]})).wait_ready()
+        assert other.cmd("LINDEX list -1") == str(night)
+        other.stop()
+
+
+def test_a_tail_is_ignored_unless_it_has_data() -> None:
+    for tail in b"x", b"*", b"*1", b"#tag", DUMP[1:], bytes(300000), b"value" * 20 + DUMP + DUMP[-9:]:
+        assert convert(DUMP + tail)[::2] == (0, "1 keys\n")
+    assert convert(gzip.compress(DUMP + b"tail"))[0] == 0
+    for tail in b"", b"\n", b"a" * 40, bytes(300000) + DUMP[1:]:
+        assert "another dump follows" in convert(DUMP + tail + DUMP)[2]
+    for tail in b"", b"#TS:1\r\n":
+        assert "commands follow" in convert(DUMP + tail + commands("SET k w"))[2]
+    assert "checksum is wrong" in convert(DUMP[:9] + b"\xff" + DUMP[10:])[2]
+    assert "other bytes follow" in convert(b"REDIS0004\xff" + DUMP[10:])[2]
