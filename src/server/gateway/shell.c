@@ -127,14 +127,14 @@ static void shell_on_tick(uv_timer_t *tick)
 static bool shell_make_core(struct shell *s)
 {
     const struct options *o = s->loop.options;
-    struct gateway_config config = {
-        .user = o->gateway.user[0] == '\0' ? NULL : o->gateway.user,
-        .password = s->secrets.password[0] == '\0' ? NULL : s->secrets.password,
-        .max_clients = o->max_clients,
-        .has_ended = client_sockets_has_ended,
-        .is_abandoned = client_sockets_is_abandoned,
-        .has_token = strncmp(o->gateway.user, TOKEN_LOGIN_PREFIX, strlen(TOKEN_LOGIN_PREFIX)) == 0,
-        .needs_logins = shell_is_exposed(o)};
+    struct gateway_config config = {.user = o->gateway.user[0] == '\0' ? NULL : o->gateway.user,
+                                    .password =
+                                        s->secrets.password[0] == '\0' ? NULL : s->secrets.password,
+                                    .max_clients = o->max_clients,
+                                    .has_ended = client_sockets_has_ended,
+                                    .is_abandoned = client_sockets_is_abandoned,
+                                    .has_token = token_is_login(bytes_text(o->gateway.user)),
+                                    .needs_logins = shell_is_exposed(o)};
     if (getrandom(config.secret, sizeof config.secret, 0) == sizeof config.secret)
         s->core = gateway_new(&config, &s->loop.allocator, loop_now(&s->loop));
     OPENSSL_cleanse(config.secret, sizeof config.secret);

@@ -114,15 +114,9 @@ int setup_plan_tls(struct setup *s)
                    : 0;
     if (join_token_has(&s->token, JOIN_CERTIFICATE))
         return plan_token_files(s);
-    if (!join_token_has_tls(&s->token)) {
-        config_set(s, "tls-cert", NULL);
-        config_set(s, "tls-key", NULL);
-        return is_replaced ? setup_plan_file(s, setup_path(s, CA_KEY_FILE), "", 0600) : 0;
-    }
-    return has_tls
-               ? 0
-               : tool_fail(
-                     s->tool, STATUS_FAILED,
-                     "the cluster uses your own certificates; first set tls-cert and tls-key in %s",
-                     s->config);
+    if (!has_tls || join_token_has_tls(&s->token))
+        return 0;
+    config_set(s, "tls-cert", NULL);
+    config_set(s, "tls-key", NULL);
+    return setup_plan_file(s, setup_path(s, CA_KEY_FILE), "", 0600);
 }

@@ -116,11 +116,11 @@ static int set_up_machine(struct setup *s, bool is_init)
     if (join_token_has(&s->token, JOIN_LOGIN))
         return setup_join_as_gateway(s);
     if (options_are_for_gateway(&s->old))
-        return tool_fail(
-            s->tool, STATUS_FAILED,
-            "%s is for a gateway, which takes only the token that `init --token --gateway` prints "
-            "on a member.\nTo make this machine a node, first empty that file",
-            s->config);
+        return tool_fail(s->tool, STATUS_FAILED,
+                         "%s is for a gateway. Run init on a member, and give join here only the "
+                         "token of `init --token --gateway`.\nTo make this machine a node instead, "
+                         "stop the gateway, and empty that file",
+                         s->config);
     if (!is_init)
         return setup_join(s);
     if (s->wants_token)

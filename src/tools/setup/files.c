@@ -144,7 +144,12 @@ int setup_load(struct setup *s)
                          "the service simple-kv is not installed; install the package, or write "
                          "the files elsewhere with --dir DIR");
     const char *error = parse_config(s, s->text[0] != '\0' ? s->config : NULL, &s->old);
-    if (error != NULL)
+    /* Settings such as fsync need the data directory that the node has yet to get. */
+    if (error != NULL && s->dir != NULL && config_value(s, "data-dir") == NULL &&
+        parse_config(s, setup_as_file(s, setup_text(s, "%s\ndata-dir = /", s->text)), &s->old) ==
+            NULL)
+        s->old.data_dir[0] = '\0';
+    else if (error != NULL)
         return tool_fail(s->tool, STATUS_FAILED, "correct %s first: %s", s->config, error);
     look_at_node(s);
     return load_password(s);

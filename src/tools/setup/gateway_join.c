@@ -73,10 +73,11 @@ static void turn_into_gateway(struct setup *s)
     config_add(s, "port", setup_text(s, "%u", port));
 }
 
+/* Each login has its own file: a running gateway reloads its password, but keeps its user. */
 static int plan_gateway(struct setup *s)
 {
     const char **fields = s->token.fields;
-    const char *secret = setup_path(s, "gateway.secret"),
+    const char *secret = setup_path(s, setup_text(s, "%s.secret", fields[JOIN_LOGIN])),
                *trusted = setup_path(s, SETUP_TRUSTED_FILE);
     const bool has_tls = join_token_has_tls(&s->token);
     s->is_correction = options_are_for_gateway(&s->old);

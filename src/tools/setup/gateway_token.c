@@ -58,9 +58,11 @@ static bool may_be_listed(struct setup *s, struct machine *m)
 
 static int list_leader_ports(struct setup *s, struct join_token *token)
 {
-    const char *list = "", *advice = join_token_has(&s->token, JOIN_KEY)
-                                         ? "see " SETUP_WAY_TO_CA
-                                         : "it must name that host, and KV_CA your own CA";
+    const char *list = "",
+               *advice =
+                   join_token_has(&s->token, JOIN_KEY)
+                       ? "see " SETUP_WAY_TO_CA
+                       : "set KV_CA to your CA, and check that the certificate names this host";
     for (struct machine *m = s->machines; m < s->machines + s->machine_count; m++) {
         if (m != s->self && m->runs)
             setup_ask(s, m);

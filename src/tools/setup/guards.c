@@ -96,7 +96,8 @@ int setup_check_init(struct setup *s)
 {
     const bool is_repeated = setup_has_same_list(s);
     if (knows_members(s) && !is_repeated && !s->is_correction)
-        return refuse_stranger(s, "other addresses");
+        return refuse_stranger(s,
+                               "other addresses (`join --replace` also corrects a mistyped one)");
     if (knows_members(s) && s->old_password[0] == '\0')
         return refuse_stranger(s, "no password");
     /* Otherwise the same command on each machine would make three passwords. */
@@ -128,6 +129,13 @@ int setup_check_join(struct setup *s)
         has_password && has_cluster && setup_find_machine(s, &s->old.advertise) == s->self;
     const bool may_lose_password =
         s->is_correction && strcmp(s->old.password_file, setup_path(s, SETUP_SECRET_FILE)) == 0;
+    if (s->has_met_members && has_cluster && !has_password && s->self->name != NULL &&
+        s->old_password[0] != '\0')
+        return tool_fail(s->tool, STATUS_FAILED,
+                         "this node has another password than the members; nothing was "
+                         "changed.\nIf they have only replaced theirs, copy it into %s. If they "
+                         "were set up anew, this node's data must not return: first move %s away",
+                         s->old.password_file, s->data_dir);
     if ((knows_members(s) || s->old_password[0] != '\0') && !has_password && !may_lose_password)
         return refuse_stranger(s, "another password than the token's");
     if (knows_members(s) && !has_cluster && !s->is_correction)

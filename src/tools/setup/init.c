@@ -8,9 +8,11 @@ void setup_print_url(struct setup *s, const char *password)
     const struct options *o = &s->planned;
     if (join_token_has(&s->token, JOIN_CERTIFICATE))
         tool_say("Clients must trust the certificate %s.", setup_path(s, SETUP_TRUSTED_FILE));
-    tool_say("For a URL that outlives any machine, run `sudo simple-kv init --token --gateway` "
-             "once all have joined.\n"
-             "This one reaches only this machine, with the password from %s:",
+    tool_say("Once all machines have joined, `%s --token --gateway` leads to a URL that outlives "
+             "any of them.\n"
+             "The URL of this machine alone, with the password from %s:",
+             s->dir == NULL ? "sudo simple-kv init"
+                            : setup_text(s, "simple-kv init --dir %s", s->home),
              o->password_file);
     printf("%s://default:", o->tls_cert[0] != '\0' ? "rediss" : "redis");
     for (const char *at = password; *at != '\0'; at++)
@@ -47,9 +49,9 @@ int setup_recall_cluster(struct setup *s)
 {
     const struct options_address *own = &s->old.advertise;
     if (s->old.peer_count == 0 || s->old.password_file[0] == '\0')
-        return tool_fail(
-            s->tool, STATUS_FAILED,
-            "%s lacks peers or a password; ask a machine on which init or join has run", s->config);
+        return tool_fail(s->tool, STATUS_FAILED,
+                         "%s lacks peers or a password; first run `init HOST…`, or ask a member",
+                         s->config);
     int status = recall_machines(s);
     status = status != 0 ? status : fill_token(s);
     if (status == 0 && own->host[0] != '\0' && setup_find_machine(s, own) == NULL &&

@@ -6,6 +6,20 @@
 
 #define JOIN_LINK_MS 15000u
 
+/* A listed machine has a name by its place in the list, but a further one could take that of a member. */
+static int go_on_without_names(struct setup *s, const struct remote *member)
+{
+    const char *text =
+        setup_text(s,
+                   "cannot ask %s which names are taken: %s. Set KV_CA to the CA of the members' "
+                   "certificates, and KV_CERT if they demand one of clients",
+                   member->name, member->io.reason);
+    if (s->is_added && s->old.name[0] == '\0')
+        return tool_fail(s->tool, STATUS_FAILED, "%s", text);
+    tool_warn(s->tool, "%s", text);
+    return 0;
+}
+
 /* One member that accepts the token is enough: another one may just be getting new files. But a node without links may have
  * the same outdated token, unless it is the one that has begun the cluster. */
 static int check_answers(struct setup *s)
@@ -19,11 +33,8 @@ static int check_answers(struct setup *s)
     }
     const char *reason = best->remote.io.reason;
     if (best->answer == MACHINE_PROVED)
-        tool_warn(
-            s->tool,
-            "cannot ask %s which names are taken: %s; KV_CA and KV_CERT set the files for TLS",
-            best->remote.name, reason);
-    if (best->answer == MACHINE_PROVED || best->answer == MACHINE_SILENT)
+        return go_on_without_names(s, &best->remote);
+    if (best->answer == MACHINE_SILENT)
         return 0;
     return tool_fail(
         s->tool, STATUS_FAILED,
@@ -117,8 +128,11 @@ static void report_outcome(struct setup *s)
     else if (s->informant != NULL && !s->is_trial &&
              (s->dir == NULL || (s->node_runs && s->file_count == 0)))
         report_links(s);
+    else if (s->informant != NULL && !s->is_trial)
+        tool_say("Once the node runs, repeat this command to check its links and settings%s.",
+                 s->is_added ? ". Only then add another machine" : "");
     if (s->replaced != NULL || s->is_added)
-        tool_say("Once this node has joined, run on each other member: %s",
+        tool_say("Finally, run on each other member: %s",
                  s->dir == NULL ? "sudo simple-kv init --update"
                                 : "simple-kv init --update --dir DIR");
 }
@@ -128,6 +142,12 @@ int setup_join(struct setup *s)
     int status = setup_add_machines(s, s->token.fields[JOIN_PEERS]);
     if (status != 0)
         return status;
+    if (join_token_has_tls(&s->token) && !join_token_has(&s->token, JOIN_CERTIFICATE) &&
+        s->old.tls_cert[0] == '\0')
+        return tool_fail(
+            s->tool, STATUS_FAILED,
+            "the cluster uses your own certificates; first set tls-cert and tls-key in %s",
+            s->config);
     setup_ask_all(s);
     status = check_answers(s);
     status = status != 0 ? status : setup_find_self(s);

@@ -52,7 +52,9 @@ static int choose_new_address(struct setup *s)
     else if (s->dir == NULL)
         s->address = find_source_address(s);
     return s->address != NULL ? 0
-                              : tool_misused(s->tool, "%s also needs this machine's --address",
+                              : tool_misused(s->tool,
+                                             "%s needs this machine's --address if you use --dir, "
+                                             "or if it has no route to the members",
                                              s->is_added ? "--add" : "--replace");
 }
 

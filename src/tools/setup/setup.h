@@ -137,11 +137,13 @@ const struct planned_file *setup_planned_file(const struct setup *s, const char 
 int setup_save(struct setup *s);
 int setup_undo(struct setup *s);
 
-/* --- service.c --- */
+/* --- ports.c --- */
 
 /* port: 0 = none. */
 bool setup_port_is_taken(const char *host, uint16_t port);
 int setup_check_ports(struct setup *s);
+
+/* --- service.c --- */
 
 /* If the service needs a restart and does not start, the old configuration returns. */
 int setup_restart(struct setup *s);

@@ -264,6 +264,9 @@ static int add_tls(struct upstream *c, struct upstream_address *a)
                      (a->certificate[0] == '\0' ||
                       (SSL_CTX_use_certificate_chain_file(context, a->certificate) == 1 &&
                        SSL_CTX_use_PrivateKey_file(context, a->key, SSL_FILETYPE_PEM) == 1));
+    if (is_loaded && a->known_certificate != NULL &&
+        SSL_CTX_load_verify_file(context, a->known_certificate) != 1)
+        ERR_clear_error();
     if (is_loaded)
         SSL_CTX_set_cert_verify_callback(context, verify_server, a);
     BIO *tls = is_loaded ? BIO_new_ssl(context, 1) : NULL;

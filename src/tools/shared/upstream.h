@@ -34,7 +34,7 @@ struct upstream_address {
     /* These are borrowed, or NULL: */
     const char *ip, *socket; /* connect there, without looking up `host` */
     const char *other_host; /* the server's certificate may name this instead of `host` */
-    const char *known_certificate; /* a file; a server that has this very certificate is trusted */
+    const char *known_certificate; /* a file; trusts this very certificate, and a CA after it */
     struct challenge *challenge; /* the server gets the password only after this: see challenge.h */
     pid_t process; /* has this port, so no challenge is needed while it runs; 0 = unknown */
     bool is_only_port; /* of the local node, and a leader port: see CONTACT_MAGIC */

@@ -364,6 +364,16 @@ def test_a_node_on_another_loopback_address_is_reached_with_tls(here):
     assert "apple" in here.run("simple-kv", "export")
 
 
+def test_the_ca_of_members_also_counts_if_clients_have_another_one(here: Place, safe: SafeLab, net: Network) -> None:
+    ours, of_clients = Authority(here.directory, "ca"), Authority(here.directory, "other")
+    peers = ",".join(f"{net[name].address}:8080" for name in "ab")
+    for name, more in ("a", {"tls_ca": of_clients.certificate}), ("b", {}):
+        safe.node(name, net=net[name], bind="0.0.0.0", port=8080, peers=peers, **more,
+                  **ours.sign_machine(net[name].address))
+    eventually(lambda: "2 of 2 up" in here.run("simple-kv", "status", status=None), 30, "the link")
+    here.run("simple-kv", "export", "-n", "b")
+
+
 def test_the_ca_at_the_end_of_the_certificate_file_verifies_members(here: Place, safe: SafeLab, net: Network) -> None:
     ours, other = Authority(here.directory, "ca"), Authority(here.directory, "other")
     peers = ",".join(f"{net[name].address}:8080" for name in "abc")

@@ -3,6 +3,7 @@
 import base64
 import re
 import socket
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -43,7 +44,10 @@ def test_a_token_leads_to_a_url_until_it_is_revoked(site: Site, tls: list[str]) 
     assert first.client().acl_deluser(*re.findall(r"token-\w+-\w+", made.stderr)) == 2
     eventually(lambda: all(m.client(8080).acl_users() == ["default"] for m in machines), 20, "all nodes know")
     assert "prints a new token" in app.refusal("join", token=made.stdout)
+    in_use = Path(app.setting("gateway-password-file"))
+    password = in_use.read_text()
     new_url = app.run("join", token=first.token("--gateway")).stdout
+    assert in_use.read_text() == password  # the running gateway would reload it, with its old user
     app.kill()
     app.start()
     eventually(lambda: counts(new_url), 20, "the new URL works")

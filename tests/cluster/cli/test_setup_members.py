@@ -18,7 +18,6 @@ def test_a_replacement_has_the_settings_and_logins_of_today(site: Site) -> None:
     first, second, dead = machines = site.machines()
     first.add("user bob on >old ~* +@all\nuser default on nopass ~* +@all", "kv.acl")
     first.add("tiger", "app.secret")
-    first.add(f"data-dir = {first.home}/data")
     first.add(f"fsync = always  # for jobs\nnotify-keyspace-events = Ex\nleader-priority = 0\nmax-memory = 1GiB\n"
               f"acl-file = {first.home}/kv.acl\nclient-password-file = {first.home}/app.secret")
     old_token = begin(machines)
@@ -136,6 +135,15 @@ def test_init_on_an_emptied_machine_begins_no_second_cluster(site: Site) -> None
     shutil.rmtree(first.home / "data")
     assert "already runs" in first.refusal("init", first.host, second.host, address(9))
     assert "already runs" in site.machine(1).refusal("init", first.host, second.host, third.host)
+
+
+def test_a_member_that_has_missed_a_new_password_learns_where_to_put_it(site: Site) -> None:
+    first, second, away = machines = site.machines()
+    begin(machines)
+    eventually(lambda: "node1 " in (away.home / "data/members").read_text(), 20, "the members are saved")
+    away.kill()
+    (away.home / "kv.secret").write_text("an-older-made-up-password\n")
+    assert f"copy it into {away.home}/kv.secret" in away.refusal("join", token=first.token())
 
 
 def test_join_reports_a_link_in_one_direction_and_then_the_differences(net: Any, site: Site) -> None:

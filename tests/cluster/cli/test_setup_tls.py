@@ -28,7 +28,8 @@ def test_a_certificate_is_renewed_only_if_it_expires_soon_or_lacks_the_address(s
     machine.run("init", "--tls", machine.host)
     for days, host, is_renewed in (200, machine.host, False), (20, machine.host, True), (200, address(9), True):
         subprocess.run(f"openssl req -x509 -subj /CN=x -key machine.key -CA cluster.crt -CAkey cluster-ca.key -days "
-                       f"{days} -addext subjectAltName=IP:{host} -out machine.crt".split(), cwd=machine.home, check=True)
+                       f"{days} -addext subjectAltName=IP:{host} -out machine.crt".split(),
+                       cwd=machine.home, check=True)
         before = machine.files()
         machine.run("init", "--tls")
         assert [name for name, text in machine.files().items() if text != before[name]] == ["machine.crt"] * is_renewed
@@ -41,9 +42,28 @@ def test_a_renewal_spares_the_operators_certificate_and_turns_no_tls_on(site: Si
     machine.run("init", machine.host)
     assert "has no TLS" in machine.refusal("init", "--tls")
     machine.run("init", "--tls", machine.host)
-    subprocess.run("openssl req -x509 -subj /CN=x -key machine.key -out machine.crt".split(), cwd=machine.home, check=True)
+    subprocess.run("openssl req -x509 -subj /CN=x -key machine.key -out machine.crt".split(),
+                   cwd=machine.home, check=True)
     assert "your own certificate" in machine.refusal("init", "--tls")
     assert "needs no change" in machine.run("init", "--tls", machine.host).stderr
+
+
+def test_shards_share_a_ca_that_is_copied_before_init(site: Site) -> None:
+    one, other = site.machines(2)
+    one.run("init", "--tls", one.host)
+    for name in "kv.secret", "cluster.crt", "cluster-ca.key":
+        other.add(one.files()[name], name)
+    other.run("init", "--tls", other.host)
+    other.start()
+    assert other.is_trusted_by(one.home / "cluster.crt")
+
+
+def test_a_further_machine_guesses_no_name_if_it_cannot_log_in(site: Site) -> None:
+    first, further = site.machines(2)
+    first.run("init", "--tls", first.host)
+    first.add(f"tls-ca = {first.home}/cluster.crt")
+    first.start()
+    assert "KV_CERT" in further.refusal("join", "--add", token=first.token())
 
 
 def test_a_cluster_of_0_8_0_works_with_both_tokens_and_gets_a_ca_as_the_reference_says(site: Site) -> None:

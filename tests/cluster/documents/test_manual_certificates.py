@@ -13,7 +13,8 @@ from kvtest import REPOSITORY
 
 COMMANDS = [pytest.param(command, id=str(page.relative_to(REPOSITORY)))
             for page in (REPOSITORY / "README.md", *sorted(REPOSITORY.glob("docs/**/*.md")))
-            for command in re.findall(r"openssl req (?:\\\n|[^`\n])*", page.read_text())]
+            for command in re.findall(r"openssl req (?:\\\n|[^`\n])*", page.read_text())
+            if "keyCertSign" not in command]  # test_setup_tls.py runs the command that makes a CA
 assert COMMANDS
 
 

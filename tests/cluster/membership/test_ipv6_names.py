@@ -38,6 +38,10 @@ def test_nodes_link_and_gateways_and_tools_reach_them(kv: Lab, tmp_path: Path, s
         pytest.skip(reason)
     with closing(Network(ADDRESSES)) as net, ExitStack() as stack:
         prefixes = {name: prepare_host(net, name, source, tmp_path / name, stack) for name in ADDRESSES}
+        with net["a"].entered():
+            plan = subprocess.check_output([*prefixes["a"], BINARY, "init", "--try", "--dir", tmp_path, listed(8080)],
+                                           stderr=subprocess.STDOUT, text=True)
+        assert "\nbind = ::\n" in plan
         nodes = Cluster([kv.prepare(name, bind="::", port=8080, leader_port=6379, peers=listed(8080), net=net[name],
                                     data_dir=tmp_path / name / "data", prefix=prefixes[name]).start()
                          for name in "abc"]).wait_linked()
