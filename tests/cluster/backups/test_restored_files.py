@@ -267,7 +267,9 @@ def test_without_a_journal_a_new_dump_also_wins_in_a_copy_of_the_directory(kv, c
                                             ("cp -a old/dump.rdb old/appendonlydir data", "newer")])
 def test_without_a_journal_the_last_dump_wins_if_only_it_is_put_back(kv, command, order):
     node, path = used_node(kv, appendonly="yes")
-    node.stop()
+    with Resp(node.host, node.port) as conn:  # any other stop would renew the dump
+        conn.send(encode(["SHUTDOWN", "NOSAVE"]))
+        assert node.wait() == 0
     shutil.copytree(path, kv.directory / "old")
     wait_file_times(kv)
     remove_data_files(path)
