@@ -62,9 +62,6 @@ void arrivals_read(struct arrivals *a, struct file_disk *d);
 /* Hashes the size and both ends of a file. Returns zeros if it is empty, or cannot be read. */
 struct arrivals_dump arrivals_look_at(int directory, const char *path);
 
-/* Overwrites and syncs a file of less than a sector. Returns 0 or an error. */
-int arrivals_write_note(int directory, const char *name, const void *at, size_t size);
-
 /* For a dump with the noted bytes: true if it is not the noted file itself. */
 bool arrivals_is_copy(const struct arrivals *a, const struct arrivals_dump *found);
 

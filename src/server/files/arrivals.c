@@ -3,6 +3,8 @@
 #include "kv/server/arrivals.h"
 
 #include "file_disk_internal.h"
+#include "notes.h"
+
 #include "kv/base/hash.h"
 #include "kv/disk/segment.h"
 #include "kv/disk/storage.h"
@@ -30,29 +32,6 @@ static uint64_t ns_of(struct timespec t)
 static struct arrivals_file arrivals_file_of(const struct stat *status)
 {
     return (struct arrivals_file){status->st_ino, ns_of(status->st_mtim)};
-}
-
-/* Returns false unless the file has at least `size` bytes. */
-static bool read_beginning(int directory, const char *name, void *at, size_t size,
-                           struct stat *status)
-{
-    int fd = openat(directory, name, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
-    if (fd < 0)
-        return false;
-    bool is_read = fstat(fd, status) == 0 && read(fd, at, size) == (ssize_t)size;
-    close(fd);
-    return is_read;
-}
-
-/* A note is smaller than a sector, so a crash leaves the old one or the new one. */
-int arrivals_write_note(int directory, const char *name, const void *at, size_t size)
-{
-    int fd = openat(directory, name, O_WRONLY | O_CREAT | O_CLOEXEC, DIRECTORY_FILE_MODE);
-    if (fd < 0)
-        return -errno;
-    int error = write(fd, at, size) < 0 ? -errno : directory_outcome(fdatasync(fd));
-    close(fd);
-    return error;
 }
 
 /* Returns 0 if the file is empty, or cannot be read. */
@@ -90,8 +69,8 @@ struct arrivals_dump arrivals_look_at(int directory, const char *path)
 static bool was_served(int directory, uint64_t hash, struct stat *status)
 {
     uint64_t served;
-    return read_beginning(directory, ARRIVALS_SERVED, &served, sizeof served, status) &&
-           served == hash;
+    return notes_read(directory, ARRIVALS_SERVED, &served, sizeof served) && served == hash &&
+           fstatat(directory, ARRIVALS_SERVED, status, 0) == 0;
 }
 
 /* --- judging ------------------------------------------------------------------------------- */
@@ -120,8 +99,8 @@ static void find_last_write(struct arrivals *a, struct file_disk *d)
         uint8_t bytes[SEGMENT_HEADER_BYTES];
         struct segment_header header;
         struct stat status;
-        if (!storage_is_data_name(name) ||
-            !read_beginning(a->directory, name, bytes, sizeof bytes, &status) ||
+        if (!storage_is_data_name(name) || fstatat(a->directory, name, &status, 0) != 0 ||
+            !notes_read(a->directory, name, bytes, sizeof bytes) ||
             segment_header_decode(&header, bytes_of(bytes, sizeof bytes)) <= 0 ||
             header.kind != SEGMENT_JOURNAL || header.number < last)
             continue;
@@ -140,7 +119,7 @@ void arrivals_read(struct arrivals *a, struct file_disk *d)
     const int directory = d->directory;
     struct stat status;
     *a = (struct arrivals){.directory = directory};
-    a->has_note = read_beginning(directory, ARRIVALS_NOTE, &a->note, sizeof a->note, &status);
+    a->has_note = notes_read(directory, ARRIVALS_NOTE, &a->note, sizeof a->note);
     a->is_in_place = a->has_note && fstatat(directory, FILE_DISK_LOCK, &status, 0) == 0 &&
                      status.st_ino == a->note.lock.inode &&
                      ns_of(status.st_mtim) == a->note.lock.written_ns;
@@ -231,10 +210,8 @@ bool arrivals_has_members(int directory)
 static struct arrivals_note read_note(int directory)
 {
     struct arrivals_note note;
-    struct stat status;
-    return read_beginning(directory, ARRIVALS_NOTE, &note, sizeof note, &status)
-               ? note
-               : (struct arrivals_note){0};
+    (void)notes_read(directory, ARRIVALS_NOTE, &note, sizeof note);
+    return note;
 }
 
 bool arrivals_is_save_unfinished(int directory, const char *name)
@@ -253,7 +230,7 @@ static int arrivals_write_with_time(int directory, struct arrivals_note note)
     struct timespec now;
     if (clock_gettime(CLOCK_REALTIME, &now) == 0 && ns_of(now) > note.started_ns)
         note.started_ns = ns_of(now);
-    return arrivals_write_note(directory, ARRIVALS_NOTE, &note, sizeof note);
+    return notes_write(directory, ARRIVALS_NOTE, &note, sizeof note);
 }
 
 /* A missing dump stays in the note, because an operator may put it back. */
@@ -285,7 +262,7 @@ void arrivals_note_link(struct file_disk *d)
     arrivals_read(&a, d);
     a.note.linked_ns = a.changed_ns;
     if (a.is_in_place && !a.is_untouched)
-        (void)arrivals_write_note(d->directory, ARRIVALS_NOTE, &a.note, sizeof a.note);
+        (void)notes_write(d->directory, ARRIVALS_NOTE, &a.note, sizeof a.note);
 }
 
 void arrivals_mark_saved(int dump)
@@ -301,7 +278,7 @@ int arrivals_note_save(int directory, const char *name, bool is_final)
     found.is_saved = true;
     note.dump = is_final ? found : note.dump;
     note.next = is_final ? (struct arrivals_dump){0} : found;
-    return arrivals_write_note(directory, ARRIVALS_NOTE, &note, sizeof note);
+    return notes_write(directory, ARRIVALS_NOTE, &note, sizeof note);
 }
 
 /* If this fails, the next start only asks the operator needlessly. */
@@ -312,6 +289,6 @@ void arrivals_note_served(const char *directory, int dump)
     int fd = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0)
         return;
-    (void)arrivals_write_note(fd, ARRIVALS_SERVED, &hash, sizeof hash);
+    (void)notes_write(fd, ARRIVALS_SERVED, &hash, sizeof hash);
     close(fd);
 }

@@ -2,6 +2,8 @@
 #include "kv/server/given_file.h"
 
 #include "file_disk_internal.h"
+#include "notes.h"
+
 #include "kv/data/rdb_origin.h"
 #include "kv/data/restore_entry.h"
 #include "kv/disk/storage.h"
@@ -9,7 +11,6 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <stddef.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -80,33 +81,13 @@ int given_file_keep(int directory, const char *name, bool may_rename, char *kept
     return may_rename ? directory_outcome(renameat(directory, name, directory, kept)) : -errno;
 }
 
-static void write_given_note(int directory, const void *at, size_t size, off_t offset)
-{
-    int flags = O_WRONLY | O_CLOEXEC | (offset == 0 ? O_CREAT : 0);
-    int fd = openat(directory, GIVEN_FILE_NOTE, flags, DIRECTORY_FILE_MODE);
-    if (fd < 0)
-        return;
-    if (pwrite(fd, at, size, offset) > 0)
-        fdatasync(fd);
-    close(fd);
-}
-
 void given_file_note(int directory, const char *name)
 {
     struct stat status;
     if (fstatat(directory, name, &status, 0) != 0)
         return;
     struct given_note note = {.inode = status.st_ino, .written_s = status.st_mtime};
-    write_given_note(directory, &note, sizeof note, 0);
-}
-
-static bool read_given_note(int directory, struct given_note *note)
-{
-    int fd = openat(directory, GIVEN_FILE_NOTE, O_RDONLY | O_CLOEXEC);
-    bool is_read = fd >= 0 && read(fd, note, sizeof *note) == sizeof *note;
-    if (fd >= 0)
-        close(fd);
-    return is_read;
+    (void)notes_write(directory, GIVEN_FILE_NOTE, &note, sizeof note);
 }
 
 int given_file_keep_copy(int directory, const char *name, const char *copy, char *kept)
@@ -119,24 +100,27 @@ int given_file_keep_copy(int directory, const char *name, const char *copy, char
     while (fstatat(directory, kept, &status, AT_SYMLINK_NOFOLLOW) == 0);
     if (renameat(directory, copy, directory, kept) != 0)
         return -errno;
-    if (read_given_note(directory, &note) && fstatat(directory, name, &status, 0) == 0 &&
-        status.st_ino == note.inode && fstatat(directory, kept, &status, 0) == 0) {
+    if (notes_read(directory, GIVEN_FILE_NOTE, &note, sizeof note) &&
+        fstatat(directory, name, &status, 0) == 0 && status.st_ino == note.inode &&
+        fstatat(directory, kept, &status, 0) == 0) {
         note.inode = status.st_ino;
         note.written_s = status.st_mtime;
-        write_given_note(directory, &note, sizeof note, 0);
+        (void)notes_write(directory, GIVEN_FILE_NOTE, &note, sizeof note);
     }
     return directory_sync_folder(directory);
 }
 
 void given_file_note_loaded(int directory, const struct vector *vector, uint64_t origin)
 {
-    struct given_entries entries = {.origin = origin};
-    if (vector_get(vector, origin) == RESTORE_UNKNOWN)
+    struct given_note note;
+    if (vector_get(vector, origin) == RESTORE_UNKNOWN ||
+        !notes_read(directory, GIVEN_FILE_NOTE, &note, sizeof note))
         return;
+    note.entries = (struct given_entries){.origin = origin};
     struct vector_entry last = vector->entries[vector->count - 1];
     if (rdb_is_dump(last.origin, last.stamp) && last.stamp == rdb_records_stamp(last.stamp))
-        entries.dump = last;
-    write_given_note(directory, &entries, sizeof entries, offsetof(struct given_note, entries));
+        note.entries.dump = last;
+    (void)notes_write(directory, GIVEN_FILE_NOTE, &note, sizeof note);
 }
 
 static bool has_merged(const struct given_entries *e, const struct vector *vector)
@@ -171,8 +155,8 @@ bool given_file_is_merged(const char *path, const struct vector *vector, char *n
     DIR *files = has_any ? opendir(path) : NULL;
     if (files == NULL)
         return false;
-    bool is_merged = read_given_note(dirfd(files), &note) && has_merged(&note.entries, vector) &&
-                     find_given(files, &note, name);
+    bool is_merged = notes_read(dirfd(files), GIVEN_FILE_NOTE, &note, sizeof note) &&
+                     has_merged(&note.entries, vector) && find_given(files, &note, name);
     closedir(files);
     return is_merged;
 }

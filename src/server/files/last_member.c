@@ -2,6 +2,8 @@
 #include "kv/server/last_member.h"
 
 #include "file_disk_internal.h"
+#include "notes.h"
+
 #include "kv/base/hash.h"
 #include "kv/disk/storage.h"
 #include "kv/peer/membership.h"
@@ -12,6 +14,7 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #define LAST_MEMBER_NOTE       ".last-member"
@@ -27,34 +30,28 @@ void last_member_note(int directory, const struct mesh *mesh)
     }
     if (is_last) {
         const uint64_t hash = arrivals_look_at(directory, STORAGE_MEMBERS_NAME).hash;
-        (void)arrivals_write_note(directory, LAST_MEMBER_NOTE, &hash, sizeof hash);
+        (void)notes_write(directory, LAST_MEMBER_NOTE, &hash, sizeof hash);
     } else if (faccessat(directory, LAST_MEMBER_NOTE, F_OK, 0) == 0) {
         unlinkat(directory, LAST_MEMBER_NOTE, 0);
     }
 }
 
-static bool last_member_read(int directory, const char *name, void *at, size_t size)
-{
-    int fd = openat(directory, name, O_RDONLY | O_CLOEXEC);
-    bool is_read = fd >= 0 && read(fd, at, size) > 0;
-    if (fd >= 0)
-        close(fd);
-    return is_read;
-}
-
 bool last_member_is(int directory)
 {
     uint64_t hash = 0;
-    return last_member_read(directory, LAST_MEMBER_NOTE, &hash, sizeof hash) && hash != 0 &&
+    return notes_read(directory, LAST_MEMBER_NOTE, &hash, sizeof hash) && hash != 0 &&
            hash == arrivals_look_at(directory, STORAGE_MEMBERS_NAME).hash;
 }
 
 int last_member_drop_others(int directory)
 {
     char text[LAST_MEMBER_TEXT_BYTES] = "";
+    struct stat status;
     if (!last_member_is(directory))
         return 0;
-    if (!last_member_read(directory, STORAGE_MEMBERS_NAME, text, sizeof text - 1))
+    if (fstatat(directory, STORAGE_MEMBERS_NAME, &status, 0) != 0 ||
+        (size_t)status.st_size >= sizeof text ||
+        !notes_read(directory, STORAGE_MEMBERS_NAME, text, (size_t)status.st_size))
         return -EIO;
     const char *rest = strstr(text, "\n=");
     char *end = rest == NULL ? NULL : strstr(rest, "\nchecksum=");
@@ -65,7 +62,7 @@ int last_member_drop_others(int directory)
     (void)snprintf(end, sizeof text - (size_t)(end - text), "checksum=%08" PRIx32 "\n",
                    hash_checksum(bytes_of(rest, (size_t)(end - rest))));
     unlinkat(directory, LAST_MEMBER_UNFINISHED, 0);
-    int error = arrivals_write_note(directory, LAST_MEMBER_UNFINISHED, rest, strlen(rest));
+    int error = notes_write(directory, LAST_MEMBER_UNFINISHED, rest, strlen(rest));
     return error != 0 ? error
                       : directory_outcome(renameat(directory, LAST_MEMBER_UNFINISHED, directory,
                                                    STORAGE_MEMBERS_NAME));

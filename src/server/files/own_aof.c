@@ -3,6 +3,8 @@
 
 #include "aof_folder.h"
 #include "file_disk_internal.h"
+#include "notes.h"
+
 #include "kv/base/hash.h"
 #include "kv/server/arrivals.h"
 
@@ -32,10 +34,7 @@ static void own_aof_add_file(struct own_aof *a, int directory, const char *path)
 static struct aof_note own_aof_read_note(int directory)
 {
     struct aof_note note;
-    int fd = openat(directory, OWN_AOF_NOTE, O_RDONLY | O_CLOEXEC);
-    bool is_read = fd >= 0 && read(fd, &note, sizeof note) == sizeof note;
-    if (fd >= 0)
-        close(fd);
+    bool is_read = notes_read(directory, OWN_AOF_NOTE, &note, sizeof note);
     return is_read && note.kind <= OWN_AOF_SAVED ? note : (struct aof_note){0};
 }
 
@@ -64,7 +63,7 @@ static int own_aof_note_both(int directory, const struct own_aof *a, const struc
 {
     const struct aof_note note = {a->hash,        a->kind, a->saved_ns, next->hash,
                                   next->saved_ns, a->base, next->base};
-    int error = arrivals_write_note(directory, OWN_AOF_NOTE, &note, sizeof note);
+    int error = notes_write(directory, OWN_AOF_NOTE, &note, sizeof note);
     return error != 0 ? error : directory_sync_folder(directory);
 }
 

@@ -3,6 +3,8 @@
 #include "kv/server/own_dump.h"
 
 #include "file_disk_internal.h"
+#include "notes.h"
+
 #include "kv/server/arrivals.h"
 #include "kv/server/given_file.h"
 #include "kv/server/own_aof.h"
@@ -34,7 +36,7 @@ static bool read_checksum(int directory, const char *name, uint64_t *checksum)
 bool own_dump_is(int directory, const char *name)
 {
     uint64_t noted, found;
-    return read_checksum(directory, OWN_DUMP_NOTE, &noted) &&
+    return notes_read(directory, OWN_DUMP_NOTE, &noted, sizeof noted) &&
            read_checksum(directory, name, &found) && noted == found;
 }
 
@@ -155,27 +157,16 @@ static int make_way(struct own_dump *d, const char *name)
     return own_dump_is(d->directory, name) ? 0 : given_file_keep_once(d->directory, name, d->kept);
 }
 
-static int write_note(int directory, uint64_t checksum)
-{
-    int fd = openat(directory, OWN_DUMP_NOTE, O_WRONLY | O_CREAT | O_CLOEXEC, DIRECTORY_FILE_MODE);
-    if (fd < 0)
-        return -errno;
-    int error =
-        write(fd, &checksum, sizeof checksum) < 0 ? -errno : directory_outcome(fdatasync(fd));
-    close(fd);
-    return error;
-}
-
 void own_dump_adopt(int directory, const char *name)
 {
     uint64_t checksum;
     if (read_checksum(directory, name, &checksum))
-        (void)write_note(directory, checksum);
+        (void)notes_write(directory, OWN_DUMP_NOTE, &checksum, sizeof checksum);
 }
 
 static int note_published(int directory, const char *name, uint64_t checksum)
 {
-    int error = write_note(directory, checksum);
+    int error = notes_write(directory, OWN_DUMP_NOTE, &checksum, sizeof checksum);
     return error != 0 ? error : arrivals_note_save(directory, name, true);
 }
 
