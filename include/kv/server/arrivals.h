@@ -20,6 +20,7 @@ struct file_disk;
 
 enum arrival {
     ARRIVAL_NONE, /* the node has written the dump, or has seen it at its last start */
+    ARRIVAL_POSSIBLE, /* the last dump is a copy, but so may be all other files */
     ARRIVAL_AGAIN, /* a dump that the node has started with has replaced one that it has saved since */
     ARRIVAL_IN_DOUBT, /* a dump may have come while the node ran, or may only have been touched */
     ARRIVAL_CERTAIN /* an unknown dump, or a copy of the last saved one, has come while the node was stopped */

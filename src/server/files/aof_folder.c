@@ -4,6 +4,7 @@
 #include "aof_folder.h"
 
 #include "file_disk_internal.h"
+#include "kv/server/arrivals.h"
 #include "kv/server/given_file.h"
 #include "kv/server/own_aof.h"
 
@@ -58,6 +59,8 @@ static int aof_copy(const struct aof_list *l, int from, int folder, const char *
     ssize_t size = 1;
     while (size > 0)
         size = sendfile(fd, from, &offset, AOF_COPY_STEP_BYTES);
+    if (size == 0 && folder == l->directory && strcmp(name, OWN_AOF_UNFINISHED) == 0)
+        arrivals_mark_saved(fd);
     return aof_finish(fd, size < 0 ? -errno : 0);
 }
 
@@ -86,6 +89,7 @@ int aof_folder_stage(const struct aof_list *l, int dump)
     if (!aof_name_nameless(l, dump))
         return aof_copy(l, dump, l->directory, OWN_AOF_UNFINISHED);
     aof_inherit_mode(l, dump);
+    arrivals_mark_saved(dump);
     int error = directory_outcome(fsync(dump)); /* the count of links must be durable, too */
     return directory_is_unsupported(error) ? directory_outcome(fdatasync(dump)) : error;
 }

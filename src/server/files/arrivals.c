@@ -145,11 +145,13 @@ static enum arrival judge_own_dump(const struct arrivals *a, const struct arriva
                                    bool is_late)
 {
     const struct arrivals_dump *noted = &a->note.dump;
-    if (!a->is_in_place || (noted->is_saved != 0 && noted->file.written_ns > a->written_ns))
-        return ARRIVAL_NONE;
     bool is_copy = arrivals_is_copy(a, found);
-    if (found->file.written_ns == noted->file.written_ns && !(is_copy && a->is_untouched))
+    if (noted->is_saved != 0 && noted->file.written_ns > a->written_ns &&
+        (a->is_in_place || a->has_stopped))
         return ARRIVAL_NONE;
+    if (!a->is_in_place ||
+        (found->file.written_ns == noted->file.written_ns && !(is_copy && a->is_untouched)))
+        return is_copy || !a->is_in_place ? ARRIVAL_POSSIBLE : ARRIVAL_NONE;
     if (is_copy)
         return is_late ? ARRIVAL_CERTAIN : ARRIVAL_IN_DOUBT;
     bool is_only_touched = noted->spare_bytes != 0 && found->spare_bytes == noted->spare_bytes;

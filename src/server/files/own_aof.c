@@ -18,7 +18,11 @@
 /* The bytes of OWN_AOF_NOTE. */
 struct aof_note {
     uint64_t hash, kind, saved_ns;
-    uint64_t next_hash, next_saved_ns; /* of the file that a save is about to rename */
+    uint64_t next_hash; /* of the file that a save is about to rename; 0 = none */
+    union {
+        uint64_t next_saved_ns;
+        uint64_t is_marked; /* if there is no such file. 0.8.0 writes 0 */
+    };
     struct own_aof_base base, next_base;
 };
 
@@ -27,20 +31,23 @@ static void own_aof_add_file(struct own_aof *a, int directory, const char *path)
     const struct arrivals_dump found = arrivals_look_at(directory, path);
     if (found.hash != 0)
         a->hash = hash_mix(a->hash, found.hash);
+    a->is_marked |= found.spare_bytes != 0;
+    a->is_unreadable |= faccessat(directory, path, R_OK, AT_EACCESS) != 0;
     if (found.file.written_ns > a->written_ns)
         a->written_ns = found.file.written_ns;
 }
 
-static struct aof_note own_aof_read_note(int directory)
+static bool own_aof_read_note(int directory, struct aof_note *note)
 {
-    struct aof_note note;
-    bool is_read = notes_read(directory, OWN_AOF_NOTE, &note, sizeof note);
-    return is_read && note.kind <= OWN_AOF_SAVED ? note : (struct aof_note){0};
+    return notes_read(directory, OWN_AOF_NOTE, note, sizeof *note) && note->kind <= OWN_AOF_SAVED;
 }
 
 struct own_aof own_aof_look(const struct aof_list *l)
 {
-    const struct aof_note note = own_aof_read_note(l->directory);
+    struct aof_note note;
+    const bool has_note = own_aof_read_note(l->directory, &note);
+    if (!has_note)
+        note = (struct aof_note){0};
     struct own_aof a = {.saved_ns = note.saved_ns, .base = note.base};
     if (l->name[0] == '\0' || l->reason[0] != '\0')
         return a;
@@ -53,7 +60,9 @@ struct own_aof own_aof_look(const struct aof_list *l)
         a.base = note.next_base;
     } else if (a.hash == note.hash) {
         a.kind = (enum own_aof_kind)note.kind;
-    } else if (note.saved_ns != 0 && a.hash != HASH_OF_EMPTY_FILES) {
+        a.was_marked = note.next_hash == 0 && note.is_marked != 0;
+    } else if ((note.saved_ns != 0 || (has_note && !a.is_unreadable)) &&
+               a.hash != HASH_OF_EMPTY_FILES) {
         a.kind = OWN_AOF_CHANGED;
     }
     return a;
@@ -61,8 +70,10 @@ struct own_aof own_aof_look(const struct aof_list *l)
 
 static int own_aof_note_both(int directory, const struct own_aof *a, const struct own_aof *next)
 {
-    const struct aof_note note = {a->hash,        a->kind, a->saved_ns, next->hash,
-                                  next->saved_ns, a->base, next->base};
+    struct aof_note note = {a->hash,          a->kind, a->saved_ns, next->hash,
+                            {next->saved_ns}, a->base, next->base};
+    if (next->hash == 0)
+        note.is_marked = a->kind == OWN_AOF_SAVED && a->is_marked;
     int error = notes_write(directory, OWN_AOF_NOTE, &note, sizeof note);
     return error != 0 ? error : directory_sync_folder(directory);
 }
@@ -70,6 +81,15 @@ static int own_aof_note_both(int directory, const struct own_aof *a, const struc
 int own_aof_note(int directory, const struct own_aof *a)
 {
     return own_aof_note_both(directory, a, &(struct own_aof){0});
+}
+
+void own_aof_note_start(const struct aof_list *l)
+{
+    struct aof_note note;
+    const struct own_aof a = own_aof_look(l);
+    if (own_aof_read_note(l->directory, &note) ? a.was_marked && !a.is_marked
+                                               : l->reason[0] == '\0' && !a.is_unreadable)
+        (void)own_aof_note(l->directory, &a);
 }
 
 /* A link changes the ctime of a file, which then looks new. So the note comes first. */
@@ -109,6 +129,8 @@ int own_aof_publish(const struct aof_list *l, int dump, char *kept)
         error = own_aof_note_both(l->directory, &present, &next);
     if (error == 0)
         error = aof_folder_switch(l, present.kind == OWN_AOF_SAVED);
+    if (faccessat(l->directory, OWN_AOF_UNFINISHED, F_OK, 0) == 0)
+        next.is_marked = false; /* a folder on another volume has got a copy */
     if (error == 0)
         error = own_aof_note(l->directory, &next);
     unlinkat(l->directory, OWN_AOF_UNFINISHED, 0);

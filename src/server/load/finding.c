@@ -206,7 +206,7 @@ static bool is_of_aof(const struct finding *f, const char *name)
 /* A save has logged these files, so they need no warning at each start. */
 static bool is_kept_aof(const struct finding *f, const char *name)
 {
-    return storage_is_kept_name(name) && f->aof.name[0] != 0 &&
+    return storage_is_kept_name(name) &&
            (strncmp(name, f->aof.file, strlen(f->aof.file)) == 0 || is_of_aof(f, name));
 }
 
@@ -240,6 +240,7 @@ int finding_look_through(struct finding *f)
 {
     DIR *directory = open_listing(f->disk, ".");
     struct dirent *entry;
+    char kept[FINDING_NAME_BYTES] = "";
     if (directory == NULL)
         return -errno;
     while (errno = 0, (entry = readdir(directory)) != NULL) {
@@ -248,9 +249,10 @@ int finding_look_through(struct finding *f)
         if (storage_is_data_name(name))
             buffer_append(&f->data, bytes_of(name, sizeof name));
         else if (strcmp(name, f->aof.name) == 0 || is_outdated(f, name) ||
-                 is_saved_by_rewind(name) || is_kept_aof(f, name) ||
-                 strcmp(name, REPLACE_DATA_LAST) == 0)
+                 is_saved_by_rewind(name) || strcmp(name, REPLACE_DATA_LAST) == 0)
             continue;
+        else if (is_kept_aof(f, name))
+            memcpy(kept, name, sizeof kept);
         else if (!storage_is_own_name(name) && is_of_aof(f, name))
             snprintf(f->other_aof, sizeof f->other_aof, "%s", name);
         else if (!storage_is_own_name(name))
@@ -261,6 +263,9 @@ int finding_look_through(struct finding *f)
     }
     int error = -errno;
     look_at_saved(f, directory);
+    if (f->aof.name[0] == 0 && f->other_aof[0] == 0 && f->backups == 0 &&
+        buffer_size(&f->data) == 0)
+        memcpy(f->other_aof, kept, sizeof kept); /* do not start empty beside the only keys */
     error = buffer_failed(&f->data) || buffer_failed(&f->others) ? -ENOMEM : error;
     closedir(directory);
     if (f->has_named_dump && f->backups == f->dumps) { /* Redis ignores the others, too */

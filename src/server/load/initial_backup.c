@@ -348,6 +348,8 @@ static int adopt_files_of_redis(struct finding *f, struct log *log)
 /* Files are left over if the node has saved under another appendfilename since. The next save keeps what is not loaded. */
 static void judge_changed_aof(struct finding *f, struct log *log)
 {
+    if (f->own_aof.saved_ns == 0) /* they cannot descend from a save */
+        return;
     f->descent = aof_descent_of(&f->aof, &f->own_aof);
     bool is_left_over = f->descent == AOF_FOREIGN && !aof_has_come(f) &&
                         f->own_aof.written_ns <= f->own_aof.saved_ns;
@@ -360,6 +362,26 @@ static void judge_changed_aof(struct finding *f, struct log *log)
               f->aof.name, is_left_over ? "older than the last save" : "damaged");
 }
 
+static bool aof_has_all_writes(const struct finding *f)
+{
+    return f->arrivals.has_stopped && f->own_aof.saved_ns >= f->arrivals.written_ns;
+}
+
+/* Returns true if a copy has replaced the last save. A copy of the whole directory loses the mark, too, and gets a warning. */
+static bool judge_unchanged_aof(const struct finding *f, struct log *log)
+{
+    const struct arrivals *a = &f->arrivals;
+    const struct own_aof *own = &f->own_aof;
+    const char *base = aof_list_path(&f->aof, 0);
+    if (own->is_marked || aof_has_all_writes(f) || buffer_size(&f->data) == 0 ||
+        (arrivals_has_stayed(a, base) && arrivals_has_stayed(a, f->aof.name)))
+        return false;
+    if (own->was_marked && a->is_in_place && (a->is_untouched || own->written_ns != own->saved_ns))
+        return true;
+    initial_choice_tell_unsure(f->disk, f->options, f->aof.name, log);
+    return false;
+}
+
 /* Loads the files if a Redis has gone on from the node's last save. */
 static int use_changed_aof(struct finding *f, struct log *log)
 {
@@ -370,7 +392,7 @@ static int use_changed_aof(struct finding *f, struct log *log)
                                              is_meant && f->descent != AOF_FOREIGN, log);
     if (!f->replaces)
         return -EINVAL;
-    const bool has_saved = a->has_stopped && f->own_aof.saved_ns >= a->written_ns;
+    const bool has_saved = aof_has_all_writes(f);
     f->is_saved = has_saved && f->descent == AOF_CONTINUED;
     initial_users_init(&users, f->disk->allocator);
     bool converted = initial_dump_convert_aof(f->disk, &f->aof, users_to_keep(f, &users, log),
@@ -427,12 +449,17 @@ static int use_instead_of_aof(struct finding *f, struct log *log)
 }
 
 /* Without the settings of Redis, no script expects that each start loads the first dump again. */
-static enum arrival dump_arrival(const struct finding *f)
+static enum arrival dump_arrival(const struct finding *f, struct log *log)
 {
     const char *name = f->options->dump_name;
     enum arrival arrival =
         arrivals_judge_dump(&f->arrivals, name, own_dump_is(f->disk->directory, name));
-    return arrival == ARRIVAL_AGAIN && !f->options->writes_dump ? ARRIVAL_NONE : arrival;
+    if (arrival == ARRIVAL_POSSIBLE && f->options->append_only != OPTIONS_APPEND_YES &&
+        buffer_size(&f->data) > 0)
+        initial_choice_tell_unsure(f->disk, f->options, name, log);
+    return arrival == ARRIVAL_POSSIBLE || (arrival == ARRIVAL_AGAIN && !f->options->writes_dump)
+               ? ARRIVAL_NONE
+               : arrival;
 }
 
 /* For a new file that Redis would load instead of the node's data. */
@@ -447,7 +474,9 @@ static int use_arrival(struct finding *f, const char *name, bool is_meant, struc
 static int use_files(struct finding *f, struct log *log)
 {
     const enum options_append_only appends = f->options->append_only;
-    const enum arrival arrival = dump_arrival(f);
+    const enum arrival arrival = dump_arrival(f, log);
+    if (appends == OPTIONS_APPEND_YES && aof_is_known(f) && judge_unchanged_aof(f, log))
+        return use_arrival(f, f->aof.name, false, log);
     if (appends == OPTIONS_APPEND_YES && f->own_aof.kind == OWN_AOF_CHANGED && !finding_is_blank(f))
         judge_changed_aof(f, log);
     const bool has_changed = f->own_aof.kind == OWN_AOF_CHANGED;

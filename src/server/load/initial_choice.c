@@ -27,6 +27,19 @@ void initial_choice_tell_ignored(const struct file_disk *d, const struct options
             : "use simple-kv restore");
 }
 
+void initial_choice_tell_unsure(const struct file_disk *d, const struct options *o,
+                                const char *name, struct log *log)
+{
+    log_write(log, LOG_LEVEL_WARN,
+              "%s has the same content as in the last run, so the node keeps the data of its "
+              "journal. If you have put it back to restore it, keep a copy, because the next save "
+              "overwrites it; then %s",
+              name,
+              initial_choice_is_lone(d, o)
+                  ? "start the node from that copy in an empty data directory"
+                  : "start a Redis from that copy, and use simple-kv import");
+}
+
 bool initial_choice_may_replace(const struct file_disk *d, const struct options *o,
                                 const char *name, bool is_meant, struct log *log)
 {

@@ -18,6 +18,10 @@ bool initial_choice_may_replace(const struct file_disk *d, const struct options 
 void initial_choice_tell_ignored(const struct file_disk *d, const struct options *o,
                                  struct log *log);
 
+/* Logs that a file with the bytes of the last save is ignored, although an operator may have put it back. */
+void initial_choice_tell_unsure(const struct file_disk *d, const struct options *o,
+                                const char *name, struct log *log);
+
 /* Returns true if the backup has the slots of the node's shard; otherwise logs that it has others. Damage is no error here.
  * name: for the log. */
 bool initial_choice_fits_shard(FILE *backup, const char *name, const struct shard_map *map,

@@ -8,6 +8,7 @@
 #include "kv/server/given_file.h"
 #include "kv/server/initial_backup.h"
 #include "kv/server/last_member.h"
+#include "kv/server/own_aof.h"
 #include "kv/server/own_dump.h"
 
 #include <errno.h>
@@ -187,6 +188,19 @@ bool persistence_restore_dump(struct persistence *p)
     return true;
 }
 
+/* An error does not count: a node also starts on a full disk. */
+static void persistence_note_start(const struct persistence *p)
+{
+    const struct options *o = p->loop->options;
+    const char *dump = p->defers_dump ? "" : o->dump_name;
+    struct aof_list aof;
+    aof_list_find(&aof, p->disk.directory, o->append_dir, o->append_name, p->disk.allocator);
+    if (aof.name[0] != '\0' || o->writes_dump || o->append_only == OPTIONS_APPEND_YES)
+        own_aof_note_start(&aof);
+    aof_list_close(&aof);
+    (void)arrivals_note_start(p->disk.directory, dump, own_dump_is(p->disk.directory, dump));
+}
+
 bool persistence_load(struct persistence *p)
 {
     struct moment now = loop_now(p->loop);
@@ -209,10 +223,8 @@ bool persistence_load(struct persistence *p)
         warn_of_memory(p);
         given_file_note_loaded(p->disk.directory, &p->loop->node->replica.vector,
                                restore_origin(p->storage->recovery.begun.wall_ms));
-        const char *dump = p->defers_dump ? "" : p->loop->options->dump_name;
-        if (!p->disk.unclaimed) /* an error does not count: a node also starts on a full disk */
-            (void)arrivals_note_start(p->disk.directory, dump,
-                                      own_dump_is(p->disk.directory, dump));
+        if (!p->disk.unclaimed)
+            persistence_note_start(p);
     }
     return true;
 }
