@@ -163,7 +163,7 @@ def test_three_tight_nodes_take_whole_transactions(start: Start, max_mib: int, l
         assert conn.value("WAIT", 2, 60000) == 2
 
 
-@pytest.mark.parametrize("max_mib, nodes", [(64, 1), (16, 1), (64, 3), (184, 1)] if LONG else [(32, 1)])
+@pytest.mark.parametrize("max_mib, nodes", [(64, 1), (16, 1), (64, 3), (184, 1)] if LONG else [(16, 1)])
 def test_the_commands_of_the_backup_guide_spare_a_full_node(start: Start, max_mib: int, nodes: int) -> None:
     (start_redis if nodes == 1 else start_cluster)(start, max_mib, max_mib * 5 // 4 + 25)
     with connect() as conn:

@@ -1,6 +1,7 @@
 """A node follows the size of its container. tests/docker/test_tight_containers.py has limits that are enforced."""
 
 import re
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -8,7 +9,7 @@ import pytest
 from cgroupfiles import container, resize
 from clitest import Cli
 from kvtest import MIB, PLAIN_BINARY, Cluster, Lab, Node, eventually, free_ports
-from resp import Resp, encode
+from resp import RedisServer, Resp, encode
 
 
 def info(conn: Resp, name: str) -> int:
@@ -71,6 +72,18 @@ def test_a_restore_refuses_keys_that_a_tight_peer_would_evict(kv: Lab, tmp_path:
     roomy, _ = start_pair(kv, 32, max_memory="24MiB", max_memory_policy="allkeys-lru")
     done = Cli([roomy], script=PLAIN_BINARY)("restore", "--yes", tmp_path / "all")
     assert done.returncode != 0 and b"container" in done.stderr and roomy.cmd("COUNT") == "0"
+
+
+def test_a_move_yields_to_the_node_but_the_command_of_the_user_does_not(kv: Lab, tmp_path: Path) -> None:
+    program, *words = container(64)["prefix"]
+    words += ["sh", "-c", 'touch /sys/fs/cgroup/memory.stat /sys/fs/cgroup/memory/memory.stat && exec "$@"', "sh"]
+    then = ("echo own $(ulimit -d) $(cat /proc/self/oom_score_adj); "
+            "until grep -q '^Max data size *[0-9]' /proc/$PPID/limits; do sleep 0.1; done")
+    with closing(RedisServer(tmp_path)) as source:
+        done = Cli([kv.node()], script=program)(*words, PLAIN_BINARY, "move", f"redis://127.0.0.1:{source.port}",
+                                                "node1", "--switch", "--watch=0", "--then", then)
+    assert done.returncode == 0, done
+    assert b"own unlimited " + Path("/proc/self/oom_score_adj").read_bytes() in done.stdout
 
 
 SHAPES = {"strings": ["SET key# " + "v" * 60], "pages": ["SET key# " + "v" * 900, "EXPIRE key# 1000"],
