@@ -31,6 +31,7 @@ struct transaction {
     size_t told_bytes;
     unsigned flags; /* of all queued commands */
     size_t count; /* queued commands */
+    size_t most_words; /* of a queued command */
     uint64_t large_bytes; /* large_words_bytes() of those that may write */
     struct buffer queue; /* per command: word count, then size and bytes of each word */
     struct buffer watches; /* struct watch, one after another */

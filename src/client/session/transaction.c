@@ -249,6 +249,7 @@ bool transaction_add(struct command_call *call)
     if (call->session->route != NULL && !command_may_repeat(call))
         t->acts_outside_log = true;
     t->flags |= call->command->flags;
+    t->most_words = call->word_count > t->most_words ? call->word_count : t->most_words;
     t->large_bytes +=
         bytes > LARGE_VALUE_BYTES && pause_counts_as_write(call) ? large_words_bytes(call) : 0;
     /* The flags of FUNCTION do not say whether its subcommand writes. */

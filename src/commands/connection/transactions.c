@@ -102,14 +102,15 @@ static void run_queued(struct command_call *exec, size_t exec_begun, struct byte
     exec->quit = exec->quit || call.quit;
 }
 
-/* The records of a shorter queue are small together, even if each one repeats a long key. */
-#define SHORT_QUEUE_BYTES (3u << 10)
+/* The records of a shorter queue are small together, unless a command has more words: each element repeats its key. */
+#define SHORT_QUEUE_BYTES (64u << 10)
+#define SHORT_QUEUE_WORDS 16u
 
 /* Many small writes must fit together, or the transaction would stop halfway. */
 static bool queue_fits_memory(struct command_call *exec, const struct transaction *t)
 {
     struct bytes queue = buffer_bytes(&t->queue);
-    if (queue.size < SHORT_QUEUE_BYTES)
+    if (queue.size < SHORT_QUEUE_BYTES && t->most_words <= SHORT_QUEUE_WORDS)
         return bulk_admits_transaction(exec, &(struct bulk){0});
     struct resp_reader words = {0};
     struct command_call call;

@@ -86,6 +86,15 @@ def test_a_move_yields_to_the_node_but_the_command_of_the_user_does_not(kv: Lab,
     assert b"own unlimited " + Path("/proc/self/oom_score_adj").read_bytes() in done.stdout
 
 
+def test_a_short_transaction_is_refused_if_its_elements_repeat_a_long_key(kv: Lab) -> None:
+    node = kv.node_with_data(**container(16))
+    with Resp(node.host, node.port) as conn:
+        conn.value("MULTI")
+        for number in range(8):
+            conn.value("SADD", str(number) * 3000, *range(300))
+        assert conn.ask("EXEC").raw.startswith(b"-EXECABORT") and conn.value("DBSIZE") == 0
+
+
 SHAPES = {"strings": ["SET key# " + "v" * 60], "pages": ["SET key# " + "v" * 900, "EXPIRE key# 1000"],
           "values": ["SET key# " + "v" * 1100000], "hashes": ["HSET key# a 1 b 2", "EXPIRE key# 1000"],
           "members": ["SADD key# " + " ".join(map(str, range(20000)))], "counters": ["INCR key#"],
