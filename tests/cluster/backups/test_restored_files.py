@@ -10,7 +10,7 @@ import pytest
 
 from disktest import Faults, contents
 from gateway import start_gateway
-from kvtest import BINARY, Cluster, eventually
+from kvtest import BINARY, Cluster, Node, eventually
 from leadertest import ask, prepare_nodes, start_cluster, wait_leader
 from likeredis import like_redis
 from olddata import backup_of
@@ -32,6 +32,12 @@ def used_node(kv, **options):
     node = kv.node(**{"data_dir": kv.directory / "data", "save": "", **options})
     assert [node.cmd(line) for line in ("SET order saved", "SAVE", "SET order newer")] == ["OK"] * 3
     return node, node.options["data_dir"]
+
+
+def stop_without_dump(node: Node) -> None:
+    with Resp(node.host, node.port) as conn:
+        conn.send(encode(["SHUTDOWN", "NOSAVE"]))
+        assert node.wait() == 0
 
 
 def order_after_start(node):
@@ -245,7 +251,8 @@ def test_a_member_without_a_journal_loads_a_copy_of_its_last_save(kv):
 @pytest.mark.parametrize("command", ["mv data copy", "cp -a data copy", "cp -r data copy"])
 def test_without_a_journal_the_last_save_wins_over_a_dump_that_was_left_there(kv, command):
     node, _ = used_node(kv, appendonly="yes")
-    node.stop().options["data_dir"] = kv.directory / "copy"
+    stop_without_dump(node)
+    node.options["data_dir"] = kv.directory / "copy"
     subprocess.run(command.split(), cwd=kv.directory, check=True)
     remove_data_files(kv.directory / "copy")
     assert order_after_start(node) == "newer"
@@ -267,9 +274,7 @@ def test_without_a_journal_a_new_dump_also_wins_in_a_copy_of_the_directory(kv, c
                                             ("cp -a old/dump.rdb old/appendonlydir data", "newer")])
 def test_without_a_journal_the_last_dump_wins_if_only_it_is_put_back(kv, command, order):
     node, path = used_node(kv, appendonly="yes")
-    with Resp(node.host, node.port) as conn:  # any other stop would renew the dump
-        conn.send(encode(["SHUTDOWN", "NOSAVE"]))
-        assert node.wait() == 0
+    stop_without_dump(node)
     shutil.copytree(path, kv.directory / "old")
     wait_file_times(kv)
     remove_data_files(path)
