@@ -32,9 +32,7 @@
 #
 #   echo KV_SUBNET=172.30.0.0/16 >>.env
 #
-# For nightly backups in ./backups (docs/guide/backups.md):
-#
-#   echo COMPOSE_FILE=docker-compose.yml:docker/backups.yml >>.env
+# For nightly backups in ./backups, see docs/guide/backups.md.
 #
 # docker-compose --profile monitoring up -d also starts Prometheus and Grafana: see
 # docs/guide/monitoring.md.

@@ -1,7 +1,5 @@
 # Adds nightly backups in a folder of the host to docker-compose.yml: see docs/guide/backups.md.
 #
-#   echo COMPOSE_FILE=docker-compose.yml:docker/backups.yml >>.env
-#
 # It is no profile, because a profile cannot give the nodes another mount.
 
 # A folder of its own, so that the one above it keeps its owner and mode.

@@ -94,6 +94,15 @@ def nightly(image, tmp_path, monkeypatch):
         kv.compose("down", "-v", "-t", "0", timeout_s=TIMEOUT_S)
 
 
+@pytest.mark.parametrize("override", ["docker-compose.override.yml", "docker-compose.override.yaml", "unrelated.yml"])
+def test_nightly_backups_keep_an_override_file(tmp_path: Path, override: str) -> None:
+    shutil.copytree(kv.REPOSITORY / "docker", tmp_path / "docker")
+    shutil.copy(kv.REPOSITORY / "docker-compose.yml", tmp_path)
+    (tmp_path / override).write_text("services: {kv-node1: {environment: {KV_TLS_CERT: /overridden.crt}}}")
+    merged = kv.run("sh", "-ec", f"cd {tmp_path}\n" + blocks(NIGHTLY)[0].replace("up -d", "config"))
+    assert "KV_BACKUP_DIR: /backups" in merged and ("/overridden.crt" in merged) == ("override" in override)
+
+
 def write_until_all_have_a_backup(client: Resp, folder: Path) -> list[Path]:
     deadline = time.monotonic() + TIMEOUT_S
     client.value("EVAL", GROW, "0", "3000")

@@ -247,3 +247,6 @@ def test_jobs_of_the_chart_undo_a_flush_from_a_disk_and_from_the_bucket(kubernet
     rewind(restore)
     assert call(kubernetes, "GET", "fruit") == "apple"
     kubernetes.kubectl("delete", "pod", NODES[2], "--timeout=60s")  # the grace period is 300 s
+    for command in "helm uninstall", "delete job", "delete pvc":
+        kubernetes.shell(example(command))
+    assert kubernetes.kubectl("get", "job,pvc", "-o", "name").split() == []

@@ -7,7 +7,7 @@ from contextlib import closing
 import pytest
 
 from bucket import CONFIGURATION, Bucket
-from chart import CHART, Pods, Refused, Release, needs_helm, pod_of, render, secret, variables_of
+from chart import CHART, DOCUMENT, Pods, Refused, Release, needs_helm, pod_of, render, secret, variables_of
 from chartjobs import Containers, render_jobs, undo_in
 from chartvalues import MANY_VALUES
 from kvtest import eventually
@@ -90,6 +90,11 @@ def test_the_sidecar_has_no_probe_and_cannot_write_the_data():
 def test_kubernetes_expands_nothing_in_the_scripts():
     for script in CHART.glob("files/*.sh"):
         assert not re.search(r"\$\$|\$\([A-Z_]+\)", script.read_text()), script
+
+
+def test_the_guides_uninstall_deletes_the_jobs_before_their_volumes() -> None:
+    (label, value), = re.findall(r"`kubectl delete job -l (\S+)=(\S+)`[^#]*`kubectl delete pvc", DOCUMENT.read_text())
+    assert [job["metadata"]["labels"][label] for job in render_jobs(SHARDS, "")] == [value, value]
 
 
 def test_each_shard_gets_a_job_beside_its_node():
