@@ -1,6 +1,6 @@
 # Compiles simple-kv once for one architecture, on Debian 12. .ci/release takes the results:
 #
-#   /released    the Debian package and the debug symbols
+#   /released    the Debian package, the tarball and the debug symbols
 #   /installed   what the images need, as in the first stage of ../Dockerfile
 ARG BASE_IMAGE
 FROM ${BASE_IMAGE}
@@ -14,7 +14,7 @@ COPY docker/packages-build.txt /tmp/packages.txt
 RUN dpkg --add-architecture "$ARCH" \
     && apt-get update \
     && sed -E "s/^gcc$/gcc-$CPU-linux-gnu/; s/_/-/; /^uthash/!s/-dev$|^pkgconf$/&:$ARCH/" /tmp/packages.txt \
-        | DEBIAN_FRONTEND=noninteractive xargs apt-get install -y --no-install-recommends dpkg-dev file help2man
+        | DEBIAN_FRONTEND=noninteractive xargs apt-get install -y --no-install-recommends dpkg-dev file help2man patchelf
 
 WORKDIR /simple-kv
 COPY CMakeLists.txt ./
@@ -27,7 +27,8 @@ RUN cmake -S . -B /build -G Ninja -DCMAKE_BUILD_TYPE=Release -DCMAKE_C_FLAGS=-g 
 # Both cpack and cmake run the program, to make its manual.
 COPY LICENSE kv-cli.sh ./
 COPY docker/chart/files/offsite.sh docker/chart/files/
-COPY docker/monitoring/alerts.yml docker/monitoring/
+COPY docker/monitoring/alerts.yml docker/monitoring/prometheus.yml docker/monitoring/
+COPY docker/haproxy/haproxy.cfg docker/haproxy/
 COPY README.md ./
 COPY docs docs
 RUN cpack --config /build/CPackConfig.cmake -B /build \
@@ -35,5 +36,6 @@ RUN cpack --config /build/CPackConfig.cmake -B /build \
     && xargs -a src/package/compiled-in.txt dpkg-query --status >/installed/compiled-in \
     && mkdir /released \
     && mv /build/*.deb /released \
+    && src/package/tarball.sh /released/*.deb \
     && "$CPU-linux-gnu-objcopy" --only-keep-debug --compress-debug-sections /build/simple-kv \
         "/released/$(basename /released/*.deb .deb).debug"

@@ -56,6 +56,16 @@ def test_the_umask_of_the_build_does_not_reach_the_package(packages):
     assert [line for line in listed if line.split()[0] not in ("drwxr-xr-x", "-rwxr-xr-x", "-rw-r--r--")] == []
 
 
+def test_ubuntu_22_04_has_the_versions_that_the_package_needs(packages: list[os.PathLike[str]]) -> None:
+    ubuntu = {"libc-ares2": "1.18.1", "libc6": "2.35", "libinih1": "53", "libjansson4": "2.13.1", "liblzf1": "3.6",
+              "libmicrohttpd12": "0.9.75", "libssl3": "3.0.2", "libuv1": "1.43.0", "libzstd1": "1.4.8",
+              "zlib1g": "1:1.2.11"}
+    needed = dict(re.findall(r"(\S+) \(>= (.*?)\)", kv.run("dpkg-deb", "--field", packages[0], "Depends")))
+    assert "libzstd1" in needed and "./debian/" not in kv.run("dpkg-deb", "--contents", packages[0])
+    for name, version in needed.items():
+        kv.run("dpkg", "--compare-versions", ubuntu[name], "ge", version)
+
+
 def test_kv_cli_needs_no_source_tree():
     assert on_machine("kv-cli backup - | simple-kv --export | grep -c apple") == "1\n"
     assert " 0 failed" in on_machine("kv-cli test")

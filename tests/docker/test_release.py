@@ -17,7 +17,7 @@ VERSION = re.search(r"^project\(simple-kv VERSION (\S+)", (kv.REPOSITORY / "CMak
 TAG = f"v{VERSION}"
 IMAGE_REPOSITORY = "registry.invalid/someone/simple-kv"
 PATH = os.pathsep.join(filter(None, [os.environ.get("KV_TEST_PROGRAMS"), os.environ["PATH"]]))
-COMPILED_IN = {"liblua5.1-0-dev", "lua-cjson-dev", "lua-bitop-dev", "uthash-dev", "libxxhash-dev"}
+COMPILED_IN = {"liblua5.1-0-dev", "lua-cjson-dev", "lua-bitop-dev", "libjansson-dev", "uthash-dev", "libxxhash-dev"}
 ARCHITECTURES = (os.environ.get("ARCHITECTURE") or "amd64 arm64").split()  # .ci/release reads the variable, too
 USUAL_NAMES = {"simple-kv:latest": 0, f"simple-kv:{VERSION}": 0, f"{IMAGE_REPOSITORY}:{VERSION}": 0,
                "simple-kv:redis": 1, f"simple-kv:{VERSION}-redis": 1}  # with their index in `images`
@@ -133,7 +133,8 @@ def test_the_images_load_under_the_names_of_compose_the_chart_and_the_readme(ima
 
 def test_each_file_has_its_checksum(files):
     expected = {f"simple-kv-{VERSION}.tgz", *(file_of(files, arch, ending).name for arch in ARCHITECTURES
-                                              for ending in ("deb", "debug", "images.tar.gz", "spdx.json"))}
+                                              for ending in ("deb", "debug", "images.tar.gz", "spdx.json",
+                                                             "linux.tar.gz", "linux.spdx.json"))}
     assert {path.name for path in files.iterdir()} == {*expected, "SHA256SUMS"}
     assert set((files / "SHA256SUMS").read_text().splitlines()) == {
         f"{hashlib.sha256((files / name).read_bytes()).hexdigest()}  {name}" for name in expected}
@@ -178,6 +179,14 @@ def test_the_package_runs_a_node(machine, arch):
     start_node(machine, 8080)
     assert machine.run("kv-cli set fruit apple && kv-cli get fruit", timeout_s=SLOW_S) == "OK\napple\n"
     assert set(machine.run("find /usr/share/simple-kv/notices -type f -printf '%f '").split()) == COMPILED_IN
+
+
+def test_the_tarball_runs_and_its_sbom_lists_what_it_bundles(files: pathlib.Path, machine: Machine, arch: str) -> None:
+    machine.copy(file_of(files, arch, "linux.tar.gz"), "/opt")
+    assert VERSION in machine.run("cd /opt && tar -xf *.tar.gz && */usr/bin/simple-kv --version", timeout_s=SLOW_S)
+    bundled = machine.run("sed -n 's/^Package: //p' /opt/*/usr/share/simple-kv/notices/PACKAGES").split()
+    listed = json.loads(file_of(files, arch, "linux.spdx.json").read_text())["packages"]
+    assert {package["name"] for package in listed} == {"simple-kv", *bundled} >= {"libssl3", *COMPILED_IN}
 
 
 def build_id(path):
