@@ -1,17 +1,14 @@
 """A memory limit that a node only sees."""
 
-import os
 from pathlib import Path
 
-import pytest
-
 from kvtest import PLAIN_BINARY
+from privileges import skip_without_mounts
 
 
 def container(mib, version=2, name="memory.max"):
     """Options of a node that sees a memory limit in a /sys/fs/cgroup of its own. Nothing enforces the limit."""
-    if os.geteuid() != 0:
-        pytest.skip("needs root, to give the node a cgroup file of its own")
+    skip_without_mounts()
     controllers, file = ("", name) if version == 2 else ("memory", "memory/memory.limit_in_bytes")
     if f":{controllers}:" not in Path("/proc/self/cgroup").read_text():
         return container(mib, 3 - version, name)

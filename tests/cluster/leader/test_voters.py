@@ -1,6 +1,5 @@
 """No ordinary step of an operator costs data: real nodes start, grow, shrink and get new names in any order."""
 
-import os
 import shutil
 
 import pytest
@@ -9,6 +8,7 @@ from disktest import TINY
 from histories import Histories
 from kvtest import Cluster, eventually, free_ports
 from leadertest import ask, followers, prepare_nodes, start_cluster, wait_leader, wait_reason, wait_voters
+from privileges import skip_without_mounts
 from seeds import one_seed
 
 
@@ -181,8 +181,8 @@ def test_all_nodes_get_new_names(kv, count, at_once):
                10, "no node waits for the old names")
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="mounts another boot id")
 def test_after_a_power_cut_the_leader_port_waits_for_the_last_machine(kv, tmp_path):
+    skip_without_mounts()
     cluster = start_cluster(kv)
     last, others = wait_leader(cluster), followers(cluster)
     assert ask(last, "MSET", "x", 100, "y", 100) == b"OK"

@@ -15,6 +15,7 @@ import pytest
 from kvtest import (BINARY, PLAIN_BINARY, REPOSITORY, SLOWNESS, Cluster, Conn, Stopwatch, always, eventually,
                     free_ports, known_keys)
 from load import Load
+from privileges import skip_without_mounts
 from resp import Resp, encode, redis_7_4
 from securitytest import PASSWORD, Authority, Client, Meddler, SafeLab, password_of, user_line
 
@@ -399,6 +400,7 @@ def test_an_error_in_one_file_does_not_delay_a_change_of_another_one(kv):
 def outside_of_a_container(directory):
     """The machine of the test may be a container: a root directory with all folders but /run, and no files,
     hides this from the node."""
+    skip_without_mounts()
     script = """mount -t tmpfs none "$0" && for folder in /*/; do
             [ $folder = /run/ ] || { mkdir "$0$folder" && mount --rbind $folder "$0$folder"; } || exit
         done; exec chroot "$0" "$@" """
@@ -406,7 +408,6 @@ def outside_of_a_container(directory):
     return ["unshare", "--mount", "sh", "-c", script, str(directory)]
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="chroot needs root")
 def test_a_node_warns_of_a_password_that_every_user_can_read(kv, tmp_path):
     own = kv.prepare(prefix=outside_of_a_container(tmp_path / "root"))
     for mode, warned in ((0o640, False), (0o604, True)):
@@ -436,7 +437,6 @@ def test_a_node_does_not_start_with_a_password_file_without_a_password(kv):
         assert own.wait() == 1
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="chroot needs root")
 def test_outside_of_a_container_a_published_address_does_not_open_a_node(tmp_path):
     """KV_PUBLISH may still be set from a docker-compose command."""
     done = subprocess.run([*outside_of_a_container(tmp_path / "root"), BINARY, "--port", "0", "--bind", "0.0.0.0"],
