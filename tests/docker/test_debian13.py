@@ -44,3 +44,17 @@ def test_up_installs_nothing_twice():
 def test_a_node_says_that_its_port_for_http_is_taken():
     shown = MACHINE.run(f"{TREE}/build/simple-kv --port 0 --http-port 8091 2>&1", 1)
     assert "for HTTP: Address already in use" in shown
+
+
+def test_the_short_run_passes_for_a_user_with_sudo() -> None:
+    base = kv.docker("inspect", "--format", "{{.Image}}", MACHINE.name).strip()
+    bare = Machine(f"{MACHINE.name}-user")
+    bare.remove()
+    kv.docker("run", "-d", "--init", "--name", bare.name, base, "sleep", "infinity")
+    try:
+        bare.copy_tree("/simple-kv")
+        bare.run("apt-get update && apt-get install -y sudo && useradd -m tester && chown -R tester: /simple-kv && "
+                 "echo 'tester ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/tester", timeout_s=kv.BUILD_TIMEOUT_S)
+        kv.docker("exec", "-u", "tester", bare.name, "/simple-kv/tests/run.sh", timeout_s=kv.BUILD_TIMEOUT_S)
+    finally:
+        bare.remove()

@@ -19,7 +19,14 @@ TOOLS = {
         esac""",
     "micromamba": 'echo "CALLED micromamba"',
     "sudo": 'exec "$@"',
-    "cmake": 'echo "the build begins"; exit 1',
+    "cmake": 'echo "the build begins: $*"; exit 1',
+    "docker": """case $1 in
+        info) [ -n "$ENGINE" ] ;;
+        run) echo box ;;
+        cp) tar -c -T /dev/null ;;
+        *) cat >/dev/null; echo "CALLED docker $*" >&2 ;;
+        esac""",
+    "grep": 'case $* in */etc/os-release) [ -z "$FOREIGN" ] ;; *) exec /bin/grep "$@" ;; esac',
 }
 INSTALL = "CALLED apt-get install -q -y --no-install-recommends"
 
@@ -28,7 +35,8 @@ def run(tree: Path, *arguments: str, **variables: str) -> str:
     """The output of a copy of tests/run.sh, which ends at its first build."""
     for folder in "tests", "docker", "bin":
         (tree / folder).mkdir()
-    for name in "tests/run.sh", "tests/install.sh", "tests/packages.txt", "docker/packages-build.txt":
+    for name in ("tests/run.sh", "tests/install.sh", "tests/container.sh", "tests/packages.txt",
+                 "docker/packages-build.txt", ".gitignore"):
         shutil.copy(ROOT / name, tree / name)
     for name, text in TOOLS.items():
         (tree / "bin" / name).write_text(f"#!/bin/sh\n{text}\n")
@@ -63,6 +71,29 @@ def test_no_install_only_names_what_is_missing(tmp_path: Path, arguments: list[s
     assert "missing Debian packages: libsystemd-dev\n" in output and "the build begins" in output
     assert "CALLED" not in output and "Node.js" not in output
     assert ("Left out:" in output) == (arguments == [])
+
+
+@pytest.mark.parametrize("arguments, variables, contained", [
+    (["--docker"], {}, True), ([], {"FOREIGN": "1"}, True), ([], {"FAILING": "update"}, True), ([], {}, False),
+    ([], {"FOREIGN": "1", "ENGINE": ""}, False), (["unit"], {"FOREIGN": "1"}, False),
+    (["--no-install"], {"FOREIGN": "1"}, False)])
+def test_which_runs_use_a_container(tmp_path: Path, arguments: list[str], variables: dict[str, str],
+                                    contained: bool) -> None:
+    output = run(tmp_path, *arguments, **{"ENGINE": "1", **variables})
+    assert ("CALLED docker exec box tests/run.sh\nCALLED docker rm -f box\n" in output) == contained
+    assert ("the build begins" in output) != contained
+
+
+@pytest.mark.parametrize("arguments, said", [("--help", "The one test command"), ("--docker", "Docker does not answer"),
+                                             ("--docker --full", "only for the short run")])
+def test_help_and_refusals_start_nothing(tmp_path: Path, arguments: str, said: str) -> None:
+    output = run(tmp_path, *arguments.split())
+    assert said in output and "CALLED" not in output
+
+
+@pytest.mark.parametrize("arguments, strict", [("", "OFF"), ("unit", "OFF"), ("lint", "ON"), ("--full unit", "ON")])
+def test_which_runs_stop_at_a_warning(tmp_path: Path, arguments: str, strict: str) -> None:
+    assert f"WARNING_AS_ERROR={strict}" in run(tmp_path, "--no-install", *arguments.split())
 
 
 def test_ctest_fails_in_a_build_without_tests_and_says_how_to_get_them(tmp_path: Path) -> None:
