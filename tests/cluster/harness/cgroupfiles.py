@@ -3,7 +3,7 @@
 from pathlib import Path
 
 from kvtest import PLAIN_BINARY
-from privileges import skip_without_mounts
+from machineprobes import skip_without_mounts
 
 
 def container(mib, version=2, name="memory.max"):

@@ -8,7 +8,7 @@ from disktest import TINY
 from histories import Histories
 from kvtest import Cluster, eventually, free_ports
 from leadertest import ask, followers, prepare_nodes, start_cluster, wait_leader, wait_reason, wait_voters
-from privileges import skip_without_mounts
+from machineprobes import skip_without_mounts
 from seeds import one_seed
 
 

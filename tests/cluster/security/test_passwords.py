@@ -15,7 +15,7 @@ import pytest
 from kvtest import (BINARY, PLAIN_BINARY, REPOSITORY, SLOWNESS, Cluster, Conn, Stopwatch, always, eventually,
                     free_ports, known_keys)
 from load import Load
-from privileges import skip_without_mounts
+from machineprobes import skip_without_mounts
 from resp import Resp, encode, redis_7_4
 from securitytest import PASSWORD, Authority, Client, Meddler, SafeLab, password_of, user_line
 

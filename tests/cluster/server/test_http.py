@@ -11,6 +11,7 @@ import pytest
 from disktest import fill
 from kvtest import BINARY, Stopwatch, eventually, free_ports
 from leadertest import wait_leader
+from machineprobes import skip_without_ipv6
 from resp import Resp, encode
 from securitytest import PASSWORD, SafeLab, password_of, user_line
 from webtest import Web
@@ -304,6 +305,7 @@ def test_clients_that_send_nothing_hold_nobody_up(kv):
 
 
 def test_http_works_with_ipv6(kv):
+    skip_without_ipv6()
     node = start(kv, http_bind="::1")
     assert Web(node, host="::1").ask("/metrics")[0] == 200
 

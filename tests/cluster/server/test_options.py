@@ -5,6 +5,7 @@ import json
 import pytest
 
 from kvtest import eventually, free_ports
+from machineprobes import skip_without_ipv6
 
 
 def refused(result, *named, status=2):
@@ -73,12 +74,8 @@ def test_port_0_takes_any_free_port(kv):
 
 def test_an_ipv6_address_works_as_any_other(kv):
     port = free_ports(1)[0]
-    try:
-        node = kv.node(host="::1", port=port)
-    except RuntimeError as error:
-        if "cannot listen on [::1]" in str(error):
-            pytest.skip("this machine has no IPv6")
-        raise
+    skip_without_ipv6()
+    node = kv.node(host="::1", port=port)
     other = kv.node(host="::1", peers=f"[::1]:{port}")
     node.cmd("SET", "k", "v")
     eventually(lambda: other.cmd("GET", "k") == "v", 10, "the peers link up")

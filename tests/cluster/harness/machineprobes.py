@@ -1,8 +1,16 @@
-"""Being root is not enough for some tests: in a plain container, root lacks CAP_SYS_ADMIN."""
+"""Skips for what a machine can lack. In a plain container, even root cannot mount, and IPv6 can be off."""
 
+import socket
 import subprocess
 
 import pytest
+
+
+def skip_without_ipv6() -> None:
+    try:
+        socket.create_server(("::1", 0), family=socket.AF_INET6).close()
+    except OSError:
+        pytest.skip("this machine has no IPv6")
 
 
 def skip_without_mounts() -> None:
