@@ -161,6 +161,7 @@ def test_the_tools_refuse_before_they_would_kill_the_node(start: Start) -> None:
         backup, keys = tool("backup", "-").stdout, conn.value("DBSIZE")
         refusal = tool("rewind", "latest", "--yes", expect=1).stderr
         assert b"MiB of memory left" in refusal and b"The cluster is unchanged" in refusal
+        assert b"MiB of memory left" in tool("check", "/data", expect=2).stderr
         flush_and_rewind(conn)
         assert conn.value("DBSIZE") == keys
     with start(LARGE_MIB // 4, MAX_MEMORY="0") as conn:

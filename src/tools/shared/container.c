@@ -114,8 +114,10 @@ int container_run(struct tool *t)
     int status = command->run(t);
     container_toggle_limits(t);
     t->other_limits = NULL;
+    /* `check` reads its own arguments, and exits with 2 if it cannot read the data. */
+    bool has_failed = status == STATUS_FAILED || (status != 0 && command->usage == NULL);
     /* A buffer that doubles can fail when a third of the room is in use. */
-    if (is_limited && status == STATUS_FAILED && container_status_bytes(self, "VmHWM:") > room / 3)
+    if (is_limited && has_failed && container_status_bytes(self, "VmHWM:") > room / 3)
         tool_say("This container had %" PRIu64 " MiB of memory left for the command. If it needs "
                  "more, raise the limit, or run it in a container of its own.",
                  room >> 20);
