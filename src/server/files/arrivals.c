@@ -24,6 +24,12 @@
 
 #define SPARE_BYTES (256 << 10)
 
+/* The bytes of ARRIVALS_SERVED. 0.8.0 reads and writes only the hash. */
+struct served_note {
+    uint64_t hash;
+    int64_t bytes;
+};
+
 static uint64_t ns_of(struct timespec t)
 {
     return (uint64_t)t.tv_sec * 1000000000 + (uint64_t)t.tv_nsec;
@@ -34,17 +40,22 @@ static struct arrivals_file arrivals_file_of(const struct stat *status)
     return (struct arrivals_file){status->st_ino, ns_of(status->st_mtim)};
 }
 
-/* Returns 0 if the file is empty, or cannot be read. */
-static uint64_t hash_dump(int fd, struct stat *status)
+/* Ignores what follows `end`. Returns 0 if the file is empty, or cannot be read. */
+static uint64_t hash_dump_until(int fd, off_t end)
 {
     uint8_t ends[2 * HASHED_END_BYTES];
-    if (fstat(fd, status) != 0 || status->st_size == 0)
+    if (end <= 0)
         return 0;
-    off_t size = status->st_size < HASHED_END_BYTES ? status->st_size : HASHED_END_BYTES;
+    off_t size = end < HASHED_END_BYTES ? end : HASHED_END_BYTES;
     if (pread(fd, ends, (size_t)size, 0) != size ||
-        pread(fd, ends + size, (size_t)size, status->st_size - size) != size)
+        pread(fd, ends + size, (size_t)size, end - size) != size)
         return 0;
-    return hash_mix((uint64_t)status->st_size, hash_key(bytes_of(ends, 2 * (size_t)size))) | 1;
+    return hash_mix((uint64_t)end, hash_key(bytes_of(ends, 2 * (size_t)size))) | 1;
+}
+
+static uint64_t hash_dump(int fd, struct stat *status)
+{
+    return fstat(fd, status) == 0 ? hash_dump_until(fd, status->st_size) : 0;
 }
 
 static struct arrivals_dump look_at_dump(int directory, const char *name, struct stat *status)
@@ -66,10 +77,24 @@ struct arrivals_dump arrivals_look_at(int directory, const char *path)
     return look_at_dump(directory, path, &status);
 }
 
-static bool was_served(int directory, uint64_t hash, struct stat *status)
+/* redis-cli --rdb leaves the tail of a longer file that it overwrites. */
+static bool begins_with_served(int directory, const char *name)
+{
+    struct served_note served;
+    int fd = openat(directory, name, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+    if (fd < 0)
+        return false;
+    bool begins = notes_read(directory, ARRIVALS_SERVED, &served, sizeof served) &&
+                  served.hash != 0 && hash_dump_until(fd, served.bytes) == served.hash;
+    close(fd);
+    return begins;
+}
+
+static bool was_served(int directory, const char *name, uint64_t hash, struct stat *status)
 {
     uint64_t served;
-    return notes_read(directory, ARRIVALS_SERVED, &served, sizeof served) && served == hash &&
+    return notes_read(directory, ARRIVALS_SERVED, &served, sizeof served) &&
+           (served == hash || begins_with_served(directory, name)) &&
            fstatat(directory, ARRIVALS_SERVED, status, 0) == 0;
 }
 
@@ -172,7 +197,7 @@ enum arrival arrivals_judge_dump(const struct arrivals *a, const char *name, boo
         return judge_own_dump(a, &found, is_late);
     if (is_own) /* 0.4.0 has run here since the note */
         return ARRIVAL_NONE;
-    if (was_served(a->directory, found.hash, &served) &&
+    if (was_served(a->directory, name, found.hash, &served) &&
         (!is_late || (!a->has_stopped && ns_of(served.st_mtim) >= a->written_ns)))
         return ARRIVAL_NONE;
     return is_late ? ARRIVAL_CERTAIN : ARRIVAL_IN_DOUBT;
@@ -244,7 +269,7 @@ int arrivals_note_start(int directory, const char *dump_name, bool is_own)
     if (found.hash != 0)
         note.dump = found;
     if (found.hash != 0 && found.hash != note.next.hash && !is_own &&
-        !was_served(directory, found.hash, &status))
+        !was_served(directory, dump_name, found.hash, &status))
         note.given_hash = found.hash;
     note.next = (struct arrivals_dump){0};
     if (fstatat(directory, FILE_DISK_LOCK, &status, 0) == 0)
@@ -287,10 +312,11 @@ int arrivals_note_save(int directory, const char *name, bool is_final)
 void arrivals_note_served(const char *directory, int dump)
 {
     struct stat status;
-    uint64_t hash = hash_dump(dump, &status);
+    const uint64_t hash = hash_dump(dump, &status);
+    const struct served_note note = {hash, hash != 0 ? status.st_size : 0};
     int fd = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0)
         return;
-    (void)notes_write(fd, ARRIVALS_SERVED, &hash, sizeof hash);
+    (void)notes_write(fd, ARRIVALS_SERVED, &note, sizeof note);
     close(fd);
 }

@@ -4,6 +4,7 @@
 #include "initial_dump.h"
 
 #include <fnmatch.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -68,4 +69,31 @@ enum aof_descent aof_descent_of(struct aof_list *l, const struct own_aof *own)
     enum aof_descent descent = descent_judge(l, own, base);
     (void)fclose(base);
     return descent;
+}
+
+bool aof_descent_is_unused(struct aof_list *l)
+{
+    static const char end[] = "\372\010aof-base\300\001\377"; /* the last field before any key */
+    char found[sizeof end - 1 + sizeof(uint64_t)];
+    const char *path = aof_list_path(l, 0);
+    FILE *base = fnmatch("*.1.base.rdb", path, 0) == 0 ? aof_list_open(l, path) : NULL;
+    if (base == NULL)
+        return false;
+    const off_t offset = (off_t)descent_total_bytes(l) - (off_t)sizeof found;
+    bool is_read = pread(fileno(base), found, sizeof found, offset) == sizeof found;
+    (void)fclose(base);
+    return is_read && memcmp(found, end, sizeof end - 1) == 0;
+}
+
+bool aof_descent_shows_redis(struct aof_list *l, int64_t since_s)
+{
+    FILE *base = aof_list_open(l, aof_list_path(l, 0));
+    if (base == NULL)
+        return false;
+    const int64_t begun_s = initial_dump_begun_s(base, l->paths.allocator);
+    const off_t end = (off_t)descent_total_bytes(l) - 1 - (off_t)sizeof(uint64_t);
+    bool has_commands =
+        descent_has_at(base, 0, 'R') && !descent_has_at(base, end, DESCENT_END_OF_DUMP);
+    (void)fclose(base);
+    return begun_s == 0 ? has_commands : begun_s >= since_s && !aof_descent_is_unused(l);
 }

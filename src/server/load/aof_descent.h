@@ -14,4 +14,10 @@ enum aof_descent {
 /* Blocks. own: of the kind OWN_AOF_CHANGED. */
 enum aof_descent aof_descent_of(struct aof_list *l, const struct own_aof *own);
 
+/* True if a Redis has created the files without keys, and has added nothing. */
+bool aof_descent_is_unused(struct aof_list *l);
+
+/* Needs no note. True if a Redis has continued the save of a node, or has written the base at this time or later. */
+bool aof_descent_shows_redis(struct aof_list *l, int64_t since_s);
+
 #endif

@@ -348,8 +348,11 @@ static int adopt_files_of_redis(struct finding *f, struct log *log)
 /* Files are left over if the node has saved under another appendfilename since. The next save keeps what is not loaded. */
 static void judge_changed_aof(struct finding *f, struct log *log)
 {
-    if (f->own_aof.saved_ns == 0) /* they cannot descend from a save */
+    if (f->own_aof.saved_ns == 0) { /* they cannot descend from a save */
+        if (aof_descent_is_unused(&f->aof))
+            f->own_aof.kind = OWN_AOF_UNKNOWN;
         return;
+    }
     f->descent = aof_descent_of(&f->aof, &f->own_aof);
     bool is_left_over = f->descent == AOF_FOREIGN && !aof_has_come(f) &&
                         f->own_aof.written_ns <= f->own_aof.saved_ns;
@@ -471,10 +474,35 @@ static int use_arrival(struct finding *f, const char *name, bool is_meant, struc
     return f->replaces ? use_dump(f, log) : -EINVAL;
 }
 
+/* A copy can lack the hidden notes. The order of copying can make any file seem newer, so its content must agree. */
+static bool redis_has_run_unnoted(struct finding *f)
+{
+    const struct arrivals *a = &f->arrivals;
+    const char *name = f->options->dump_name;
+    const int64_t written_s = (int64_t)(a->written_ns / 1000000000);
+    int error;
+    const bool has_kept_times = a->changed_ns != a->written_ns;
+    if (a->has_note || written_s == 0 || !has_kept_times)
+        return false;
+    if (f->options->append_only == OPTIONS_APPEND_YES)
+        return f->own_aof.kind == OWN_AOF_UNKNOWN && f->own_aof.written_ns > a->written_ns &&
+               aof_descent_shows_redis(&f->aof, written_s);
+    FILE *dump = finding_open_file(f->disk, name, &error);
+    if (dump == NULL)
+        return false;
+    bool has_run = arrivals_look_at(a->directory, name).file.written_ns > a->written_ns &&
+                   initial_dump_begun_s(dump, f->disk->allocator) >= written_s;
+    fclose(dump);
+    return has_run;
+}
+
 static int use_files(struct finding *f, struct log *log)
 {
     const enum options_append_only appends = f->options->append_only;
     const enum arrival arrival = dump_arrival(f, log);
+    if (redis_has_run_unnoted(f) && !finding_is_blank(f))
+        return use_arrival(f, appends == OPTIONS_APPEND_YES ? f->aof.name : f->options->dump_name,
+                           false, log);
     if (appends == OPTIONS_APPEND_YES && aof_is_known(f) && judge_unchanged_aof(f, log))
         return use_arrival(f, f->aof.name, false, log);
     if (appends == OPTIONS_APPEND_YES && f->own_aof.kind == OWN_AOF_CHANGED && !finding_is_blank(f))

@@ -27,7 +27,7 @@ from resp import RedisServer, Resp, encode
 
 EMPTY, DUMP, AOF = "empty", "dump.rdb", "appendonlydir"
 COPIES = {"tar": "mkdir new; tar -cC data . | tar -xC new", "cp-r": "cp -r data new", "cp-a": "cp -a data new",
-          "glob": "mkdir new; cp -r data/* new"}
+          "glob": "mkdir new; cp -r data/* new", "glob-a": "mkdir new; cp -a data/* new"}
 WIPES = {"all": "find data -mindepth 1 -delete", "star": "rm -rf data/*"}
 REMOVE_JOURNAL = "rm -f data/journal-* data/snapshot-*"
 SEEDS = [int(os.environ["KV_SEED"])] if "KV_SEED" in os.environ else range(int(os.environ.get("KV_VOLUMES", 12)))
@@ -46,7 +46,8 @@ def plan(seed: int) -> list[str]:
         for _ in range(r.choice([0, 0, 1, 1, 2])):
             drop = f"drop {r.choice(['other', 'backup', 'backup'])} {r.choice(['-r', '-a'])}"
             wipe = r.choice(list(WIPES))
-            weights = {f"copy {r.choice(list(COPIES))}": 6, "chown": 4, drop: 4, f"rmjournal; {drop}": 2, "tar": 2,
+            copy = r.choice(["tar", "cp-r", "cp-a", "glob"])
+            weights = {f"copy {copy}": 6, "chown": 4, drop: 4, f"rmjournal; {drop}": 2, "tar": 2,
                        f"rm {AOF}; {drop}": 1, "rmjournal": 1, f"putaof {r.choice(['-r', '-a'])}": 3, f"rm {DUMP}": 1,
                        f"untar {wipe}": 2, f"wipe {wipe}; {drop}": 1}
             steps += r.choices(list(weights), list(weights.values()))[0].split("; ")
@@ -156,6 +157,9 @@ class Operator:
             self.shell(f"rm -f backup.rdb; redis-cli -p {server.port} --rdb backup.rdb >/dev/null 2>&1")
             if not isinstance(server, RedisServer):
                 self.known.add((self.kv.directory / "backup.rdb").read_bytes())
+        elif act == "pull":
+            self.shell(f"seq 9999 >data/{DUMP}; redis-cli -p {server.port} --rdb data/{DUMP}")
+            eventually((self.path / ".dump-served").exists, 30, "the node has noted the dump")
         elif act == "job":
             eventually(lambda: not conn.ask("SAVE").is_error, 30, "the server has saved")
             self.shell(f"cp -p data/{DUMP} backup.rdb")
@@ -207,7 +211,7 @@ class Operator:
         m, home = self.model, self.kv.directory
         if what == "copy":
             self.shell(f"{COPIES[words[0]]}; rm -r data; mv new data")
-            m.has_notes &= words[0] != "glob"
+            m.has_notes &= "glob" not in words[0]
         elif what == "chown":
             self.shell(f"chown -R {os.getuid()} data")
         elif what == "rmjournal":
@@ -258,6 +262,13 @@ STORIES = {
     "kept folder": (f"{REDIS}; node yes rules write stop; rmjournal; rm {AOF}; drop other -r", "yes", "starts"),
     "second trial": (f"{REDIS}; {KILLED}; {REDIS}; copy tar", "yes", "refuses"),
     "second trial, chown": (f"{KILLED}; {REDIS}; chown", "yes", "refuses"),
+    "no notes, new dump": ("node no rules write stop; redis no rules write stop; copy glob-a", "no", "refuses"),
+    "no notes, new commands": (f"{REDIS}; node yes rules write stop; {REDIS}; copy glob-a", "yes", "refuses"),
+    "no notes, own dump": ("node no rules write stop; copy glob-a", "no", "starts"),
+    "no notes, known files": (f"node yes rules write stop; copy glob-a; node yes rules stop; {REDIS}; {KILLED}; "
+                              "copy glob-a", "yes", "starts"),
+    "idle Redis": ("node yes norules write kill; redis yes norules stop; copy cp-a", "yes", "starts"),
+    "served dump with a tail": ("node no rules write pull write kill", "no", "starts"),
     "only the base": ("node yes norules write stop; node yes norules write job write stop", "no", "starts"),
     "kill before a save": (f"{REDIS}; {KILLED}; chown; {KILLED}; copy tar", "yes", "starts"),
     "kill after a save": (f"node {JOB}; chown; {KILLED}; copy cp-a; {KILLED}", "yes", "starts"),
