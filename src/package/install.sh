@@ -1,10 +1,12 @@
 #!/usr/bin/env bash
 # Installs the unpacked tarball at the paths of the Debian package. Not in /usr/local: on RHEL, sudo does not search there.
+[ -n "${BASH:-}" ] || exec bash "$0" "$@"
 set -euo pipefail
 shopt -s globstar
 umask 022
 cd "$(dirname "$0")"
 
+unit=/usr/lib/systemd/system/simple-kv.service
 usage='usage: sudo ./install.sh            install or upgrade simple-kv, and start its service
        sudo ./install.sh --remove   remove it, but keep /etc/simple-kv and /var/lib/simple-kv'
 
@@ -15,19 +17,31 @@ fail() {
 
 check_machine() {
     usr/bin/simple-kv --version || fail "the program does not run here; it needs glibc 2.34, and the tarball for $(uname -m)"
-    [ "$EUID" = 0 ] || fail "only root can change the installation; use sudo"
     [ -d /run/systemd/system ] || fail "systemd is not running; without a service, run $PWD/usr/bin/simple-kv"
-    ! dpkg-query --search /usr/bin/simple-kv &>/dev/null ||
-        fail "the Debian package is installed; upgrade it, or first run: apt-get remove simple-kv"
+    [ "$EUID" = 0 ] || fail "only root can change the installation; use sudo"
+    # Even after `apt-get remove`, a later purge would delete this installation's data.
+    [ ! -e /var/lib/dpkg/info/simple-kv.postrm ] ||
+        fail "the Debian package owns the data on this machine; keep using it, or first make a backup elsewhere and purge it"
+}
+
+# A full disk must not leave half of the old version.
+copy_files() {
+    local file mode files=()
+    for file in usr/**; do
+        [ ! -d "$file" ] || continue
+        files+=("/$file")
+        if [ -x "$file" ]; then mode=755; else mode=644; fi
+        install -D -m $mode "$file" "/$file.new" && continue
+        rm -f "${files[@]/%/.new}"
+        fail "cannot write /$file; nothing was changed"
+    done
+    for file in "${files[@]}"; do mv -f "$file.new" "$file"; done
 }
 
 install_all() {
-    local file mode is_upgrade=false
-    [ ! -e /usr/lib/systemd/system/simple-kv.service ] || is_upgrade=true
-    for file in usr/**; do
-        if [ -x "$file" ]; then mode=755; else mode=644; fi
-        [ -d "$file" ] || install -D -m $mode "$file" "/$file"
-    done
+    local is_upgrade=false
+    [ ! -e "$unit" ] || is_upgrade=true
+    copy_files
     [ -e /etc/simple-kv/simple-kv.conf ] || install -D -m 644 -t /etc/simple-kv usr/share/simple-kv/simple-kv.conf
     systemd-sysusers simple-kv.conf
     systemctl daemon-reload
@@ -38,7 +52,7 @@ install_all() {
 
 remove_all() {
     local file
-    systemctl disable --now simple-kv-offsite.timer simple-kv-offsite.service simple-kv.service
+    [ ! -e "$unit" ] || systemctl disable --now simple-kv-offsite.timer simple-kv-offsite.service simple-kv.service
     for file in usr/**; do [ -d "$file" ] || rm -f "/$file"; done
     rm -rf /usr/lib/simple-kv /usr/share/simple-kv /usr/share/doc/simple-kv
     systemctl daemon-reload

@@ -126,6 +126,14 @@ def test_install_init_join_upgrade_and_remove(machines: list[Machine], tarball: 
     kv.until("both nodes to be up", lambda: "2 of 2 up" in second.run("simple-kv status", None), SLOW_S)
     kv.until("the key to arrive", lambda: second.run("kv-cli get fruit", None) == "apple\n")
 
+    full = "mount -t tmpfs -o size=4k none /usr/share/simple-kv"
+    files = "stat -c %i /usr/bin/simple-kv* /usr/lib/simple-kv/*"
+    before = first.run(files)
+    assert "nothing was changed" in first.run(f"{full} && /root/{folder}/install.sh 2>&1", 1, SLOW_S)
+    assert first.run(files) == before
+    first.run("touch /var/lib/dpkg/info/simple-kv.postrm")  # as after apt-get remove
+    assert "package owns the data" in first.run(f"sh /root/{folder}/install.sh 2>&1", 1)
+
     assert "usage" in second.run(f"/root/{folder}/install.sh --purge 2>&1", 2)
     second.run(f"/root/{folder}/install.sh --remove", timeout_s=SLOW_S)
     assert second.run("pidof simple-kv; find /usr /etc/systemd -name 'simple-kv*' -o -name 'kv-cli*'") == ""
