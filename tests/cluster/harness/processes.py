@@ -1,10 +1,13 @@
 """What the kernel knows of a node's process: its sockets and its children."""
 
 import ctypes
+import errno
 import os
 import pathlib
 import socket
 import stat
+
+from shortrun import skip_in_short_run
 
 PIDFD_GETFD = 438  # the number of this system call
 
@@ -15,6 +18,8 @@ def accepted_socket(node, conn):
     try:
         for name in os.listdir(f"/proc/{node.process.pid}/fd"):
             fd = ctypes.CDLL(None, use_errno=True).syscall(PIDFD_GETFD, process, int(name), 0)
+            if fd < 0 and ctypes.get_errno() == errno.EPERM:
+                skip_in_short_run("CAP_SYS_PTRACE")
             assert fd >= 0, os.strerror(ctypes.get_errno())
             if not stat.S_ISSOCK(os.fstat(fd).st_mode):
                 os.close(fd)
