@@ -154,7 +154,7 @@ def test_one_address_reaches_the_members_of_another_shard(kv):
 def test_a_name_that_two_shards_have_needs_an_address(kv: Lab) -> None:
     shards = Shards(kv, {"a": "0-8191", "b": "8192-16383"}, {"a": 3, "b": 3}, namesakes=True, **PATIENT)
     a, b = shards["a"], shards["b"]
-    cli, script = at(a[0]), at(a[0], script=CLI)
+    cli, script = at(a[0]), Cli(a[0].address, KV_BINARY=BINARY)
     settle(a)
     settle(b)
     for words in (["forget"], ["failover"], ["safe-to-stop"], ["status"], ["export", "-n"],
