@@ -96,6 +96,8 @@ int setup_init(struct setup *s)
 int setup_ask_own_node(struct setup *s)
 {
     setup_ask(s, s->self);
+    if (s->self->answer == MACHINE_READY && s->wants_update)
+        setup_await_settled(s, &s->self->remote);
     if (s->self->answer == MACHINE_READY)
         setup_learn_members(s, s->self);
     if (s->informant != NULL)

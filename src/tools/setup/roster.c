@@ -5,6 +5,7 @@
 
 #include <stdlib.h>
 
+#define ROSTER_SETTLE_MS  5000u
 #define ROSTER_SILENCE_MS 2000u /* a link outlives its dead machine for longer */
 
 static const char *variable_or(const char *name, const char *usual)
@@ -112,6 +113,36 @@ void setup_ask(struct setup *s, struct machine *m)
 static bool peer_word_is(struct bytes line, const char *word, const char *value)
 {
     return bytes_equal(info_text_word(line, word), bytes_text(value));
+}
+
+/* Returns a member that neither votes nor shows as forgotten, or NULL. */
+static const char *find_unsettled_member(struct setup *s, struct remote *r)
+{
+    remote_query(r, "INFO everything");
+    const char *voters = setup_text(s, ",%s,", setup_copy(s, remote_field(r, "voters")));
+    struct bytes lines = remote_try(r, "PEERS").text;
+    while (lines.size > 0 && remote_number(r, "voters_count") > 0) {
+        const struct bytes line = bytes_take_until(&lines, '\n');
+        const char *name = setup_copy(s, info_text_word(line, "name"));
+        if (strcmp(name, "?") != 0 && !peer_word_is(line, "state", "forgotten") &&
+            strstr(voters, setup_text(s, ",%s,", name)) == NULL)
+            return name;
+    }
+    return NULL;
+}
+
+void setup_await_settled(struct setup *s, struct remote *member)
+{
+    const uint64_t end_ms = upstream_clock_ms() + ROSTER_SETTLE_MS;
+    struct waiting waiting = {0};
+    const char *name;
+    while ((name = find_unsettled_member(s, member)) != NULL && upstream_clock_ms() < end_ms)
+        waiting_sleep(&waiting, SETUP_POLL_MS, name, "it is joining or leaving");
+    if (name != NULL)
+        tool_warn(s->tool,
+                  "%s does not vote, but stays in the list. If you have forgotten it, stop it, and "
+                  "repeat this command",
+                  name);
 }
 
 /* Returns the machine of a line of PEERS, and adds a member that the token lacks. NULL if the line does not matter. */

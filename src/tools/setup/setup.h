@@ -204,6 +204,9 @@ void setup_learn_members(struct setup *s, struct machine *informant);
 /* Both, for all machines. */
 void setup_ask_all(struct setup *s);
 
+/* A forgotten node shows as such only a moment after it has stopped. Waits briefly for that, or warns. */
+void setup_await_settled(struct setup *s, struct remote *member);
+
 /* --- logins.c --- */
 
 /* False if the token carries users or passwords of applications that the member has changed or removed. */

@@ -72,6 +72,7 @@ def test_the_first_token_works_after_machines_were_retired_replaced_and_added(si
     retired, second, third, dead = machines = site.machines(4)
     token = begin(machines)
     assert "has forgotten" in second.tool("forget", "node1")
+    assert "node1 does not vote" in second.run("init", "--update").stderr
     retired.kill()
     second.run("init", "--update")
     assert second.setting("bootstrap-expect") == "3"
