@@ -140,10 +140,11 @@ static void stop_step(struct server *s);
 static void last_save_step(struct server *s);
 static void end_loop(struct server *s, int status);
 
+/* Without its key, the node would let each handshake time out, and blame the peer. */
 static void dial_due(struct server *s, struct moment now)
 {
     struct address *due;
-    while (!s->loop.stopping && !s->loop.node->replica.loading &&
+    while (!s->loop.stopping && !s->loop.node->replica.loading && !s->loop.tls.waits &&
            (due = members_next_dial(&s->loop.node->mesh.members, now.mono_ms)) != NULL)
         dial_start(&s->loop, due);
 }

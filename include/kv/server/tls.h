@@ -39,7 +39,7 @@ struct tls_shared {
     BIO_METHOD *buffers; /* owned; makes OpenSSL use struct tls instead of a socket */
     struct tls_key keys[TLS_KEYS_MAX]; /* any is accepted; the first one is used to dial */
     uint32_t key_count;
-    bool waits; /* the keys are being derived: handshakes have to wait */
+    bool waits; /* the keys are being derived: the handshakes of peers have to wait */
     struct list unfinished; /* struct tls: handshakes, oldest first */
     struct list ready; /* struct tls: handshakes that can continue */
     char ciphertext[TLS_READ_BYTES]; /* for the next read of any connection */
@@ -72,10 +72,12 @@ struct tls {
 bool tls_shared_init(struct tls_shared *shared);
 void tls_shared_close(struct tls_shared *shared);
 
-/* True if a handshake can continue. */
+/* Returns the next handshake that can continue, or NULL. */
+struct tls *tls_next_handshake(const struct tls_shared *shared);
+
 static inline bool tls_is_busy(const struct tls_shared *shared)
 {
-    return !shared->waits && !list_is_empty(&shared->ready);
+    return tls_next_handshake(shared) != NULL;
 }
 
 struct options_tls;

@@ -517,8 +517,8 @@ void socket_shake_hands(struct tls_shared *shared)
     if (!tls_is_busy(shared))
         return; /* as in nearly every turn */
     uint64_t end_ns = uv_hrtime() + TLS_TURN_US * 1000;
-    while (tls_is_busy(shared) && uv_hrtime() < end_ns) {
-        struct tls *t = container_of(shared->ready.next, struct tls, ready);
+    struct tls *t;
+    while ((t = tls_next_handshake(shared)) != NULL && uv_hrtime() < end_ns) {
         list_remove(&t->ready);
         shake_hands(t->owner);
     }

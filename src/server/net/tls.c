@@ -2,6 +2,7 @@
 #define _GNU_SOURCE /* timegm */
 #include "kv/server/tls.h"
 
+#include "kv/base/check.h"
 #include "kv/options/options.h"
 
 #include <openssl/err.h>
@@ -366,6 +367,16 @@ bool tls_hold(struct tls *t, struct bytes ciphertext)
     if (list_is_empty(&t->ready))
         list_push_back(&t->shared->ready, &t->ready);
     return !buffer_failed(&t->held);
+}
+
+struct tls *tls_next_handshake(const struct tls_shared *shared)
+{
+    list_for_each (item, &shared->ready) {
+        struct tls *t = container_of(item, struct tls, ready);
+        if (!shared->waits || t->side == TLS_CLIENT)
+            return t;
+    }
+    return NULL;
 }
 
 static bool expect_name(SSL *ssl, const char *name)

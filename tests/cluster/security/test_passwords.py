@@ -9,6 +9,7 @@ import ssl
 import subprocess
 import threading
 import time
+from contextlib import contextmanager
 
 import pytest
 
@@ -528,6 +529,14 @@ def test_nodes_without_the_password_are_refused_until_they_have_it(kv):
                "they link with the same password")
 
 
+@contextmanager
+def withheld_key(directory):
+    """Meanwhile, a node with known_keys(directory) does not finish deriving its key."""
+    with next(directory.iterdir()).open() as key:
+        fcntl.flock(key, fcntl.LOCK_EX)
+        yield
+
+
 def test_a_node_that_needs_longer_for_its_key_than_it_waits_for_peers_serves_no_deleted_key(kv, tmp_path):
     (tmp_path / "keys").mkdir()
     options = {"binary": PLAIN_BINARY, "env": known_keys(tmp_path / "keys")}
@@ -537,11 +546,26 @@ def test_a_node_that_needs_longer_for_its_key_than_it_waits_for_peers_serves_no_
     assert late.cmd("EXISTS", "k") == "1"
     late.stop()
     assert peer.cmd("DEL", "k") == "1"
-    with next((tmp_path / "keys").iterdir()).open() as key:
-        fcntl.flock(key, fcntl.LOCK_EX)
+    with withheld_key(tmp_path / "keys"):
         late.start()
         always(lambda: "LOADING" in late.cmd("EXISTS", "k"), 7, "the node waits beyond --join-timeout")
     assert late.wait_ready().cmd("EXISTS", "k") == "0"
+
+
+def test_a_new_node_without_its_key_blames_no_peer_and_answers_over_tls(kv, tmp_path):
+    (tmp_path / "keys").mkdir()
+    options = {"binary": PLAIN_BINARY, "env": known_keys(tmp_path / "keys")}
+    authority = Authority(tmp_path, "authority")
+    certificate, key = authority.sign("new", ip="127.0.0.1")
+    peer = kv.node("peer", **options)
+    kv.node("linked", peers=peer.address, **options)
+    with withheld_key(tmp_path / "keys"):
+        new = kv.prepare("new", peers=peer.address, tls_cert=certificate, tls_key=key, **options).start()
+        with Client(new.host, new.port, tls=authority.trust(), login=(PASSWORD,)) as client:
+            always(lambda: re.fullmatch(rb"-LOADING [^(]*looking for [\d.:]+\r\n", client.ask("GET", "k").raw), 7,
+                   "it names no fault of the peer, even after the time of a handshake")
+    new.wait_ready()
+    assert "FORGET" not in new.log() and "cannot reach" not in new.log()
 
 
 def test_a_peer_is_disconnected_once_its_password_is_removed(kv):
