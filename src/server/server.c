@@ -239,7 +239,8 @@ static void server_on_turn(uv_prepare_t *turn)
     io_send(&s->loop.io);
     dial_due(s, now);
     node_end_turn(s->loop.node, now);
-    recorder_turn(&s->recorder, s->loop.node, loop_now(&s->loop));
+    if (!s->has_left) /* the links that this node has closed say nothing about its peers */
+        recorder_turn(&s->recorder, s->loop.node, loop_now(&s->loop));
     server_compact(s, now);
     periodic_step(&s->periodic);
     rdb_saver_step(&s->saver);
@@ -315,7 +316,8 @@ static void on_tick(uv_timer_t *timer)
     struct server *s = container_of(timer, struct server, tick);
     struct moment now = loop_now(&s->loop);
     note_history(s, now);
-    recorder_tick(&s->recorder, s->loop.node, now);
+    if (!s->has_left)
+        recorder_tick(&s->recorder, s->loop.node, now);
     warn_of_merging(s);
     defer_join_timeout(s);
     uint64_t due = tick_heap(s, now, node_tick(s->loop.node, now));

@@ -3,6 +3,7 @@
 import re
 
 from clitest import Cli
+from disktest import Faults
 from kvtest import Clock, Cluster, eventually, free_ports
 from leadertest import LONG, ask, followers, leader_port, prepare_nodes, wait_leader, wait_voters
 from webtest import page_of, rows_of, shows
@@ -50,6 +51,18 @@ def test_a_planned_stop_differs_from_a_kill(kv):
     shows(one, "two became unreachable")
     assert events_of(one) == ["one started", "two connected", "two stopped as planned", "two returned after a restart",
                               "two became unreachable"]
+
+
+def test_a_node_with_a_slow_disk_blames_no_peer_for_its_own_stop(kv, tmp_path):
+    faults = Faults(tmp_path / "faults")
+    _, two = start_pair(kv, data_dir=tmp_path / "data", fsync="no", env=faults.environment())
+    assert two.cmd("SET", "k", "v") == "OK"
+    faults.set("fdatasync delay")
+    two.stop()
+    faults.set()
+    two.start()
+    eventually(lambda: events_of(two).count("one connected") == 2, 15, "they link again")
+    assert events_of(two, "unreachable") == []
 
 
 def test_each_node_says_why_the_leader_changed(kv):
