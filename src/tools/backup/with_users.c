@@ -74,20 +74,11 @@ static int pass_keys(struct addition *a)
 
 static void add_table(struct addition *a, const struct node_users *users, uint64_t origin)
 {
-    struct buffer table;
-    buffer_init(&table, a->tail.allocator);
-    struct record rec = user_tables_record(users, origin, &table);
-    rec.stamp = stamp_greater(a->stamp, rec.since + 1);
-    uint8_t *at = buffer_failed(&table) ? NULL : buffer_reserve(&a->tail, record_bytes(&rec));
-    if (at == NULL) {
+    size_t before = buffer_size(&a->tail);
+    if (!user_tables_put(&a->tail, buffer_bytes(&users->stored), users->version, origin, a->stamp))
         steps_object(&a->tool->steps, STATUS_FAILED, NULL, "out of memory");
-    } else {
-        record_encode(&rec, at);
-        buffer_added(&a->tail, record_bytes(&rec));
-        a->end.position += record_bytes(&rec);
-        a->end.records++;
-    }
-    buffer_close(&table);
+    a->end.position += buffer_size(&a->tail) - before;
+    a->end.records++;
 }
 
 /* Before the keys have passed, it only checks. A shard without users gets a table, too, or it would get those of another. */

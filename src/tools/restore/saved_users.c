@@ -6,6 +6,7 @@
 
 #include "kv/client/stored_lines.h"
 
+#include <errno.h>
 #include <stdlib.h>
 
 #define MISSING_NAMES_BYTES 400u
@@ -122,25 +123,39 @@ static void plan_saved_users(void *saved_users, const struct visit *v)
         tool_say("Stored users may be missing on %s: the backup's cluster has had some, but the "
                  "backup has none. Add them with ACL SETUSER, or use a backup made --with-users.",
                  v->node->name);
+    if (u->compare != NULL)
+        u->compare(buffer_bytes(&list), buffer_bytes(&f.now.stored),
+                   v->map != NULL ? v->map->shards[v->shard].name : "");
     first_users_close(&f);
     buffer_close(&list);
+}
+
+struct user_tables *saved_users_add(struct saved_users *u)
+{
+    struct user_tables *all = realloc(u->backups, (u->backup_count + 1) * sizeof *all);
+    if (all == NULL)
+        return NULL;
+    u->backups = all;
+    all[u->backup_count] = (struct user_tables){0};
+    buffer_init(&all[u->backup_count].records, &u->tool->allocator);
+    return &all[u->backup_count++];
 }
 
 int saved_users_plan(struct saved_users *u, const struct input *inputs, size_t count)
 {
     struct tool *t = u->tool;
-    bool has_tables = false;
-    u->backups = calloc(count, sizeof *u->backups);
-    if (u->backups == NULL)
-        return tool_fail(t, STATUS_FAILED, "out of memory");
     for (size_t i = 0; i < count; i++) {
-        int error = user_tables_read(&u->backups[u->backup_count++], inputs[i].file, &t->allocator);
+        struct user_tables *tables = saved_users_add(u);
+        int error = tables == NULL ? -ENOMEM : user_tables_read(tables, inputs[i].file);
         if (error != 0)
             return tool_fail(t, STATUS_FAILED, "%s: %s; nothing was written", inputs[i].name,
                              payload_error_text(error));
-        has_tables |= buffer_size(&u->backups[i].records) > 0;
     }
-    return has_tables ? visit_shards(t, u->of_all_shards, plan_saved_users, u) : 0;
+    for (size_t i = 0; i < u->backup_count; i++) {
+        if (buffer_size(&u->backups[i].records) > 0)
+            return visit_shards(t, u->of_all_shards, plan_saved_users, u);
+    }
+    return 0;
 }
 
 static void write_saved_users(void *saved_users, const struct visit *v)

@@ -118,7 +118,7 @@ static struct rewind_facts gather_facts(const struct rewinding *w)
     return (struct rewind_facts){
         .changes = changes_summary(w->comparison),
         .is_partial = changes_are_partial(&q->filter),
-        .brings_users = w->users_count > 0 || w->saved_users.come_back,
+        .brings_users = w->saved_users.come_back,
         .undoes_one_shard = !w->was_named && earlier_flushed_shard(w) != NULL,
         .temporary = scratch_room_in(tool_temporary_directory()),
         .saved = saving_room(w),
@@ -152,8 +152,6 @@ static int prepare_changes(struct rewinding *w, const uint64_t *agreed_lost, enu
     int status = compare_with_present(w);
     if (status != 0)
         return status;
-    if (agreed_lost == NULL)
-        users_plan(w);
     struct rewind_facts facts = gather_facts(w);
     struct rewind_plan plan = plan_rewind(&facts);
     bool has_drifted = agreed_lost != NULL && plan_has_drifted(*agreed_lost, facts.changes);
@@ -174,12 +172,7 @@ static int follow_current_node(struct rewinding *w)
     current_choose_node(w->tool);
     if (w->tool->node == asked)
         return 0;
-    int status = open_cluster(w, w->is_for_all_shards ? DELIVERY_TO_ALL : DELIVERY_TO_NODE);
-    if (status == 0 && w->users_count > 0) {
-        w->users_count = 0;
-        users_plan(w);
-    }
-    return status;
+    return open_cluster(w, w->is_for_all_shards ? DELIVERY_TO_ALL : DELIVERY_TO_NODE);
 }
 
 /* Clients may write while the question waits. So a yes is followed by another comparison. */
@@ -206,7 +199,7 @@ static int apply_changes(struct rewinding *w)
     sources_keep_locked(w);
     status = delivery_write(w->delivery);
     if (status == 0)
-        status = w->request.is_file ? saved_users_write(&w->saved_users) : users_bring_back(w);
+        status = saved_users_write(&w->saved_users);
     if (status != 0)
         return status;
     show_complete(w);
@@ -244,9 +237,8 @@ int cluster_rewind(struct rewinding *w)
         status = earlier_make(w, delivery_facts(w->delivery)->databases);
     if (status == 0)
         status = choose_shards(w);
-    w->saved_users = (struct saved_users){.tool = w->tool, .of_all_shards = w->is_for_all_shards};
-    if (status == 0 && w->request.is_file && !changes_are_partial(&w->request.filter))
-        status = saved_users_plan(&w->saved_users, &w->given, 1);
+    if (status == 0)
+        status = users_plan(w);
     if (status == 0)
         status = prepare_changes(w, NULL, &step);
     if (status == 0 && (step == REWIND_ASKS || step == REWIND_ASKS_TO_DELETE))

@@ -8,12 +8,6 @@
 #include "request.h"
 #include "scratch.h"
 
-/* Stored users that a cluster, or a shard, gets back. */
-struct returning_users {
-    struct tool_node door; /* the port that may change them */
-    struct bytes list; /* borrowed from the recall */
-};
-
 /* Begins zeroed, but for `tool`. */
 struct rewinding {
     struct tool *tool;
@@ -43,9 +37,7 @@ struct rewinding {
     bool spends_history; /* the changes may need its room */
 
     /* users.c */
-    struct returning_users users[SHARDS_MAX];
-    size_t users_count;
-    struct saved_users saved_users; /* of a file */
+    struct saved_users saved_users;
 };
 
 /* --- earlier.c: the data of the wanted moment ------------------------------------------------- */
@@ -103,8 +95,7 @@ void sources_keep_locked(const struct rewinding *w);
 
 /* --- users.c ---------------------------------------------------------------------------------- */
 
-/* Sets `users`, and says which stored users come back, and which are missing. Changes nothing. */
-void users_plan(struct rewinding *w);
-int users_bring_back(struct rewinding *w);
+/* Sets `saved_users`, and says which stored users come back, and which are missing. Changes nothing. */
+int users_plan(struct rewinding *w);
 
 #endif

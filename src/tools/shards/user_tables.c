@@ -7,41 +7,55 @@
 #include <errno.h>
 #include <inttypes.h>
 
+uint64_t user_tables_origin_of(struct bytes shard)
+{
+    return hash_key(shard);
+}
+
 uint64_t user_tables_origin(const struct visit *v)
 {
-    return hash_key(v->map != NULL
-                        ? bytes_text(v->map->shards[v->shard].name)
-                        : fields_text(remote_try(v->node, "INFO cluster").text, "shard"));
+    return user_tables_origin_of(
+        v->map != NULL ? bytes_text(v->map->shards[v->shard].name)
+                       : fields_text(remote_try(v->node, "INFO cluster").text, "shard"));
 }
 
 /* The version is that of acl_record_for_backup(), so the table loses against that of its running cluster. */
-struct record user_tables_record(const struct node_users *users, uint64_t origin,
-                                 struct buffer *table)
+bool user_tables_put(struct buffer *to, struct bytes list, uint64_t version, uint64_t origin,
+                     uint64_t least_stamp)
 {
-    uint64_t version = users->version > 1 ? users->version - 1 : USER_TABLES_NEVER;
-    for (struct bytes list = buffer_bytes(&users->stored); list.size > 0;) {
+    uint64_t since = version > 1 ? version - 1 : USER_TABLES_NEVER;
+    struct buffer table;
+    buffer_init(&table, to->allocator);
+    while (list.size > 0) {
         struct bytes rules = bytes_take_until(&list, '\n');
-        buffer_append(table, bytes_take_until(&rules, ' '));
-        buffer_printf(table, " 0%" PRIu64 " ", version);
-        buffer_append(table, rules);
-        buffer_append_text(table, "\n");
+        buffer_append(&table, bytes_take_until(&rules, ' '));
+        buffer_printf(&table, " 0%" PRIu64 " ", since);
+        buffer_append(&table, rules);
+        buffer_append_text(&table, "\n");
     }
-    return (struct record){.kind = RECORD_CLUSTER,
-                           .key = bytes_text(""),
-                           .part = bytes_text(RECORD_ACL_NAME),
-                           .value = buffer_bytes(table),
-                           .origin = origin,
-                           .since = version};
+    struct record rec = {.kind = RECORD_CLUSTER,
+                         .key = bytes_text(""),
+                         .part = bytes_text(RECORD_ACL_NAME),
+                         .value = buffer_bytes(&table),
+                         .stamp = stamp_greater(least_stamp, since + 1),
+                         .origin = origin,
+                         .since = since};
+    uint8_t *at = buffer_failed(&table) ? NULL : buffer_reserve(to, record_bytes(&rec));
+    if (at != NULL) {
+        record_encode(&rec, at);
+        buffer_added(to, record_bytes(&rec));
+    }
+    buffer_close(&table);
+    return at != NULL;
 }
 
-int user_tables_read(struct user_tables *tables, FILE *backup, struct allocator *allocator)
+int user_tables_read(struct user_tables *tables, FILE *backup)
 {
     struct segment_file f;
     struct segment_entry e;
-    buffer_init(&tables->records, allocator);
     if (fseeko(backup, 0, SEEK_SET) != 0)
         return -errno;
-    int more = segment_file_open(&f, backup, allocator);
+    int more = segment_file_open(&f, backup, tables->records.allocator);
     more = more != 0 ? more : segment_file_header(&f);
     /* A snapshot has users, too, but no operator has asked for them. */
     while (more >= 0 && f.reader.header.kind == SEGMENT_BACKUP &&

@@ -13,12 +13,13 @@
 /* The version of the table of a shard that has never had users. */
 #define USER_TABLES_NEVER 1u
 
-/* Returns the origin of the visited shard's table. Asks the node if the visit has no map. */
+/* Return the origin of a shard's table. If the visit has no map, the node tells the shard. */
+uint64_t user_tables_origin_of(struct bytes shard);
 uint64_t user_tables_origin(const struct visit *v);
 
-/* Returns the record without a stamp. Its value is in `table`, for which the caller checks buffer_failed(). */
-struct record user_tables_record(const struct node_users *users, uint64_t origin,
-                                 struct buffer *table);
+/* Appends the encoded record of a shard's users. list, version: as in struct node_users. False if out of memory. */
+bool user_tables_put(struct buffer *to, struct bytes list, uint64_t version, uint64_t origin,
+                     uint64_t least_stamp);
 
 /* Of one backup. */
 struct user_tables {
@@ -26,8 +27,8 @@ struct user_tables {
     struct buffer records; /* encoded */
 };
 
-/* tables: zeroed; close `records` also after an error. backup: can seek. Returns 0 or a negative errno. */
-int user_tables_read(struct user_tables *tables, FILE *backup, struct allocator *allocator);
+/* tables: empty. backup: can seek. Returns 0 or a negative errno. */
+int user_tables_read(struct user_tables *tables, FILE *backup);
 
 /* Returns the newest table for the visited shard, of the backups that have some of its slots. A shard that did not exist
  * then gets the table of another one, as in a reshard. The record is borrowed; its stamp is 0 if there is none. */

@@ -3,11 +3,12 @@
 import os
 import re
 import subprocess
+from contextlib import closing
 
 import pytest
 
 from clitest import CONNECT
-from kvtest import BINARY, MIB, Clock, clean_environment, eventually, free_ports
+from kvtest import BINARY, MIB, Clock, Lab, clean_environment, eventually, free_ports
 from leadertest import ask, connect, leader_port, start_cluster, wait_leader
 from relay import Relay
 from resp import Resp
@@ -150,11 +151,11 @@ def test_stored_users_come_back_only_into_a_cluster_that_never_had_any(kv, tmp_p
 
     assert ask(cluster[0], "ACL", "DELUSER", "shop") == 1
     eventually(lambda: cluster[0].lines("ACL", "STORED") == [], 30, "the node has the delete")
-    assert "Stored users that are missing, and cannot log in: shop\n" in cli.rewind(*words, "--yes")
+    assert "these stored users do not come back: shop\n" in cli.rewind(*words, "--yes")
     assert ask(cluster[0], "ACL", "STORED") == []
 
 
-def test_stored_users_stay_out_of_another_cluster_that_has_the_published_port(kv, tmp_path):
+def test_stored_users_come_back_through_a_forwarded_port_and_stay_out_of_another_cluster(kv, tmp_path):
     lose_a_node_with_a_user(kv, tmp_path / "lost")
     other = kv.node("other", leader_port=free_ports(1)[0], data_dir=tmp_path / "other")
     wait_leader([other])
@@ -163,8 +164,38 @@ def test_stored_users_stay_out_of_another_cluster_that_has_the_published_port(kv
         cli = Rewinder([node], tmp_path, KV_NODES=f"node1={forwarded.address}")
         shown = cli.rewind("latest", "--from", tmp_path / "lost", "--yes")
     assert ask(other, "ACL", "STORED") == []
-    assert "cannot log in: shop\n" in shown and "it is not the leader port of this node" in shown
-    assert ask(node, "GET", "k") == b"v"
+    assert "come back, and stay after an undo: shop\n" in shown
+    with connect(node) as client:
+        assert client.value("AUTH", "shop", "apples") == b"OK" and client.value("GET", "k") == b"v"
+
+
+def test_one_address_is_enough_to_give_each_shard_its_own_users(kv, tmp_path):
+    lost = Installation(kv, HALVES)
+    lost.fill("good")
+    for shard in "ab":
+        assert lost.run(shard, "ACL", "SETUSER", f"of-{shard}", "on", ">apples", "~*", "+@all") == b"OK"
+    copies = [word for node in lost.nodes for word in ("--from", node.options["data_dir"])]
+    for node in lost.nodes:
+        node.stop()
+    (tmp_path / "new").mkdir()
+    with closing(Lab(tmp_path / "new")) as lab:
+        new = Installation(lab, HALVES)
+        shown = Rewinder(new["a"], tmp_path).rewind("latest", *copies, "--yes")
+        assert new.values() == {b"good"}
+        for shard in "ab":
+            assert f"of shard {shard} that come back, and stay after an undo: of-{shard}\n" in shown
+            assert [line.split()[1] for line in new.run(shard, "ACL", "STORED")] == [f"of-{shard}".encode()]
+
+
+def test_a_recovery_fails_if_the_planned_users_cannot_be_stored(kv, tmp_path):
+    lose_a_node_with_a_user(kv, tmp_path / "lost")
+    node = start_cluster(kv, 1)[0]
+    with Rewinder([node], tmp_path).terminal("latest", "--from", tmp_path / "lost") as terminal:
+        terminal.wait("[y/N]")
+        assert ask(node, "ACL", "SETUSER", "meanwhile") == b"OK"
+        terminal.type("y")
+        assert terminal.end() != 0
+    assert "the keys were written, but users may be missing" in terminal.shown
 
 
 def test_a_recovery_accounts_for_slots_that_have_moved_since(kv, tmp_path):
