@@ -18,12 +18,6 @@ void storage_snapshot_init(struct storage *s)
     dump_file_init(&s->snapshot.dump, s->disk, s->allocator);
 }
 
-bool storage_snapshot_is_dumping(const struct storage *s)
-{
-    enum dump_file_stage stage = s->snapshot.dump.stage;
-    return stage == DUMP_FILE_CREATING || stage == DUMP_FILE_WRITING || stage == DUMP_FILE_SYNCING;
-}
-
 void storage_snapshot_close(struct storage *s)
 {
     dump_file_close(&s->snapshot.dump);

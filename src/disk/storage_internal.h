@@ -88,8 +88,6 @@ static inline uint64_t storage_lapses(const struct storage *s)
     return c->expired + c->expired_fields + c->tombstones_dropped;
 }
 bool storage_snapshot_is_busy(const struct storage *s);
-/* True while a snapshot walks the store, or is about to. */
-bool storage_snapshot_is_dumping(const struct storage *s);
 /* Handles the end of a request. False if it belongs to another part. */
 bool storage_snapshot_done(struct storage *s, struct disk_request *r, int status,
                            struct moment now);
