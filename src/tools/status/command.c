@@ -103,6 +103,12 @@ static bool misses_a_leader(const struct overview *s)
     return false;
 }
 
+static bool fails_for_leader(const struct overview *s, const struct tool *t)
+{
+    return misses_a_leader(s) &&
+           strcmp(t->speaker, "simple-kv") == 0; /* kv-cli keeps its exit codes */
+}
+
 static int print_overview(const struct overview *s, const struct tool *t, bool as_json,
                           bool shows_history)
 {
@@ -112,8 +118,7 @@ static int print_overview(const struct overview *s, const struct tool *t, bool a
         return tool_fail(t, STATUS_FAILED, "out of memory");
     if (fflush(stdout) != 0)
         return tool_fail(t, STATUS_FAILED, "cannot write the status: %s", strerror(errno));
-    if (misses_a_leader(s) &&
-        strcmp(t->speaker, "simple-kv") == 0) /* kv-cli keeps its exit codes */
+    if (fails_for_leader(s, t))
         return STATUS_FAILED;
     return s->status == 0 && overview_count(s, "state", "up") == s->count ? 0 : STATUS_FAILED;
 }
@@ -136,7 +141,11 @@ static int run_status(struct tool *t)
     }
     overview_after_election(&s, t);
     int status = s.count == 0 ? s.status : has_names ? keep_named_members(&s, t) : 0;
+    bool awaits_node = status == 0 && has_names && fails_for_leader(&s, t);
     status = status != 0 ? status : print_overview(&s, t, as_json, shows_history);
+    if (awaits_node)
+        tool_warn(t, "there is no leader, so the exit status is 1. To wait only for one node, run "
+                     "`simple-kv healthcheck` on its machine, or `kv-cli status NAME`");
     if (!as_json && !has_names)
         overview_advise(&s, t);
     overview_close(&s);

@@ -1,10 +1,11 @@
 """What operators see of the voters, and how kv-cli.sh changes them."""
 
 import re
+import subprocess
 
 from clitest import CONNECT, USAGE, Cli, fails, reasons, rows
-from kvtest import eventually
-from leadertest import followers, start_cluster, wait_leader, wait_voters
+from kvtest import BINARY, eventually
+from leadertest import ask, connect, followers, start_cluster, wait_leader, wait_voters
 from shardtest import Shards
 
 
@@ -67,6 +68,30 @@ def lose_two_of_three(kv):
         node.kill()
     eventually(lambda: cluster[0].info()["leader"] == "-", 30, "the last node has no leader")
     return cluster
+
+
+def test_status_without_a_leader_names_checks_of_one_node(kv):
+    last = lose_two_of_three(kv)[0]
+    done = Cli(last.address, script=BINARY)("status", last.name)
+    assert done.returncode == 1 and re.search(rb"`simple-kv healthcheck`.*`kv-cli status NAME`", done.stderr), done
+    subprocess.run([BINARY, "healthcheck", "--bind", last.host, "--port", str(last.port)], check=True)
+    assert Cli(last.address)("status", last.name).returncode == 0
+
+
+def test_an_operator_raises_maxclients_while_the_leader_refuses_clients(kv):
+    """The steps of the runbook."""
+    cluster = start_cluster(kv, max_clients=10)
+    full, (roomy, other) = wait_voters(cluster.nodes), followers(cluster)
+    clients = []
+    while not clients or not clients[-1].ask("PING").is_error:
+        clients.append(connect((full, roomy, other)[len(clients) % 3]))
+    assert roomy.cmd("CONFIG", "SET", "maxclients", "20") == "OK"
+    assert Cli(roomy.address, script=BINARY).out("failover", roomy.name).decode() == f"{roomy.name} leads\n"
+    assert ask(roomy, "CONFIG", "SET", "maxclients", "30") == b"OK"
+    eventually(lambda: [node.number("maxclients") for node in cluster] == [30] * 3, 15, "all nodes have the limit")
+    assert {client.value("PING") for client in clients[:-1]} == {b"PONG"}
+    for client in clients:
+        client.close()
 
 
 def test_forget_does_not_warn_of_nodes_that_it_forgets(kv):
