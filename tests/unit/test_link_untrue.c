@@ -89,6 +89,18 @@ TEST(link_ends_at_records_that_are_not_of_the_stream)
     }
 }
 
+/* Without records, only the range shows the error. After a gap, the node would note it as pending. */
+TEST(link_ends_at_a_range_of_the_stream_that_goes_back)
+{
+    for (int has_gap = 0; has_gap <= 1; has_gap++) {
+        struct fixture f;
+        situation_open(&f, has_gap ? RECEIVER_DELTA : RECEIVER_LIVE);
+        peer_records(&f.x, 300, 200, NULL, 0);
+        situation_assert_ended(&f, "malformed frame");
+        situation_close(&f);
+    }
+}
+
 TEST(link_ends_at_a_hole_in_the_stream)
 {
     struct fixture f;

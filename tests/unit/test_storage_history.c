@@ -811,6 +811,30 @@ TEST(storage_history_gives_up_a_flush_only_for_a_write_that_finds_the_disk_full)
     stored_close(&t);
 }
 
+/* No client can write then, and only the memory has the data. */
+TEST(storage_history_gives_up_a_flush_to_write_lost_files_again)
+{
+    struct stored t;
+    char name[DISK_NAME_BYTES];
+    open_with_limit(&t);
+    put_keys(&t, FLUSHED_KEYS);
+    flush_database(&t, 0);
+    overwrite_for(&t, 2 * MINUTE_MS);
+    put_keys(&t, FLUSHED_KEYS); /* more than the rest of the history can make room for */
+    uint64_t keys = store_live_count(t.node->replica.store);
+    storage_file_name(STORAGE_JOURNAL, t.storage->current.number, name);
+    memory_disk_lose(&t.disk, name);
+    t.disk.dials.capacity_bytes = memory_disk_used(&t.disk);
+    t.storage->config.look_ms = 1000;
+    live_for(&t, MINUTE_MS);
+    assert_int_not_equal(stored_told(&t, "may no longer undo a flush"), 0);
+    assert_int_equal(t.storage->error, 0);
+    stored_crash(&t, MEMORY_POWER_CUT_LOSES);
+    assert_int_equal(stored_start(&t), 0);
+    assert_int_equal(store_live_count(t.node->replica.store), keys);
+    stored_close(&t);
+}
+
 TEST(storage_history_gives_up_no_flush_for_a_key_that_expires_on_a_full_disk)
 {
     struct stored t;

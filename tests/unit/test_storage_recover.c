@@ -572,3 +572,34 @@ TEST(storage_recover_bears_a_crash_at_each_of_its_own_steps)
     }
     stored_close(&t);
 }
+
+/* The rest of the disk can have an older record of the key, and the members that must confirm the delete. */
+TEST(storage_recover_drops_no_tombstone_before_all_is_loaded)
+{
+    struct stored t;
+    char key[16];
+    uint64_t most = 0;
+    stored_open(&t, STORAGE_SYNC_ALWAYS);
+    assert_int_equal(stored_start(&t), 0);
+    for (unsigned i = 0; i < 1000; i++) {
+        snprintf(key, sizeof key, "key%u", i);
+        struct record rec = {.key = bytes_text(key), .tombstone = true};
+        assert_int_equal(replica_write(&t.node->replica, t.now, &rec), 0);
+        stored_turn(&t);
+    }
+    stored_crash(&t, MEMORY_KILL);
+    t.now.wall_ms += 60000;
+    assert_int_equal(stored_begin(&t), 0);
+    struct replica *r = &t.node->replica;
+    r->config.tombstone_memory_bytes = 1;
+    while (node_recover(t.node, t.now) > 0) {
+        stored_finish(&t);
+        t.now.mono_ms += NODE_TICK_MS;
+        node_tick(t.node, t.now);
+        node_turn(t.node, t.now);
+        assert_int_equal(r->counters.tombstones_dropped, 0);
+        most = store_tombstone_count(r->store);
+    }
+    assert_int_not_equal(most, 0);
+    stored_close(&t);
+}

@@ -91,6 +91,40 @@ FIXTURE_TEST(counter_gets_longer_with_a_late_value_or_stays_as_it_is)
     assert_shows(f, "1000000000000");
 }
 
+/* The late value ends the fields and the first share. The fields take several pages, so the trim goes in steps. */
+FIXTURE_TEST(counter_adds_its_value_again_when_a_merge_trims_a_share)
+{
+    struct fixture *f = *state;
+    char names[500][8];
+    struct store_cursor c;
+    struct record rec = {
+        .key = bytes_text("k"), .stamp = 25, .origin = 2, .kind = RECORD_FIELD, .tombstone = true};
+    add(f, NULL, 10, 5);
+    for (unsigned i = 0; i < 500; i++) {
+        snprintf(names[i], sizeof names[i], "%u", i);
+        add(f, names[i], 11, 1);
+    }
+    add(f, NULL, 30, 1);
+    assert_int_equal(set(f, 20, "100"), STORE_MERGED);
+    for (unsigned i = 0; i < 500; i++) {
+        rec.part = bytes_text(names[i]);
+        assert_int_equal(store_merge(f->store, &rec, false), STORE_MERGED);
+    }
+    rec = (struct record){.key = rec.key,
+                          .value = bytes_of("\1\0\0\0\0\0\0", RECORD_SHARE_BYTES),
+                          .stamp = 30,
+                          .origin = 1,
+                          .share = 61,
+                          .kind = RECORD_COUNT};
+    assert_int_equal(store_merge(f->store, &rec, false), STORE_STALE); /* the second share again */
+    assert_true(store_is_trimming(f->store));
+    /* Unlike store_get(), a cursor does not finish the trim. */
+    store_cursor_open(&c, f->store, store_partition(rec.key));
+    assert_true(store_cursor_next_key(&c, &rec));
+    store_cursor_close(&c);
+    assert_true(bytes_equal(rec.value, bytes_text("101")));
+}
+
 FIXTURE_TEST(counter_with_one_small_share_takes_little_memory)
 {
     struct fixture *f = *state;

@@ -533,6 +533,30 @@ PAIR_TEST(3, trim_of_a_stream_is_cheap_with_delref_and_acked)
     assert_everywhere(p, "XLEN s", "101");
 }
 
+/* The state counts the removed entries, and DELREF promises that no group has them pending. So they go last. */
+PAIR_TEST(1, trim_of_a_stream_stops_at_its_first_error)
+{
+    struct pair *p = *state;
+    bool has_failed = true;
+    pair_start_all(p);
+    pair_run(p, 2000);
+    for (uint64_t call = 1; has_failed; call++) {
+        struct session session;
+        trim(p, "DEL s");
+        repeat(p, 3, "'XADD', 's', '1-' .. i, 'f', 'v'");
+        trim(p, "XGROUP CREATE s g 0");
+        trim(p, "XREADGROUP GROUP g c STREAMS s >");
+        session_init(&session, &p->nodes[0].node->clients);
+        failing_allocator_arm(&p->allocator, call);
+        session_read(&session, pair_now(p, 0), bytes_text("XTRIM s MAXLEN 0 DELREF\n"));
+        has_failed = failing_allocator_disarm(&p->allocator);
+        session_close(&session);
+        if (strcmp(pair_command(p, 0, PENDING_OF_CONSUMER), "0") != 0)
+            assert_string_equal(pair_command(p, 0, "XLEN s"), "3");
+    }
+    assert_string_equal(pair_command(p, 0, "XLEN s"), "0");
+}
+
 /* --- without memory for the tombstones --------------------------------------------------------- */
 
 /* Their tombstones are too many to pass unchecked. */
