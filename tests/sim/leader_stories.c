@@ -210,6 +210,28 @@ static void tell_replacement(struct sim *s, struct sim_node *leader)
     await_successor(s, 1000);
 }
 
+/* Rule 3: the next candidate has some entries, but does not know that they are committed. So each report begins with
+ * entries that the candidate skips, and goes on with an answered write that it lacks. */
+static void tell_shared_tail(struct sim *s, struct sim_node *leader)
+{
+    struct sim_node *heir = first_other(s, leader);
+    leader_hush(s);
+    for (uint32_t i = 0; i < s->size; i++)
+        s->clogged[i][leader->index] = true;
+    leader_ask(s, leader, "TRANSFER a0 a1 #");
+    leader_ask(s, leader, "XADD events MAXLEN 4 * n #");
+    callers_pass(s, 1 + leader_draw(s, 50));
+    leader_block(s, leader, heir, true);
+    for (uint32_t i = 0; i < s->size; i++)
+        s->clogged[i][leader->index] = false;
+    callers_pass(s, 50);
+    leader_ask(s, leader, "SET value #");
+    callers_await(s, write_is_answered, 1000);
+    leader_isolate(s, leader);
+    s->leader->kinds = s->leader->kinds_drawn;
+    await_successor(s, 400);
+}
+
 /* Rule 5: the leader's last entries reach only a minority, which may need a delta just then. */
 static void tell_minority(struct sim *s, struct sim_node *leader)
 {
@@ -465,6 +487,9 @@ static const struct leader_story STORIES[] = {
 
 #define STORIES_COUNT ((uint32_t)(sizeof STORIES / sizeof STORIES[0]))
 
+/* Only runs with --with splits tell it. */
+static const struct leader_story SHARED_TAIL = {"shared tail", tell_shared_tail, 0, 0, 0};
+
 const struct leader_story *leader_story_of(const struct sim_plan *plan)
 {
     bool repeats = (plan->parts == PARTS_LEADER || plan->parts == PARTS_LEADER_FIELDS) &&
@@ -477,6 +502,8 @@ void leader_tell_story(struct sim *s)
     const struct leader_story *story = leader_story_of(&s->plan);
     bool calm = story != NULL || leader_draw(s, 4) != 0;
     story = story != NULL ? story : &STORIES[leader_draw(s, STORIES_COUNT)];
+    if (plan_uses(&s->plan, FEATURE_SPLITS) && leader_draw(s, 2) == 0)
+        story = &SHARED_TAIL;
     if ((calm || story->tell == tell_leadership_transfer) && !operator_calm(s))
         return;
     callers_pass(s, leader_draw(s, 500));

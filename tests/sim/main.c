@@ -57,6 +57,7 @@ static int usage(void)
           "      compression     compress their links\n"
           "      history         keep a history on a disk, which the checker rewinds\n"
           "      time            sleep, boot with a wrong clock, and get all clocks stepped\n"
+          "      splits          split even small entries of the log into frames, for elections\n"
           "  --without NAME,…  frames to leave out, so that an older seed keeps its story\n"
           "      contact-reports the contacts in MEMBERS\n"
           "      missed-members  the missed names, in MEMBERS and on the disk\n"
@@ -157,7 +158,8 @@ static double seconds_now(void)
 static bool print_uses(const struct sim_plan *given, const struct tally *t)
 {
     static const char *const what[FEATURE_COUNT] = {"blocks were moved", "frames were compressed",
-                                                    "rewinds were checked", "clocks were set"};
+                                                    "rewinds were checked", "clocks were set",
+                                                    "pieces were skipped"};
     bool all_used = true;
     for (uint32_t f = 0; f < FEATURE_COUNT; f++) {
         if (!plan_uses(given, f))

@@ -16,6 +16,9 @@
 #define SEGMENTS_MAX      4u
 #define SEGMENT_BYTES_MIN FRAME_MAGIC_BYTES
 
+/* Of one ENTRIES frame, with --with splits. */
+#define PIECES_MAX 4u
+
 static struct wire_end *other_end(struct wire *w, struct wire_end *e)
 {
     return e == &w->dialer ? &w->acceptor : &w->dialer;
@@ -102,13 +105,23 @@ static void raise_version(const struct wire_end *e, struct buffer *out)
     frame_end(out, begun, FRAME_HELLO);
 }
 
+/* With --with splits, a candidate gets the reports of its voters in several turns. */
+static bool is_split_report(const struct sim *s, const struct wire_end *from)
+{
+    return plan_uses(&s->plan, FEATURE_SPLITS) && from->link.role == LINK_RECEIVER &&
+           from->link.mesh->election.leader == NULL && from->link.candidacy.promise != 0;
+}
+
 /* Sends bytes mostly in one piece, but sometimes in several, so that others come between them. On a slow line,
  * a piece takes at most half a second, so that the receiver does not take the link for dead. */
-static void put_segments(struct sim *s, struct pipe *pipe, size_t size, uint32_t rate,
-                         uint32_t delay)
+static void put_segments(struct sim *s, const struct wire_end *from, struct wire_end *to,
+                         size_t size)
 {
+    struct pipe *pipe = &to->arriving;
+    uint32_t rate = s->bytes_per_s[from->node][to->node], delay = s->delay_ms[from->node][to->node];
     size_t most = rate == 0 ? size : rate / 2;
-    uint32_t cuts = random_below(&s->network, 4) == 0 ? SEGMENTS_MAX - 1 : 0;
+    uint32_t cuts =
+        random_below(&s->network, 4) == 0 || is_split_report(s, from) ? SEGMENTS_MAX - 1 : 0;
     while (size > 0) {
         size_t part = size < most ? size : most;
         if (cuts > 0 && part > SEGMENT_BYTES_MIN) {
@@ -137,7 +150,7 @@ static void give(struct sim *s, struct wire *w, struct wire_end *e, struct buffe
     size = size < room ? size : room;
     pipe->free_ms = pipe->free_ms > s->now_ms ? pipe->free_ms : s->now_ms;
     buffer_append(&pipe->bytes, bytes_of(buffer_bytes(from).data, size));
-    put_segments(s, pipe, size, s->bytes_per_s[e->node][to->node], s->delay_ms[e->node][to->node]);
+    put_segments(s, e, to, size);
     buffer_consume(from, size);
 }
 
@@ -184,6 +197,43 @@ static void drop_profiles(struct buffer *out)
     buffer_truncate(out, kept);
 }
 
+/* Writes the payload of an ENTRIES frame as several frames. Only the first one can begin the flow. */
+static void put_pieces(struct sim *s, struct buffer *out, struct frame_reader payload)
+{
+    uint64_t session = frame_read_u64(&payload);
+    uint16_t begins = frame_read_u16(&payload);
+    for (uint32_t left = PIECES_MAX; payload.rest.size > 0; left--, begins = 0) {
+        size_t size = payload.rest.size, begun = frame_begin(out);
+        size = left == 1 ? size : 1 + random_below(&s->network, size);
+        frame_put_u64(out, session);
+        frame_put_u16(out, begins);
+        buffer_append(out, bytes_of(payload.rest.data, size));
+        frame_end(out, begun, FRAME_ENTRIES);
+        payload.rest = bytes_after(payload.rest, size);
+    }
+}
+
+/* A node splits an entry only if it exceeds LINK_FRAME_BYTES, and few requests of a run are so large. */
+static void split_entries(struct sim *s, struct buffer *out)
+{
+    struct frame frame;
+    struct buffer split;
+    buffer_init(&split, out->allocator);
+    for (struct bytes rest = buffer_bytes(out); rest.size > 0;) {
+        CHECK(frame_header(rest, &frame) == 1);
+        struct bytes whole = bytes_of(rest.data, FRAME_HEADER_BYTES + frame.payload_bytes);
+        if (frame.type == FRAME_ENTRIES)
+            put_pieces(s, &split,
+                       (struct frame_reader){.rest = bytes_after(whole, FRAME_HEADER_BYTES)});
+        else
+            buffer_append(&split, whole);
+        rest = bytes_after(rest, whole.size);
+    }
+    if (!buffer_failed(&split))
+        buffer_move(out, &split);
+    buffer_close(&split);
+}
+
 /* Puts what an end has to say on its way. What the socket does not take waits, as in the shell. */
 static void send_from(struct sim *s, struct wire *w, struct wire_end *e)
 {
@@ -197,6 +247,8 @@ static void send_from(struct sim *s, struct wire *w, struct wire_end *e)
     struct buffer *out = link_output(&e->link, now);
     if (e->link.member != NULL && has_old_end(s, w))
         drop_profiles(out);
+    if (e->link.member != NULL && buffer_size(out) > 0 && plan_uses(&s->plan, FEATURE_SPLITS))
+        split_entries(s, out);
     compression_apply(&e->link);
     count_compressed(s, buffer_bytes(out));
     if (buffer_size(out) == 0)
@@ -296,6 +348,9 @@ void network_deliver(struct sim *s, struct wire *w, struct wire_end *e)
     sim_trace(s, segment.size * 64 + e->node);
     uint64_t state = e->link.state == LINK_HELLO ? checker_state(n) : 0;
     link_read(&e->link, sim_now(s, n), sniff(e, bytes));
+    /* The node is a candidate, and waits for the rest of an entry that it skips. */
+    s->uses[FEATURE_SPLITS] +=
+        e->link.role == LINK_SENDER && e->link.entries.skipped_rest_bytes > 0;
     if (state != 0 && e->link.refusal != REFUSED_NOT && e->link.member == NULL)
         checker_refused(s, n, state);
     if (state != 0 && e->link.member != NULL && has_old_end(s, w))

@@ -78,6 +78,7 @@ enum feature {
     FEATURE_COMPRESSION,
     FEATURE_HISTORY,
     FEATURE_TIME,
+    FEATURE_SPLITS,
     FEATURE_COUNT
 };
 
@@ -325,7 +326,7 @@ struct sim {
     struct buffer hashes; /* fields.c */
     struct buffer libraries; /* libraries.c */
     struct excuse_counts excuses;
-    uint64_t uses[FEATURE_COUNT]; /* moved blocks, compressed frames, rewinds, and set clocks */
+    uint64_t uses[FEATURE_COUNT]; /* see print_uses() in main.c */
     uint64_t trace; /* hash of all that happened */
     FILE *story; /* NULL = silent */
     char failure[512]; /* "" = none */
