@@ -211,8 +211,7 @@ static bool copy_parts(struct command_call *call, struct bytes name,
     if (error == 0 && to->moves)
         error = replica_write_copy(call->replica, call->now, &gone);
     if (error != 0)
-        reply_error(call->reply, "%s; the copy is incomplete",
-                    error == -ENOMEM ? "out of memory" : "the disk takes no writes");
+        reply_error(call->reply, "%s; the copy is incomplete", replica_error_text(error));
     return error == 0;
 }
 

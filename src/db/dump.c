@@ -187,8 +187,7 @@ static bool restore_pass(struct restoring *r, struct rdb_sink sink)
     else if (error == -ENOTSUP || error == -E2BIG)
         reply_error(call->reply, "Bad data format: simple-kv cannot store %s", why);
     else if (error != 0 && error != ANSWERED)
-        reply_error(call->reply, "%s; %s",
-                    error == -ENOMEM ? "out of memory" : "the disk takes no writes",
+        reply_error(call->reply, "%s; %s", replica_error_text(error),
                     r->begun ? "the key is incomplete" : "nothing was written");
     return error == 0;
 }

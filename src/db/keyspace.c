@@ -155,7 +155,6 @@ bool db_flush(struct command_call *call, bool all)
         error = replica_write(call->replica, call->now, &rec);
     }
     if (error != 0)
-        reply_error(call->reply, "%s; not everything was deleted",
-                    error == -ENOMEM ? "out of memory" : "the disk takes no writes");
+        reply_error(call->reply, "%s; not everything was deleted", replica_error_text(error));
     return error == 0;
 }

@@ -27,6 +27,8 @@
 #include "kv/data/vector.h"
 #include "kv/data/wrong_port.h"
 
+#include <errno.h>
+
 /* Why clients get errors for writes. Peers are told, so the numbers are part of their protocol. */
 enum replica_refusal { REPLICA_DISK_FAILS = 1, REPLICA_MEMORY_FULL = 2 };
 
@@ -269,6 +271,12 @@ bool replica_borrow_store(struct replica *r, uint64_t mono_ms, uint64_t *refused
  * not point into the store. Returns 0, or -ENOMEM or -ENOSPC with the data unchanged.
  * After replica_use_log(), adds it only to the log. */
 int replica_write(struct replica *r, struct moment now, struct record *rec);
+
+/* Explains such an error to a client. */
+static inline const char *replica_error_text(int error)
+{
+    return error == -ENOMEM ? "out of memory" : "the disk takes no writes";
+}
 
 /* The same for a part of a key, such as a field of a hash. If the key has expired or is empty, it begins anew, without an
  * expiry. An item of a list can have the size of an enum position_end instead of a position: then it is pushed there. */

@@ -364,7 +364,7 @@ static const char *take_step(const struct clients *clients, struct slots_record 
     return NULL;
 }
 
-static bool write_slots_record(struct replica *r, struct moment now, const struct slots_record *rec)
+static int write_slots_record(struct replica *r, struct moment now, const struct slots_record *rec)
 {
     struct buffer text;
     buffer_init(&text, r->allocator);
@@ -374,17 +374,19 @@ static bool write_slots_record(struct replica *r, struct moment now, const struc
     }
     if (rec->planned.version.epoch != 0)
         shard_text_add_map(&text, &rec->planned);
-    bool written = !buffer_failed(&text) &&
-                   cluster_records_write(r, now, CLUSTER_RECORD_MAP, buffer_bytes(&text)) == 0;
+    int error = buffer_failed(&text)
+                    ? -ENOMEM
+                    : cluster_records_write(r, now, CLUSTER_RECORD_MAP, buffer_bytes(&text));
     buffer_close(&text);
-    return written;
+    return error;
 }
 
-static bool write_own_name(const struct clients *clients, struct moment now)
+static int write_own_name(const struct clients *clients, struct moment now)
 {
     struct bytes name = bytes_text(clients->shards->shards[clients->shards->own].name);
-    return bytes_equal(name, cluster_records_get(clients->replica->store, CLUSTER_RECORD_SHARD)) ||
-           cluster_records_write(clients->replica, now, CLUSTER_RECORD_SHARD, name) == 0;
+    if (bytes_equal(name, cluster_records_get(clients->replica->store, CLUSTER_RECORD_SHARD)))
+        return 0;
+    return cluster_records_write(clients->replica, now, CLUSTER_RECORD_SHARD, name);
 }
 
 const char *migration_write(struct clients *clients, struct moment now, enum migration_step step,
@@ -393,8 +395,11 @@ const char *migration_write(struct clients *clients, struct moment now, enum mig
     struct replica *r = clients->replica;
     struct slots_record *rec = clients->migration.is_outdated ? NULL : read_slots_record(r);
     const char *refusal = rec == NULL ? "out of memory" : take_step(clients, rec, step, map);
-    if (refusal == NULL && !(write_own_name(clients, now) && write_slots_record(r, now, rec)))
-        refusal = "out of memory, or the disk takes no writes";
+    if (refusal == NULL) {
+        int error = write_own_name(clients, now);
+        error = error != 0 ? error : write_slots_record(r, now, rec);
+        refusal = error != 0 ? replica_error_text(error) : NULL;
+    }
     allocator_free(r->allocator, rec);
     clients->migration.unlogged = r->request.logged ? 0 : r->last_write;
     migration_refresh(clients, now);

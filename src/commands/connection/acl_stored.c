@@ -74,9 +74,11 @@ bool acl_stored_write(struct command_call *call, const struct buffer *table, uin
         refuse_size(call, buffer_size(table));
         return false;
     }
-    if (buffer_failed(table) ||
-        stored_users_write(call->clients, call->now, version, buffer_bytes(table)) != 0) {
-        reply_error(call->reply, "out of memory, or the disk takes no writes");
+    int error = buffer_failed(table)
+                    ? -ENOMEM
+                    : stored_users_write(call->clients, call->now, version, buffer_bytes(table));
+    if (error != 0) {
+        reply_error(call->reply, "%s", replica_error_text(error));
         return false;
     }
     /* The rollback makes all commands of the leader port wait for the commit, so they run with the new rights. */

@@ -35,7 +35,7 @@ static bool function_may_change(struct command_call *call)
 static bool function_has_deleted(struct command_call *call, int error)
 {
     if (error != 0)
-        reply_error(call->reply, "out of memory, or the disk takes no writes");
+        reply_error(call->reply, "%s", replica_error_text(error));
     return error == 0;
 }
 

@@ -140,8 +140,8 @@ static bool take_opening_line(struct restore *b, struct moment now, struct bytes
         return true;
     }
     check_node(b);
-    if (b->state != RESTORE_FAILED && restore_note_running(b, now) != 0)
-        restore_fail(b, "out of memory, or the disk takes no writes");
+    if (b->state != RESTORE_FAILED)
+        restore_check_write(b, restore_note_running(b, now));
     if (b->state != RESTORE_FAILED)
         job_answer(b->job.session, now);
     return true;
@@ -398,15 +398,14 @@ static void check_keys(struct restore *b)
                "restore it again");
 }
 
-/* Returns false if the write fails. */
-static bool note_progress(struct restore *b, struct moment now, enum restore_progress progress)
+static int note_progress(struct restore *b, struct moment now, enum restore_progress progress)
 {
     struct replica *r = b->clients->replica;
     if (b->is_trial || clients_state(b->clients) != NODE_UP || closing_read(b->clients).is_closed)
-        return true;
+        return 0;
     bool has_keys = progress == RESTORE_HAS_FINISHED && b->first_write != 0;
-    return (!has_keys || ancestors_write(&b->ancestors, r, now) == 0) &&
-           unfinished_restore_note(r, now, progress, &b->job.written) == 0;
+    int error = has_keys ? ancestors_write(&b->ancestors, r, now) : 0;
+    return error != 0 ? error : unfinished_restore_note(r, now, progress, &b->job.written);
 }
 
 static void finish_writing(struct restore *b, struct moment now)
@@ -416,8 +415,8 @@ static void finish_writing(struct restore *b, struct moment now)
         return;
     if (restore_slots_explain(&b->slots, text))
         restore_object(b, text);
-    if (b->state != RESTORE_FAILED && !note_progress(b, now, RESTORE_HAS_FINISHED))
-        restore_fail(b, "out of memory, or the disk takes no writes");
+    if (b->state != RESTORE_FAILED)
+        restore_check_write(b, note_progress(b, now, RESTORE_HAS_FINISHED));
     if (b->state == RESTORE_FAILED)
         return;
     b->state = b->first_write != 0 ? RESTORE_CONFIRMING : RESTORE_DONE;

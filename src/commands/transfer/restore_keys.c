@@ -38,6 +38,12 @@ void restore_fail(struct restore *b, const char *format, ...)
     b->state = RESTORE_FAILED;
 }
 
+void restore_check_write(struct restore *b, int error)
+{
+    if (error != 0 && b->state != RESTORE_FAILED)
+        restore_fail(b, "%s", replica_error_text(error));
+}
+
 /* After restore_fail(). */
 static void name_key(struct restore *b, struct bytes key, uint8_t database)
 {
@@ -97,9 +103,8 @@ void restore_write_owed_expiry(struct restore *b, struct moment now)
     key.expires_ms = b->owed_expiry_ms;
     b->owed_expiry_ms = 0;
     r->clock.continues = true;
-    if (store_find_in(r->store, key.database, key.key, &own) &&
-        replica_set_expiry(r, now, &key, NULL) != 0 && b->state != RESTORE_FAILED)
-        restore_fail(b, "out of memory, or the disk takes no writes");
+    if (store_find_in(r->store, key.database, key.key, &own))
+        restore_check_write(b, replica_set_expiry(r, now, &key, NULL));
     r->clock.continues = false;
     r->eviction.owed_bytes = owed_bytes;
     if (!b->is_trial)
@@ -211,9 +216,7 @@ static void write_shown(struct restore *b, struct moment now, struct record rec)
     } else {
         int error = write_for_good(b, now, &rec);
         if (error != 0) {
-            restore_fail(b, "%s at offset %" PRIu64,
-                         error == -ENOMEM ? "out of memory" : "the disk takes no writes",
-                         b->reader.offset);
+            restore_fail(b, "%s at offset %" PRIu64, replica_error_text(error), b->reader.offset);
             return;
         }
         b->job.written = rec.stamp;

@@ -7,6 +7,9 @@
 /* Adds the text to `reason`. */
 __attribute__((format(printf, 2, 3))) void restore_fail(struct restore *b, const char *format, ...);
 
+/* Fails the restore if a write has returned an error. */
+void restore_check_write(struct restore *b, int error);
+
 /* Fails a restore. A trial notes the obstacle, and goes on. */
 void restore_object(struct restore *b, const char *text);
 

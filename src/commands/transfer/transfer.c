@@ -56,18 +56,18 @@ static void transfer_then(struct transfer *t, const struct command_call *call,
     barrier_begin(&t->barrier, (struct barrier_goal){need, t->written, has_closed}, call->now);
 }
 
-static bool transfer_write_value(struct transfer *t, struct command_call *call,
-                                 const struct buffer *value, uint64_t since)
+static int transfer_write_value(struct transfer *t, struct command_call *call,
+                                const struct buffer *value, uint64_t since)
 {
     struct record rec = {.key = bytes_text(""),
                          .kind = RECORD_CLUSTER,
                          .part = bytes_text(CLOSING_RECORD),
                          .value = buffer_bytes(value),
                          .since = since};
-    if (buffer_failed(value) || replica_write(call->replica, call->now, &rec) != 0)
-        return false;
-    t->written = (struct vector_entry){rec.origin, rec.stamp};
-    return true;
+    int error = buffer_failed(value) ? -ENOMEM : replica_write(call->replica, call->now, &rec);
+    if (error == 0)
+        t->written = (struct vector_entry){rec.origin, rec.stamp};
+    return error;
 }
 
 /* The later records of a run continue the life of its first one. So they lose against a new run that they have not seen.
@@ -78,11 +78,11 @@ static bool transfer_write(struct transfer *t, struct command_call *call,
     struct buffer value;
     buffer_init(&value, call->replica->allocator);
     closing_encode(c, &value);
-    bool done = transfer_write_value(t, call, &value, c->since);
+    int error = transfer_write_value(t, call, &value, c->since);
     buffer_close(&value);
-    if (!done)
-        reply_error(call->reply, "out of memory, or the disk takes no writes");
-    return done;
+    if (error != 0)
+        reply_error(call->reply, "%s", replica_error_text(error));
+    return error == 0;
 }
 
 /* Writes a record that shuts out the earlier run. */
@@ -145,7 +145,7 @@ static bool transfer_flush(struct command_call *call, struct closing_record *c)
     *c = closing_read(call->clients);
     if (error == 0)
         return db_flush(call, true);
-    reply_error(call->reply, "out of memory, or the disk takes no writes");
+    reply_error(call->reply, "%s", replica_error_text(error));
     return false;
 }
 
