@@ -142,7 +142,8 @@ static int run_step(struct reshard *r)
         fputs("The shards are ready. Give every node the new map, and run: reshard finish\n",
               r->out);
     else if (r->step >= RESHARD_FINISH)
-        fputs("Every key is on its shard. Start the applications.\n", r->out);
+        fprintf(r->out, "Every key is on its shard.%s\n",
+                r->has_met_notes ? " Start the applications." : "");
     if (fflush(r->out) != 0 && r->step == RESHARD_EVEN)
         return steps_object(&r->steps, STATUS_FAILED, NULL,
                             "cannot print the new map; run the command again");

@@ -41,6 +41,7 @@ struct reshard {
     struct buffer page; /* the text of a map */
     uint64_t swept; /* keys that reshard_sweep() has deleted */
     uint64_t strays[SHARDS_MAX]; /* keys of foreign slots that are no copies of a live move */
+    bool has_met_notes; /* RESHARD_NOTES: the applications had to stop for that kind of copy */
     bool owners_may_have_deleted; /* the strays that they lack */
     enum eviction_policy policies[SHARDS_MAX]; /* EVICTION_NONE also without a limit */
     uint64_t

@@ -175,6 +175,7 @@ static bool drop_strays(struct pass *p)
             notes++;
         }
     }
+    p->r->has_met_notes |= notes > 0;
     while (notes-- > 0)
         remote_read(p->owner, ':');
     while (queued-- > 0)

@@ -107,10 +107,10 @@ def test_a_third_shard_gets_keys_of_all_types(kv, copier):
         shards.copy_as_0_4_0()
     shards.install(NEW)
     shards.upgrade()
-    shards.must("finish")
+    assert shards.must("finish").endswith("Start the applications.\n") == (copier == "0.4.0")
     assert {name: [show("c", look) for look in looks[name]] for name in looks} == before
     assert [node.number("keys") for node in shards.nodes] == [1, 0, moving] and shards.run("c", "FCALL f 0") == 1
-    assert shards.must("finish") == "Every key is on its shard. Start the applications.\n"
+    assert shards.must("finish") == "Every key is on its shard.\n"
 
 
 def write_on_the_old_shard(shards):
