@@ -55,6 +55,13 @@ const struct subcommand *subcommands_find(const char *name)
 /* NULL if each name differs in more than two letters, or in most of the word. */
 static const char *nearest_subcommand(const char *word)
 {
+    static const char *const ELSEWHERE[][2] = {{"version", "simple-kv --version"},
+                                               {"top", "kv-cli top"},
+                                               {"secret", "kv-cli secret FILE"}};
+    for (size_t i = 0; i < sizeof ELSEWHERE / sizeof *ELSEWHERE; i++) {
+        if (strcmp(word, ELSEWHERE[i][0]) == 0)
+            return ELSEWHERE[i][1];
+    }
     const char *nearest = NULL;
     size_t limit = strlen(word) < 4 ? 2 : 3;
     for (const struct subcommand *const *at = SUBCOMMANDS; *at != NULL; at++) {
@@ -98,8 +105,8 @@ void subcommands_print_help(void)
     puts("Usage: simple-kv [OPTION]…\n"
          "  or:  simple-kv SUBCOMMAND [ARGUMENT]…\n"
          "\n"
-         "A replicated in-memory key-value store: every node accepts reads and writes.\n"
-         "Without a subcommand, simple-kv runs a node.\n"
+         "A replicated in-memory key-value store for Redis clients. Every node accepts\n"
+         "reads and writes. Without a subcommand, simple-kv runs a node.\n"
          "\n"
          "Subcommands, each with its own --help:");
     for (const struct subcommand *const *at = SUBCOMMANDS; *at != NULL; at++)
