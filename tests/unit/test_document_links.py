@@ -18,8 +18,8 @@ def text_of(page):
 
 
 def anchors(page):
-    """Those of its headings, made as GitHub makes them."""
-    headings = re.findall(r"^#+ (.*)$", text_of(page), re.M)
+    """Those of its headings, made as GitHub makes them, and the former names that it keeps for released links."""
+    headings = re.findall(r"^#+ (.*)$", text_of(page), re.M) + re.findall(r'<a id="(.*?)">', text_of(page))
     return {re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-") for heading in headings}
 
 

@@ -31,7 +31,7 @@
       "this node's clock differs from most peers' by more than --max-clock-drift",                 \
       "The clock differs from most peers' by more than `--max-clock-drift` ({limit} ms). Correct " \
       "the clock, best with NTP. The node then accepts writes again within a minute.")             \
-    X(SCRIPT, NOT_READY, BOTH, "common-problems", "This node refuses clients because of a script", \
+    X(SCRIPT, NOT_READY, BOTH, "other-warnings", "This node refuses clients because of a script",  \
       "a script runs for longer than --script-timeout",                                            \
       "Other clients get `BUSY`. The log names the script's client. `SCRIPT KILL` aborts the "     \
       "script if it has written nothing. Otherwise wait, or restart the node, which discards the " \
@@ -58,7 +58,7 @@
       "off, and run `simple-kv forget NAME`.")                                                     \
     X(ELECTION, WARNING, STATUS, "there-is-no-leader", "", "no leader: {detail}",                  \
       "If the status page shows no problem, wait for the election.")                               \
-    X(PAUSED, WARNING, BOTH, "common-problems", "A client has paused this node",                   \
+    X(PAUSED, WARNING, BOTH, "other-warnings", "A client has paused this node",                    \
       "CLIENT PAUSE delays {detail} for {n} s more",                                               \
       "`CLIENT PAUSE` delays {detail} for {n} s more. `CLIENT UNPAUSE` ends a pause of writes "    \
       "earlier.")                                                                                  \
@@ -236,7 +236,7 @@
       "{node} is older than 0.6.0, and accepts the replaced passwords of its files",               \
       "It is older than 0.6.0, and ignores what commands have changed in the users of its files. " \
       "Upgrade it, or copy those lines of `ACL STORED` into its files.")                           \
-    X(SETTING, WARNING, BOTH, "common-problems", "A setting has no effect", "{detail}",            \
+    X(SETTING, WARNING, BOTH, "other-warnings", "A setting has no effect", "{detail}",             \
       "{detail}. Correct or remove the setting, and restart the node.")                            \
     X(TEXT_SET, WARNING, BOTH, "", "A SET in plain text has stored its options or quotes",         \
       "a SET in plain text has stored its options or quotes in the value; start the nodes with "   \

@@ -91,6 +91,14 @@ def test_the_readme_undoes_a_flushall(tree):
     tree.everywhere("greeting", "hello")
 
 
+def test_the_example_for_sentinel_finds_the_nodes_of_kv_cli_up(tree: Tree) -> None:
+    """test_clients.py runs it with the usual name of a cluster."""
+    page = (REPOSITORY / "docs/guide/clients.md").read_text()
+    example = re.findall(r"^### Sentinel\n.*?^```python\n(.*?)^```", page, re.M | re.S)[0]
+    tree.run("./kv-cli.sh up")
+    assert tree.type(f"/usr/bin/python3 <<'END'\n{example}END") == "1\n"
+
+
 class Reader:
     """Types the blocks of docs/guide/security.md into one shell: what is exported stays."""
 
@@ -151,17 +159,17 @@ def read_or_nothing(path):
         return b""
 
 
-OTHER_LOGINS = """$ ./kv-cli.sh get fruit
-a ripe apple
-$ (echo "AUTH $(cat kv.secret)"; echo "GET fruit") | nc -N localhost 8081
+OTHER_LOGINS = """$ ./kv-cli.sh get tree
+an old oak
+$ (echo "AUTH $(cat kv.secret)"; echo "GET tree") | nc -N localhost 8081
 OK
-a ripe apple
-$ echo "GET fruit" | nc -N localhost 8081
+an old oak
+$ echo "GET tree" | nc -N localhost 8081
 ERROR log in first: AUTH [user] password
 """
 READS_OVER_TLS = """$ export KV_CA=$PWD/node.crt
-$ ./kv-cli.sh get fruit
-a ripe apple
+$ ./kv-cli.sh get tree
+an old oak
 """
 BOB_READS = """$ ./kv-cli.sh set app:color green
 OK
@@ -183,18 +191,18 @@ def test_the_security_page_protects_a_cluster(tree):
     reader.type(BOB_READS)
     reader.run("cp kv.secret old.secret")
     reader.replace_password()
-    assert "WRONGPASS" in tree.type("REDISCLI_AUTH=$(cat old.secret) redis-cli -p 8081 GET fruit")
+    assert "WRONGPASS" in tree.type("REDISCLI_AUTH=$(cat old.secret) redis-cli -p 8081 GET tree")
 
 
 def test_the_security_page_protects_a_cluster_that_is_running(tree):
     reader = Reader(tree)
-    reader.run("./kv-cli.sh up; ./kv-cli.sh set fruit 'a ripe apple'")
+    reader.run("./kv-cli.sh up; ./kv-cli.sh set tree 'an old oak'")
     reader.follow("Protect a cluster that is running",
                   restart="for node in node1 node2 node3; do ./kv-cli.sh restart $node; done")
-    assert tree.ask("node2", "GET", "fruit") == "a ripe apple"
+    assert tree.ask("node2", "GET", "tree") == "an old oak"
     reader.replace_password()
-    assert tree.ask("node2", "GET", "fruit").startswith("ERROR log in first")
-    assert reader.run("./kv-cli.sh -n node2 get fruit") == "a ripe apple\n"
+    assert tree.ask("node2", "GET", "tree").startswith("ERROR log in first")
+    assert reader.run("./kv-cli.sh -n node2 get tree") == "an old oak\n"
 
 
 def test_the_session_with_nc(kv):

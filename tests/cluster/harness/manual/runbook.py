@@ -48,6 +48,10 @@ def anchor(heading: str) -> str:
     return re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-")
 
 
+def repeats_heading(words: str, section: str) -> bool:
+    return set(anchor(words).split("-")) - {"a", "the", "this"} <= set(section.split("-"))
+
+
 def blocks(lab: Lab) -> dict[str, str]:
     headings = re.findall(r"^#+ (.*)$", (REPOSITORY / "docs" / PAGE).read_text(), re.M)
     problems: dict[str, dict[str, str]] = defaultdict(dict)
@@ -61,7 +65,7 @@ def blocks(lab: Lab) -> dict[str, str]:
                               for section, names in alerts().items()})
     for section, advices in problems.items():
         for words, advice in advices.items():
-            if len(advices) > 1 or anchor(words) != section:
+            if len(advices) > 1 or not repeats_heading(words, section):
                 found[section] += f"**{words}{'' if words.endswith('…') else '.'}** "
             found[section] += f"{advice}\n\n"
     return found
