@@ -41,7 +41,7 @@ manual "$out/kv-cli" 'use and check a simple-kv cluster'
 gzip -9n >"$out/changelog.gz" <<TEXT
 simple-kv (${version#simple-kv }) stable; urgency=medium
 
-  * This version.
+  * See /usr/share/doc/simple-kv/docs/reference/versions.md.
 
  -- The simple-kv authors <maintainers@simple-kv.invalid>  $(date -R)
 TEXT
