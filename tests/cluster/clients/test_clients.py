@@ -3,6 +3,7 @@
 The node packages are those of tests/clients/package.json; conftest.py installs them.
 """
 
+import json
 import os
 import pty
 import re
@@ -335,9 +336,21 @@ def test_the_queue_settings_of_the_document(kv, node_packages, tmp_path):
             assert run("redis-cli", "-h", leader.host, "-p", leader_port(leader), "DEL", key) == "1\n", settings
 
 
-def test_the_document_has_the_master_name_of_kv_cli_up():
-    [name] = re.findall(r"CLUSTER=\(--cluster (\S+)\)", (REPOSITORY / "src/cli/local.sh").read_text())
-    assert f"`{name}` after `./kv-cli.sh up`" in (REPOSITORY / "docs/guide/clients.md").read_text()
+HELPING_PACKAGES = {"axe-core", "express-session", "playwright-core", "socket.io", "socket.io-client"}
+DEBIAN_LIBRARIES = {"redis-py": "python3-redis", "celery": "python3-celery", "rq": "python3-rq", "redis-rb": "ruby-redis",
+                    "sidekiq": "ruby-sidekiq", "phpredis": "php-redis", "laravel": "php-laravel-framework",
+                    "hiredis": "libhiredis-dev"}
+
+
+def test_the_document_lists_the_versions_of_the_tested_libraries():
+    text = (REPOSITORY / "docs/guide/clients.md").read_text().split("### Tested libraries")[1].split("\n#")[0]
+    listed = {(name.lower(), version) for name, versions in re.findall(r"([\w-]+) ((?:\d+\.\d+(?:, | and )?)+)", text)
+              for version in re.findall(r"\d+\.\d+", versions)}
+    packages = json.loads((CLIENTS / "package.json").read_text())["dependencies"]
+    tested = {(re.sub(r"^redis$", "node-redis", re.sub(r"^.*/|\d$", "", name)), version)
+              for name, version in packages.items() if name not in HELPING_PACKAGES}
+    tested |= {(name, run("dpkg-query", "-W", "-f", "${Version}", package)) for name, package in DEBIAN_LIBRARIES.items()}
+    assert listed == {(name, re.search(r"\d+\.\d+", version)[0]) for name, version in tested}
 
 
 def test_every_node_package_is_used():
