@@ -110,6 +110,23 @@ static bool is_as_issued(struct sim *s, const struct sim_node *n, uint32_t key,
     }
 }
 
+/* Returns the stamp of a delete that beats this later write only by a skew, if the node had that delete before it
+ * started from an old disk. Otherwise 0. Peers can drop the tombstone, because the earlier run has confirmed it. */
+static uint64_t lost_delete(struct checker *c, const struct node_view *v, uint32_t key,
+                            uint64_t stamp)
+{
+    const struct issued *x = issued_find(c, key, v->ever[key].stamp, v->ever[key].origin);
+    return v->returned && x != NULL && x->tombstone && x->has_skew && x->stamp > stamp ? x->stamp
+                                                                                       : 0;
+}
+
+/* Counts a check of a live record against the greatest one of its key, which has this stamp. */
+static bool may_be_back(struct sim *s, const struct issued *x, uint64_t greatest)
+{
+    bool is_lost = x != NULL && x->lost_delete != 0 && x->lost_delete == greatest;
+    return excused(s, CHECK_BEATEN, is_lost ? EXCUSE_BIT(LOST_SKEW) : 0);
+}
+
 void checker_issued(struct sim *s, const struct sim_node *n, uint32_t key, uint64_t stamp,
                     enum write_kind kind, struct bytes value)
 {
@@ -144,12 +161,15 @@ void checker_issued(struct sim *s, const struct sim_node *n, uint32_t key, uint6
      * the other nodes, and still older. */
     if (goes_on && issued_compare(&c->dropped[key], was) > 0)
         checker_except_below(c, key, c->dropped[key].stamp);
-    issued_insert(&c->keys[key], (struct issued){.since = goes_on ? was->since : stamp,
-                                                 .stamp = stamp,
-                                                 .origin = origin,
-                                                 .tombstone = rec.tombstone,
-                                                 .expires_ms = rec.expires_ms,
-                                                 .value_hash = hash_key(rec.value)});
+    issued_insert(&c->keys[key],
+                  (struct issued){.since = goes_on ? was->since : stamp,
+                                  .stamp = stamp,
+                                  .origin = origin,
+                                  .tombstone = rec.tombstone,
+                                  .expires_ms = rec.expires_ms,
+                                  .has_skew = clock_has_skew(&n->node->replica.clock),
+                                  .lost_delete = lost_delete(c, v, key, stamp),
+                                  .value_hash = hash_key(rec.value)});
 }
 
 void checker_acked(struct sim *s, const struct sim_node *n, uint64_t stamp, uint32_t peers)
@@ -320,12 +340,12 @@ static void check_growth(struct sim *s, const struct sim_node *n, uint32_t key,
                  key);
     if (was->present && seen_compare(is, was) < 0)
         sim_fail(s, 3, "%s replaced k%u by something older", n->name, key);
-    if (seen_compare(is, greatest) < 0 && !is->tombstone &&
-        greatest->since > s->checker->unseen_below[key])
+    const struct issued *text = issued_find(s->checker, key, is->stamp, is->origin);
+    if (!is->tombstone && !may_be_back(s, text, greatest->stamp) &&
+        seen_compare(is, greatest) < 0 && greatest->since > s->checker->unseen_below[key])
         sim_fail(s, 8, "%s has k%u back, which it had seen beaten", n->name, key);
     bool same = was->present && was->stamp == is->stamp && was->origin == is->origin;
     /* A repair may bring a record that has expired. Clients do not see it, and it is swept soon. */
-    const struct issued *text = issued_find(s->checker, key, is->stamp, is->origin);
     bool live = !is->tombstone && (text == NULL || !has_expired(s, text));
     if (!same && live && vector_covers(&v->before, is->origin, is->stamp))
         sim_fail(s, 8, "%s took in a record of k%u that its vector covered", n->name, key);
@@ -510,7 +530,7 @@ static void check_covered(struct sim *s, const struct sim_node *n, uint32_t key)
     const struct issued *pending_text = issued_find(s->checker, key, is->stamp, is->origin);
     bool live =
         is->present && !is->tombstone && (pending_text == NULL || !has_expired(s, pending_text));
-    if (live && !excused)
+    if (live && !excused && !may_be_back(s, pending_text, x->stamp))
         sim_fail(s, x->tombstone ? 8 : 10, "%s holds an older k%u than its vector says", n->name,
                  key);
     else if (!live && !may_be_gone(s, n, key, x))

@@ -22,6 +22,9 @@ struct issued {
      * need not tell of it any more. */
     bool unvouched;
     uint64_t deleted_stamp, deleted_origin; /* the last delete by a node that had it; 0 = none */
+    bool has_skew; /* its node had one */
+    uint64_t
+        lost_delete; /* the stamp of an earlier delete that beats it: EXCUSE_LOST_SKEW; 0 = none */
 };
 
 struct key_history {

@@ -7,6 +7,7 @@
 #include <stdint.h>
 
 #define EXCUSED_CHECKS(X)                                                                          \
+    X(BEATEN, "no beaten string is back (8)")                                                      \
     X(READ, "reads of parts (22, 23)")                                                             \
     X(WRITE, "writes of parts (22, 23)")                                                           \
     X(NOT_LOST, "no part is lost (22)")                                                            \
@@ -40,6 +41,8 @@
     X(FORCED_OUT, "full memory")                                                                   \
     /* A wrong clock has stamped a write to the key, or has made the key expire. */                \
     X(WRONG_CLOCK, "wrong clock")                                                                  \
+    /* An old disk has lost a delete of the key and its skew, so a later write is older. */        \
+    X(LOST_SKEW, "skew lost with a delete")                                                        \
     /* The key expires just now, by one clock before another. */                                   \
     X(ENDING, "expires now")                                                                       \
     /* A write to the key was only on nodes that have crashed. */                                  \
