@@ -6,10 +6,10 @@
 
 #include <stdlib.h>
 
-#define HOUR_MS    INT64_C(3600000)
-#define LIMIT_MS   ((int64_t)CLOCK_SKEW_MAX_MS)
-#define DECADES_MS (30 * LIMIT_MS)
-#define LINKED_MS  20000U
+#define HOUR_MS   INT64_C(3600000)
+#define YEAR_MS   (HOUR_MS * 24 * 365)
+#define LIMIT_MS  ((int64_t)CLOCKS_SKEW_MAX_MS)
+#define LINKED_MS 20000U
 
 enum { A, B, C };
 
@@ -65,6 +65,18 @@ PAIR_TEST(3, skew_lets_a_fast_clock_beat_concurrent_writes_and_prolongs_its_ttls
     assert_in_range(strtol(pair_command(p, A, "TTL k"), NULL, 10), 3600 + 500, 3600 + 600);
 }
 
+PAIR_TEST(3, skew_leaves_the_ids_of_a_stream_ahead_only_if_the_fast_clock_has_added_to_it)
+{
+    struct pair *p = *state;
+    start_linked(p);
+    int64_t began_ms = (int64_t)p->now.wall_ms;
+    write_ahead(p, B, YEAR_MS, "XADD wrong * f v");
+    assert_all_have_skew(p, YEAR_MS);
+    assert_true(strtoll(pair_command(p, A, "XADD wrong * f v"), NULL, 10) >= began_ms + YEAR_MS);
+    assert_in_range(strtoll(pair_command(p, A, "XADD right * f v"), NULL, 10), began_ms,
+                    began_ms + HOUR_MS);
+}
+
 PAIR_TEST(4, skew_spreads_without_a_refusal_among_the_right_clocks)
 {
     struct pair *p = *state;
@@ -89,49 +101,53 @@ PAIR_TEST(3, skew_at_the_limit_is_adopted)
     assert_all_have_skew(p, LIMIT_MS);
 }
 
-PAIR_TEST(3, skew_beyond_the_limit_is_refused_also_by_a_new_node_and_despite_an_old_skew)
+/* Each step alone is within the limit. */
+PAIR_TEST(3, skew_beyond_the_limit_is_refused_also_in_steps_and_by_a_new_node)
 {
     struct pair *p = *state;
     start_linked(p);
-    write_ahead(p, A, HOUR_MS, "SET k v");
-    assert_all_have_skew(p, HOUR_MS);
-    write_ahead(p, B, DECADES_MS, "XADD jobs * f v\nSETEX lock 600 v");
+    write_ahead(p, A, LIMIT_MS - YEAR_MS, "SET k v");
+    assert_all_have_skew(p, LIMIT_MS - YEAR_MS);
+    write_ahead(p, B, LIMIT_MS + YEAR_MS, "SET late v");
     pair_run(p, LINKED_MS);
     pair_stop(p, C);
     pair_run(p, 6000);
     pair_start(p, C);
     pair_run(p, LINKED_MS);
     for (uint32_t n = A; n <= C; n += 2) {
-        assert_in_range(clock_skew_ms(clock_of(p, n)), 0, HOUR_MS);
-        assert_int_equal(store_live_count(p->nodes[n].node->replica.store), 1);
+        assert_in_range(clock_skew_ms(clock_of(p, n)), 0, LIMIT_MS - YEAR_MS);
+        assert_string_equal(pair_command(p, n, "EXISTS k\nEXISTS late"), "1\n0");
     }
-    assert_non_null(
-        strstr(pair_command(p, A, "PEERS"), "the clock of b has been over 400 days ahead"));
-    assert_non_null(strstr(pair_command(p, B, "SET k v"), "back the node up and replace it"));
+    assert_non_null(strstr(pair_command(p, A, "PEERS"), "the clock of b, or a stamp it sent"));
+    assert_non_null(strstr(pair_command(p, B, "SET k v"), "it takes no writes"));
     pair_stop(p, B);
     pair_start(p, B);
-    assert_all_have_skew(p, HOUR_MS);
+    assert_all_have_skew(p, LIMIT_MS - YEAR_MS);
 }
 
-PAIR_TEST(3, skew_beyond_the_limit_is_adopted_once_the_others_are_no_majority)
+/* Returns the raise for a peer whose clock is right, and whose stamps are so far ahead of it. */
+static uint64_t judge(struct pair *p, int64_t skew_ms, bool is_offered)
 {
-    struct pair *p = *state;
-    start_linked(p);
-    pair_command(p, A, "SET old v");
-    write_ahead(p, B, DECADES_MS, "SET k v");
-    pair_run(p, LINKED_MS);
-    assert_string_equal(pair_command(p, A, "EXISTS k"), "0");
-    pair_stop(p, C);
-    pair_run(p, CLOCKS_REFUSED_MS + LINKED_MS);
-    assert_string_equal(pair_command(p, A, "EXISTS k"), "1");
+    struct node *n = p->nodes[A].node;
+    struct vector theirs;
+    vector_init(&theirs, n->replica.allocator);
+    uint64_t stamp = stamp_of_wall(p->now.wall_ms + (uint64_t)skew_ms);
+    assert_int_equal(vector_advance(&theirs, 1000, stamp), 0);
+    uint64_t raise_ms = clocks_judge_skew(&n->mesh, p->now, p->now.wall_ms, &theirs, is_offered);
+    vector_close(&theirs);
+    return raise_ms;
 }
 
-PAIR_TEST(3, skew_beyond_the_limit_is_adopted_by_a_majority_without_keys)
+PAIR_TEST(3, skew_that_is_not_offered_only_raises_a_skew_and_by_400_days)
 {
     struct pair *p = *state;
+    const int64_t most_ms = HOUR_MS * 24 * 400;
     start_linked(p);
-    write_ahead(p, B, DECADES_MS, "SET k v");
-    assert_all_have_skew(p, DECADES_MS);
+    assert_int_equal(judge(p, HOUR_MS, false), 0);
+    clock_adopt(clock_of(p, A), p->now, HOUR_MS);
+    assert_int_equal(judge(p, HOUR_MS + most_ms, false), most_ms);
+    assert_int_equal(judge(p, HOUR_MS + most_ms + 1, false), 0);
+    assert_int_equal(judge(p, HOUR_MS + most_ms + 1, true), most_ms + 1);
 }
 
 PAIR_TEST(3, skew_does_not_hide_a_later_jump)

@@ -19,13 +19,6 @@
       "The disk says: {detail}. If it is full, make room on the file system of {path}; if it is "  \
       "broken, repair it. Clients can still read. The node tries again every second, so it needs " \
       "no restart.")                                                                               \
-    X(SKEW, READONLY, BOTH, "the-clock-of-a-node-was-wrong",                                       \
-      "This node refuses writes because its clock has been too far ahead",                         \
-      "this node's clock has been over 400 days ahead; back the node up and replace it",           \
-      "Its writes would spoil the expiry times and stream ids of the cluster. Once all clocks "    \
-      "are correct, save its keys with `simple-kv backup`, and start it with an empty data "       \
-      "directory, but keep any folder of backups in it. From the new backup, restore only the "    \
-      "keys that you miss.")                                                                       \
     X(CLOCK, READONLY, BOTH, "the-clock-of-a-node-was-wrong",                                      \
       "This node refuses writes because of its clock",                                             \
       "this node's clock differs from most peers' by more than --max-clock-drift",                 \

@@ -18,10 +18,6 @@
 /* The wall clock and the monotonic clock are not read at the same moment, so their difference varies by up to this. */
 #define CLOCK_JITTER_MS 5u
 
-/* A working majority raises its skew by at most this. It covers a wrong year. */
-#define CLOCK_SKEW_MAX_DAYS 400u
-#define CLOCK_SKEW_MAX_MS   (CLOCK_SKEW_MAX_DAYS * UINT64_C(86400000))
-
 /* A correction of the clock counts once the clock has not been changed for this long. */
 #define CLOCK_SETTLED_MS 5000u
 /* A machine without a hardware clock gets the right time only this long after a boot. */

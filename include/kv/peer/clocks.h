@@ -13,6 +13,12 @@
 /* How long the last clock value from a peer is used. */
 #define CLOCKS_TOLD_MS 15000u
 
+/* A node adopts no greater skew, so that its stamps stay far below STAMP_MAX, which is in the year 6429. */
+#define CLOCKS_SKEW_MAX_MS (1000 * 365 * UINT64_C(86400000))
+
+/* Without an offer, a node raises a skew that it already has by at most this. */
+#define CLOCKS_UNOFFERED_MAX_MS (400 * UINT64_C(86400000))
+
 struct member;
 struct mesh;
 struct vector;
@@ -21,9 +27,6 @@ struct vector;
 void clocks_told(struct mesh *mesh, struct member *m, struct moment now, uint64_t wall_ms,
                  uint64_t stamp);
 
-/* Returns true if the peers should adopt this node's skew. */
-bool clocks_offers_skew(const struct mesh *mesh);
-
 /* Returns by how much this node may raise its skew, or 0. The last three arguments are from a peer's HELLO. */
 uint64_t clocks_judge_skew(struct mesh *mesh, struct moment now, uint64_t wall_ms,
                            const struct vector *theirs, bool is_offered);
@@ -31,13 +34,6 @@ uint64_t clocks_judge_skew(struct mesh *mesh, struct moment now, uint64_t wall_m
 /* Adopts the result of clocks_judge_skew(). Call it only if nothing else speaks against a link to the member. */
 void clocks_adopt_skew(struct mesh *mesh, const struct member *m, struct moment now,
                        uint64_t raise_ms);
-
-/* Returns true if a peer's clock is right, its stamps are beyond the limit, and the cluster works without it. */
-bool clocks_refuse_skew(const struct mesh *mesh, uint32_t peers_linked, struct moment now,
-                        uint64_t wall_ms, uint64_t ahead_ms);
-
-/* Returns true while a peer refuses this node for that reason. */
-bool clocks_skew_is_refused(const struct mesh *mesh);
 
 /* Call it when the clocks end a link: notes how far this node's clock is ahead, if it is. */
 void clocks_refused(struct mesh *mesh, const struct member *m);

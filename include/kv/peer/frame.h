@@ -71,8 +71,7 @@ enum refusal {
     REFUSED_CLOCK,
     REFUSED_LOADING, /* temporary: the node is still reading its disk */
     REFUSED_PASSWORD, /* the node accepts only peers with its password */
-    REFUSED_STRANGER, /* the node has the former address of a member of another cluster */
-    REFUSED_SKEW /* a case of REFUSED_CLOCK, which older nodes must get: see link_refuse() */
+    REFUSED_STRANGER /* the node has the former address of a member of another cluster */
 };
 
 /* Size of the fields before the records in a RECORDS payload. */

@@ -50,7 +50,6 @@ struct mesh {
     uint64_t stop_mono_ms; /* of planned_stop_begin(); 0 = this node keeps running */
     /* What this node's clients wait for: on its own disk, and on those of its peers. */
     struct sync_request own_syncs[SYNC_REQUEST_ORIGINS], peer_syncs[SYNC_REQUEST_ORIGINS];
-    uint64_t skew_refused_mono_ms; /* by a working majority; 0 = not within CLOCKS_REFUSED_MS */
     uint64_t clock_leaps; /* clock.leaps when links were last ended because of a leap */
     bool looks_up; /* the peers are looked up in DNS or etcd */
     uint32_t look_ups; /* look-ups that have not answered yet: a joining node waits for them */

@@ -11,6 +11,7 @@ import time
 import pytest
 
 from kvtest import BINARY, Clock, Cluster, always, eventually
+from leadertest import ask, followers, prepare_nodes, wait_leader, wait_voters
 from relay import run
 from released import released_program
 
@@ -18,6 +19,7 @@ LINKED_WITHIN_S = 20
 NOTICED_WITHIN_S = 15  # two peers have to have refused, and been refused, since
 REPAIRED_WITHIN_S = 60
 HOUR_S = 3600
+YEAR_S = 365 * 24 * HOUR_S
 LONG = bool(os.environ.get("KV_LONG"))  # set by tests/run.sh --long
 
 
@@ -183,25 +185,71 @@ def test_what_was_written_an_hour_ahead_beats_only_concurrent_writes(kv, tmp_pat
     cluster.wait_everywhere("written-again", "newest")
 
 
-def test_a_node_that_was_decades_ahead_is_refused_until_it_is_replaced(kv, tmp_path):
-    clock = Clock(tmp_path / "clock")
-    one, two = kv.cluster(2)
-    wrong = kv.node("wrong", data_dir=tmp_path / "wrong", clock=clock, peers=one.address)
-    cluster = Cluster([one, two, wrong]).wait_linked()
-    one.cmd("SET", "k", "v")
+def boot_ahead(node, cluster, ahead_s):
+    """The node runs with a wrong clock until it refuses writes. Then the clock is corrected."""
+    assert node.cmd("SET", "k", "old") == "OK"
     cluster.wait_equal()
-    clock.set(10_000 * 24 * HOUR_S)
-    eventually(lambda: wrong.info()["ready"] == "no", NOTICED_WITHIN_S, "it knows that it is wrong")
-    clock.set(0)
-    eventually(lambda: "replace it" in wrong.cmd("SET", "k", "w"), REPAIRED_WITHIN_S, "it says what to do")
-    eventually(lambda: "has been over 400 days ahead" in refused(one, wrong), REPAIRED_WITHIN_S, "so does its peer")
+    node.stop()
+    node.clock.set(ahead_s)
+    node.start()
+    eventually(lambda: "clock differs" in node.cmd("DEL", "none"), NOTICED_WITHIN_S, "it knows that it is wrong")
+    node.clock.set(0)
+
+
+def check_rejoined(node, cluster):
+    cluster.wait_linked(REPAIRED_WITHIN_S)
+    eventually(lambda: node.cmd("SET", "k", "new") == "OK", REPAIRED_WITHIN_S, "it takes writes")
+    cluster.wait_everywhere("k", "new")
+
+
+def test_a_follower_that_has_booted_in_a_wrong_year_rejoins_by_itself(kv, tmp_path):
+    nodes = prepare_nodes(kv)
+    for node in nodes:
+        node.clock = Clock(tmp_path / f"{node.name}.clock")
+    cluster = Cluster([node.start() for node in nodes]).wait_linked()
+    wait_voters(nodes)
+    wrong, other = followers(nodes)
+    boot_ahead(wrong, cluster, 10 * YEAR_S)
+    check_rejoined(wrong, cluster)
+    wait_voters(nodes)
+    wait_leader(nodes).kill()
+    leader = wait_leader([wrong, other])
+    assert ask(leader, "SET", "k", "newest", "EX", "600") == b"OK" and 500 < ask(leader, "TTL", "k") <= 600
+    made_ms = int(ask(leader, "XADD", "jobs", "*", "f", "v").split(b"-")[0])
+    assert made_ms / 1000 == pytest.approx(time.time(), abs=60), "the skew is in no new id"
+
+
+def test_a_node_that_0_8_0_refuses_for_its_skew_rejoins_after_an_upgrade(kv, tmp_path):
+    one = kv.node("one", data_dir=tmp_path / "one", binary=released_program("0.8.0"))
+    two = kv.node("two", peers=one.address, binary=one.binary)
+    wrong = kv.node("wrong", data_dir=tmp_path / "wrong", clock=Clock(tmp_path / "clock"), peers=one.address)
+    cluster = Cluster([one, two, wrong]).wait_linked()
+    boot_ahead(wrong, cluster, 10 * YEAR_S)
+    for node in (one, two):
+        eventually(lambda node=node: "over 400 days ahead" in refused(wrong, node), REPAIRED_WITHIN_S, "it shows why")
+    assert "malformed" not in wrong.log()
+    one.stop()
+    one.binary = wrong.binary
+    one.start()
+    check_rejoined(wrong, cluster)
+
+
+def test_a_node_that_was_millennia_ahead_is_refused_until_it_is_replaced(kv, tmp_path):
+    one, two = kv.cluster(2)
+    wrong = kv.node("wrong", data_dir=tmp_path / "wrong", clock=Clock(tmp_path / "clock"), peers=one.address)
+    cluster = Cluster([one, two, wrong]).wait_linked()
+    boot_ahead(wrong, cluster, 2000 * YEAR_S)
+    wrong.wait_log("the clock was set back", NOTICED_WITHIN_S)
+    eventually(lambda: abs(int(wrong.peer(name=one.name)["clock_offset_ms"])) < 1000, NOTICED_WITHIN_S,
+               "the two have compared their clocks again")
+    check_reason(refused(wrong, one), 2000 * YEAR_S)
     saved = subprocess.run([BINARY, "backup", tmp_path / "wrong.backup"], env={"KV_NODES": wrong.address},
                            capture_output=True)
     assert saved.returncode == 0, saved
     wrong.stop()
     shutil.rmtree(tmp_path / "wrong")
     wrong.start()
-    assert cluster.wait_linked(REPAIRED_WITHIN_S).wait_equal() == 1
+    check_rejoined(wrong, cluster)
     assert "stamps follow them" not in one.log()
 
 
