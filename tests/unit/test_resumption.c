@@ -2,6 +2,8 @@
 #include "rig.h"
 #include "unit.h"
 
+#include "kv/peer/clocks.h"
+
 #include <stdio.h>
 
 enum { OLD, NEXT, ENTRANCE };
@@ -93,6 +95,24 @@ PAIR_TEST(3, resumption_keeps_an_id_from_a_clock_that_was_far_ahead)
     assert_int_equal(number_in(visitor_ask(&v, "CLIENT ID\n")), id);
     p->nodes[NEXT].node->clients.ids.last = id - 1;
     assert_int_equal(number_in(ask_on(p, NEXT, "CLIENT ID\n")), id + 1);
+    session_close(&v.session);
+}
+
+PAIR_TEST(3, resumption_keeps_an_id_at_the_greatest_skew)
+{
+    struct pair *p = *state;
+    struct visitor v;
+    pair_start_with_leader(p);
+    for (uint32_t i = 0; i < p->size; i++)
+        clock_adopt(&p->nodes[i].node->replica.clock, p->now, CLOCKS_SKEW_MAX_MS);
+    ask_on(p, OLD, "FAILOVER\n");
+    pair_run(p, 300);
+    assert_true(visitor_open(&v, p, ENTRANCE));
+    uint64_t id = number_in(visitor_ask(&v, "CLIENT ID\n"));
+    assert_in_range(id, 1, UINT64_C(1) << 53);
+    pair_stop(p, NEXT);
+    pair_run(p, 300);
+    assert_int_equal(number_in(visitor_ask(&v, "CLIENT ID\n")), id);
     session_close(&v.session);
 }
 

@@ -8,6 +8,9 @@
 #define IDS_FIRST (UINT64_C(1) << 40)
 #define IDS_END   (UINT64_C(1) << 53)
 
+/* The time in an id repeats after 139 years, so that no skew takes the ids to their end. */
+#define IDS_PERIOD_MS (UINT64_C(1) << 42)
+
 void client_ids_init(struct client_ids *ids)
 {
     for (size_t i = 0; i < CLIENT_IDS_BUCKETS; i++)
@@ -23,7 +26,7 @@ void client_ids_begin_term(struct clients *clients)
         return;
     ids->began = e->began;
     uint64_t terms = (e->term & ~OPLOG_TERM_MARK) >> OPLOG_RANDOM_BITS;
-    uint64_t began_ms = stamp_greater(stamp_wall_ms(e->began), e->led_ms) + 1;
+    uint64_t began_ms = stamp_greater(stamp_wall_ms(e->began), e->led_ms) % IDS_PERIOD_MS + 1;
     ids->last = stamp_greater(ids->last, IDS_FIRST + terms * IDS_PER_TERM + began_ms * IDS_PER_MS);
 }
 
