@@ -15,6 +15,19 @@ static void stream_records(struct fixture *f)
     peer_records(&f->x, 0, 20, records, 2);
 }
 
+/* The second record makes the buffer of the first one grow. */
+static void stream_request_in_two_frames(struct fixture *f)
+{
+    static const uint8_t large[1000];
+    struct record one = {.key = bytes_text("one"), .stamp = 10, .origin = f->x.origin};
+    struct record two = {.key = bytes_text("two"),
+                         .value = bytes_of(large, sizeof large),
+                         .stamp = 11,
+                         .origin = f->x.origin};
+    peer_unfinished(&f->x, 0, 10, &one, 1);
+    peer_records(&f->x, 10, 20, &two, 1);
+}
+
 static void introduce(struct fixture *f)
 {
     struct vector vector;
@@ -192,6 +205,7 @@ TEST(link_survives_a_failure_at_every_allocation)
     } CASES[] = {{RECEIVER_HELLO, introduce},
                  {SENDER_HELLO, introduce},
                  {RECEIVER_LIVE, stream_records},
+                 {RECEIVER_LIVE, stream_request_in_two_frames},
                  {RECEIVER_LIVE, tell_members},
                  {SENDER_LIVE, beat},
                  {RECEIVER_LIVE, beat},

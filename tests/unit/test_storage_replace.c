@@ -2,6 +2,9 @@
 #include "restarting.h"
 #include "unit.h"
 
+#include "../../src/disk/storage_internal.h"
+#include "kv/data/replica_log.h"
+
 static void step(struct stored *t)
 {
     stored_turn(t);
@@ -157,4 +160,23 @@ RESTARTING_TEST(replace_publishes_a_snapshot_only_after_the_sync_of_what_it_has_
         step(t);
     assert_int_equal(t->storage->snapshots, 1);
     assert_true(vector_covers(&t->node->replica.durable, t->writes[0].origin, t->writes[0].stamp));
+}
+
+/* Only the journal has the promise. A snapshot notes it again in a new segment, before it replaces the old ones. */
+RESTARTING_TEST(replace_begins_no_snapshot_if_its_segment_cannot_be_begun)
+{
+    struct stored *t = *state;
+    assert_int_equal(replica_promise(&t->node->replica, RESTARTING_TERM), 0);
+    restarting_rest(t);
+    restarting_rotate(t);
+    restarting_rest(t);
+    storage_create_segment(t->storage, t->storage->current.number + 1);
+    stored_settle(t);
+    assert_int_equal(storage_snapshot(t->storage), 0);
+    t->disk.dials.write_error_one_in = 1;
+    stored_turn(t);
+    t->disk.dials.write_error_one_in = 0;
+    restarting_rest(t);
+    restarting_crash(t, MEMORY_KILL);
+    assert_int_equal(t->node->replica.log.now.promised, RESTARTING_TERM);
 }

@@ -114,6 +114,21 @@ TEST(storage_starts_on_a_full_disk_and_writes_when_there_is_space)
     stored_close(&t);
 }
 
+/* Files can be removed, but not cut. A torn tail before the next segment would count as damage. */
+TEST(storage_cuts_a_torn_tail_later_if_the_first_try_fails)
+{
+    struct stored t;
+    open_journal(&t, true);
+    t.disk.dials.write_error_one_in = 1;
+    start_again(&t);
+    assert_int_equal(t.storage->error, -EIO);
+    struct stored written = t;
+    uint32_t count = stored_covered(&t, &written);
+    heal(&t);
+    assert_is_whole(&t, &written, count);
+    stored_close(&t);
+}
+
 /* A write takes five seconds to fail: so long passes until the next turn. */
 TEST(storage_pauses_after_a_try_that_took_long)
 {

@@ -378,6 +378,31 @@ static void repeat(struct pair *p, unsigned count, const char *call)
     trim(p, line);
 }
 
+/* The six old members take several batches. The young one between them needs no record. */
+PAIR_TEST(3, trim_writes_large_old_elements_again_and_passes_over_young_ones)
+{
+    struct pair *p = start(state, true);
+    repeat(p, 6, "'ZADD', 'big', -2 * i, ('x'):rep(10000) .. i");
+    repeat(p, COUNT, "'ZADD', 'big', i, i");
+    trim(p, "ZADD big -5 young");
+    pair_run(p, CONFIRM_MS);
+    assert_int_equal(trim(p, "ZREMRANGEBYSCORE big 0 +inf"), 6 + 1);
+    assert_everywhere(p, "ZCARD big", "7");
+}
+
+/* A cut would replace the key's own record, and so delete the string. */
+PAIR_TEST(3, trim_makes_no_cut_over_a_string_that_another_node_has_set)
+{
+    struct pair *p = start(state, true);
+    stall(p, true);
+    pair_command(p, 1, "SET both string");
+    pair_run(p, PAIR_STEP_MS);
+    repeat(p, COUNT, "'RPUSH', 'both', i");
+    stall(p, false);
+    pair_run(p, CONFIRM_MS);
+    assert_int_equal(trim(p, "LTRIM both -2 -1"), COUNT - 2);
+}
+
 PAIR_TEST(3, trim_is_cheap_for_what_was_added_under_an_expiry)
 {
     struct pair *p = start(state, true);
@@ -522,6 +547,18 @@ PAIR_TEST(3, trim_leaves_the_group_on_a_node_that_lacks_its_last_change)
     assert_string_equal(pair_command(p, 2, PENDING_OF_CONSUMER), "3");
 }
 
+PAIR_TEST(3, trim_makes_no_cut_while_a_node_lacks_the_last_change_of_any_group)
+{
+    struct pair *p = start_stream(state);
+    trim(p, "XGROUP CREATE s a 0");
+    trim(p, "XGROUP CREATE s z 0");
+    pair_run(p, CONFIRM_MS);
+    p->stalled[1][2] = true;
+    pair_command(p, 1, "XGROUP SETID s g 2-5");
+    pair_run(p, PAIR_STEP_MS);
+    assert_in_range(trim(p, "XTRIM s MAXLEN 1"), COUNT, 2 * COUNT);
+}
+
 PAIR_TEST(3, trim_of_a_stream_is_cheap_with_delref_and_acked)
 {
     struct pair *p = start_stream(state);
@@ -590,6 +627,14 @@ PAIR_TEST(3, trim_without_memory_drops_the_horizon)
     assert_everywhere(p, "LRANGE l 0 -1", "2 11999 12000");
     assert_everywhere(p, "PEXPIRETIME l", FAR);
     assert_everywhere(p, "XLEN s", "1"); /* it is younger than all that the trim has removed */
+}
+
+/* Without the log, a peer could get the cut before the elements that stay. */
+PAIR_TEST(3, trim_without_memory_is_refused_on_a_local_port)
+{
+    struct pair *p = start(state, true);
+    fill_the_memory(p);
+    assert_non_null(strstr(pair_command(p, 0, "LTRIM l 9000 9001"), "in steps"));
 }
 
 PAIR_TEST(3, trim_without_memory_is_refused_if_a_local_port_writes_the_key)
