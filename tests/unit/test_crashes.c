@@ -1,4 +1,5 @@
 /* Rule 15 of docs/internals/failover.md: a request with which two leaders have died does not reach a third one. */
+#include "entrance.h"
 #include "rig.h"
 #include "unit.h"
 
@@ -11,103 +12,64 @@
 
 /* --- one passage ----------------------------------------------------------------------------- */
 
-struct entrance {
-    struct moment now;
-    struct buffer out;
-    struct list changed;
-    struct tunnels carrier;
-    struct resume_counts counts;
-    struct passage passage;
-    uint64_t term;
-};
-
-static void send_request(struct entrance *e)
-{
-    assert_true(passage_send(&e->passage, e->now, bytes_text("INCR n\n")));
-}
-
-static void answer_request(struct entrance *e)
-{
-    struct checkpoint_news *news = &e->passage.tunnel->checkpoint;
-    news->point.input = e->passage.last.point.input + strlen("INCR n\n");
-    news->is_set = true;
-    passage_receive(&e->passage, e->now, &e->out, true);
-}
-
-/* The leader closes the tunnel, because its term is over. */
-static void yield_tunnel(struct entrance *e)
-{
-    uint8_t payload[14] = {[12] = 2 | 32};
-    put_u64(payload, e->passage.tunnel->number);
-    struct frame_reader reader = {.rest = bytes_of(payload, sizeof payload)};
-    assert_int_equal(tunnels_read(&e->carrier, &reader), 0);
-}
-
-static void open_tunnel(struct entrance *e)
-{
-    assert_true(
-        passage_open(&e->passage, e->now, &e->carrier, e->term, (struct oplog_position){0, 0}));
-    e->passage.tunnel->owner = e;
-}
+#define REQUEST "INCR n\n"
 
 static void lose_tunnel(struct entrance *e, char event)
 {
+    uint64_t term = e->passage.term + (event != 'B');
     if (event == 'H')
-        yield_tunnel(e);
-    tunnels_cut_all(&e->carrier);
-    passage_receive(&e->passage, e->now, &e->out, true);
-    e->term += event != 'B';
-    if (passage_may_resume(&e->passage, e->term))
-        open_tunnel(e);
+        entrance_yield(e);
+    else
+        entrance_lose_leader(e);
+    if (passage_may_resume(&e->passage, term))
+        entrance_connect(e, term);
 }
 
 /* Events: r = a request, a = an answer, . = two thirds of PASSAGE_SUSPECT_MS pass, D = the leader dies, H = it hands over,
  * B = the carrier breaks. */
-static bool closes_after(struct pair *p, const char *events)
+static bool closes_after(const char *events)
 {
-    struct entrance e = {.now = p->now, .term = 1};
-    buffer_init(&e.out, &p->allocator.allocator);
-    list_init(&e.changed);
-    tunnels_init(&e.carrier, &e.out, &e.changed, false);
-    passage_init(&e.passage, e.out.allocator, &e.counts, 1);
-    open_tunnel(&e);
+    struct entrance e;
+    struct checkpoint answered = {0};
+    entrance_init(&e);
+    entrance_connect(&e, ENTRANCE_TERM);
     for (const char *event = events; *event != 0; event++) {
         assert_int_equal(e.passage.state, PASSAGE_OPEN);
-        if (*event == 'r')
-            send_request(&e);
-        else if (*event == 'a')
-            answer_request(&e);
-        else if (*event == '.')
+        if (*event == 'r') {
+            entrance_send(&e, REQUEST);
+        } else if (*event == 'a') {
+            answered.input += strlen(REQUEST);
+            entrance_answer(&e, "", answered);
+        } else if (*event == '.') {
             e.now.mono_ms += PASSAGE_SUSPECT_MS * 2 / 3;
-        else
+        } else {
             lose_tunnel(&e, *event);
+        }
     }
     bool has_closed = e.passage.state != PASSAGE_OPEN;
     assert_int_equal(e.counts.closed[OBSTACLE_CRASHES], has_closed);
-    passage_close(&e.passage, true);
-    tunnels_cut_all(&e.carrier);
-    buffer_close(&e.out);
+    entrance_close(&e);
     return has_closed;
 }
 
-PAIR_TEST(1, crashes_count_if_the_same_request_was_sent_shortly_before_each)
+TEST(crashes_count_if_the_same_request_was_sent_shortly_before_each)
 {
-    assert_true(closes_after(*state, "rDD"));
-    assert_true(closes_after(*state, "..r.D.D"));
-    assert_true(closes_after(*state, "rrDaD"));
-    assert_true(closes_after(*state, "rDraDD"));
-    assert_true(closes_after(*state, "rDHBD"));
-    assert_false(closes_after(*state, "DDrD"));
-    assert_false(closes_after(*state, "rDarDarD"));
-    assert_false(closes_after(*state, "r..DD"));
-    assert_false(closes_after(*state, "rD..D"));
+    assert_true(closes_after("rDD"));
+    assert_true(closes_after("..r.D.D"));
+    assert_true(closes_after("rrDaD"));
+    assert_true(closes_after("rDraDD"));
+    assert_true(closes_after("rDHBD"));
+    assert_false(closes_after("DDrD"));
+    assert_false(closes_after("rDarDarD"));
+    assert_false(closes_after("r..DD"));
+    assert_false(closes_after("rD..D"));
 }
 
-PAIR_TEST(1, crashes_do_not_include_handovers_and_broken_carriers)
+TEST(crashes_do_not_include_handovers_and_broken_carriers)
 {
-    assert_false(closes_after(*state, "rHHDHH"));
-    assert_false(closes_after(*state, "rBBDBB"));
-    assert_false(closes_after(*state, "rBHBHD"));
+    assert_false(closes_after("rHHDHH"));
+    assert_false(closes_after("rBBDBB"));
+    assert_false(closes_after("rBHBHD"));
 }
 
 /* --- blocked clients ------------------------------------------------------------------------- */
