@@ -1,5 +1,5 @@
-/* When a connection may outlive its leader: docs/internals/failover.md. test_receipts.c, test_resumption.c and
- * test_session_state.c have the other rules. */
+/* When a connection may outlive its leader: docs/internals/failover.md. These tests use whole clusters.
+ * Those with entrance.h and stage.h reach single clauses. */
 #include "scene.h"
 
 #include "kv/leader/bypass.h"
