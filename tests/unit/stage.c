@@ -25,6 +25,12 @@ void stage_open(struct stage *g, struct scene s)
     connect_entrance(g);
 }
 
+void stage_close(struct stage *g)
+{
+    entrance_close(&g->e);
+    pair_stop(g->s.pair, g->s.index);
+}
+
 void stage_reconnect(struct stage *g)
 {
     entrance_close(&g->e);

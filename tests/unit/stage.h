@@ -30,12 +30,14 @@ struct stage {
         struct stage g;                                                                            \
         stage_open(&g, scene);                                                                     \
         name##_on_stage(&g);                                                                       \
-        entrance_close(&g.e);                                                                      \
+        stage_close(&g);                                                                           \
     }                                                                                              \
     static void name##_on_stage(struct stage *g)
 
 /* If the leader has not committed its first entry, the connection is instead one that has lost the last leader. */
 void stage_open(struct stage *g, struct scene s);
+/* Also stops the node, whose script may still read the clock of the stage. */
+void stage_close(struct stage *g);
 /* Replaces the connection with a new one, as at the start. */
 void stage_reconnect(struct stage *g);
 

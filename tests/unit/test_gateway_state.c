@@ -191,3 +191,39 @@ PAIR_TEST(1, gateway_state_with_any_byte_changed_harms_no_leader)
     assert_string_equal(rig_ask(&r, 1, "PING\n"), "+PONG\n");
     rig_close(&r);
 }
+
+PAIR_TEST(3, gateway_state_keeps_all_that_the_user_could_ask_for)
+{
+    struct rig r;
+    start(&r, *state, "");
+    rig_ask(&r, 0, "SELECT 1\nCLIENT NO-EVICT on\nCLIENT NO-TOUCH on\nWATCH k\nMULTI\nECHO ran\n");
+    fail_over(&r);
+    assert_string_equal(rig_ask(&r, 0, "EXEC\n"), "1\nran\n");
+    rig_close(&r);
+}
+
+PAIR_TEST(3, gateway_state_needs_no_right_that_the_client_has_not_used)
+{
+    struct rig r;
+    start(&r, *state, "-select -client -multi");
+    fail_over(&r);
+    assert_string_equal(rig_ask(&r, 0, "PING\n"), "+PONG\n");
+    rig_close(&r);
+}
+
+TEST(gateway_state_keeps_no_watch_that_the_user_could_not_make_now)
+{
+    static const char *const changes[] = {"ACL SETUSER app -watch\n", "ACL SETUSER app -select\n"};
+    for (size_t i = 0; i < sizeof changes / sizeof *changes; i++) {
+        struct pair p;
+        struct rig r;
+        pair_open(&p, 3);
+        start(&r, &p, "");
+        rig_ask(&r, 0, "SELECT 1\nWATCH k\nSELECT 0\n");
+        rig_send(&r, 1, changes[i]);
+        rig_run(&r, 100);
+        assert_refused(&r, OBSTACLE_LOGIN);
+        rig_close(&r);
+        pair_close(&p);
+    }
+}

@@ -242,6 +242,15 @@ STAGE_TEST(failover_rule_7_a_kill_enters_the_log_only_while_that_takes_entries)
     assert_true(kill_is_logged(g));
 }
 
+STAGE_TEST(failover_rule_7_a_kill_without_memory_for_an_entry_leaves_no_memo)
+{
+    oplog_clear(g->s.log);
+    buffer_close(&g->s.log->entries);
+    failing_allocator_arm(&g->s.pair->allocator, 1);
+    assert_false(kill_is_logged(g));
+    assert_true(failing_allocator_disarm(&g->s.pair->allocator));
+}
+
 /* --- rule 11: repeated input --- */
 
 STAGE_TEST(failover_rule_11_a_connection_closes_for_its_first_reason)
