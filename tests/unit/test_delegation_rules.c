@@ -1,6 +1,9 @@
 /* "One round trip" in docs/internals/leader.md: when a follower may commit, and release a reply, by itself. */
 #include "scene.h"
 
+#include "kv/client/route.h"
+#include "kv/peer/wire.h"
+
 static bool may_delegate(struct scene *s, uint32_t peer)
 {
     return election_may_delegate(scene_link_to(s, peer),
@@ -170,4 +173,55 @@ PAIR_TEST(3, delegation_rule_a_follower_notes_the_clock_of_a_read)
     s.pair->stalled[A][B] = false;
     assert_string_equal(visitor_wait(v), "0\n");
     assert_int_equal(s.election->led_ms, pair_now(s.pair, A).wall_ms);
+}
+
+/* A sends a reply into the visitor's tunnel. condition: 0, 0 = it is not delegated. */
+static void send_reply(struct scene *s, const struct visitor *v, struct oplog_position condition,
+                       const char *reply)
+{
+    const uint16_t delegates = 4;
+    struct buffer out;
+    buffer_init(&out, &s->pair->wire_allocator);
+    frame_put_u64(&out, v->session.route->passage.tunnel->number);
+    frame_put_u32(&out, 0);
+    frame_put_u16(&out, condition.term != 0 ? delegates : 0);
+    if (condition.term != 0) {
+        frame_put_u64(&out, condition.term);
+        frame_put_u64(&out, condition.stamp);
+        frame_put_u64(&out, 0);
+    }
+    buffer_append_text(&out, reply);
+    link_on_tunnel(scene_link_from(s, A), s->pair->now,
+                   &(struct frame_reader){.rest = buffer_bytes(&out)});
+    buffer_close(&out);
+}
+
+PAIR_TEST(3, delegation_rule_no_reply_overtakes_one_that_waits_for_its_commit)
+{
+    struct scene s = scene_of(state, B);
+    struct visitor *v = scene_ask(&s, "INCR n\nPING\n");
+    send_reply(&s, v, scene_at(&s, 0, 1), "1\n");
+    send_reply(&s, v, (struct oplog_position){0, 0}, "+PONG\n");
+    assert_string_equal(visitor_wait(v), "");
+    struct vote_request q = scene_link_from(&s, A)->candidacy.request;
+    q.merged = scene_at(&s, 0, 1);
+    scene_request(&s, A, q);
+    assert_string_equal(visitor_wait(v), "1\n+PONG\n");
+}
+
+PAIR_TEST(3, delegation_rule_a_follower_closes_a_tunnel_whose_reply_its_leader_no_longer_backs)
+{
+    struct scene s = scene_of(state, B);
+    struct visitor *stalled = scene_ask(&s, "GET k\n"), *outdated = scene_ask(&s, "GET k\n");
+    struct vote_request *q = &scene_link_from(&s, A)->candidacy.request;
+    q->merged.stamp--; /* only the follower's own vector shows the commit */
+    q->flags |= CANDIDATE_STALLED;
+    send_reply(&s, stalled, s.start, "old\n");
+    assert_string_equal(visitor_wait(stalled), "");
+    assert_true(stalled->session.route->passage.is_resuming);
+
+    q->flags &= ~CANDIDATE_STALLED;
+    q->term = scene_term(&s, 1);
+    send_reply(&s, outdated, s.start, "old\n");
+    assert_string_equal(visitor_wait(outdated), "");
 }
