@@ -501,6 +501,8 @@ static void conn_on_received(struct socket *s, struct bytes bytes, bool has_more
     }
     if (c->has_input)
         conn_run_input(c->loop); /* earlier input runs first; `bytes` stay valid */
+    if (!c->identified)
+        loop_read_clock(c->loop); /* for a client's first command */
     if (!s->closing)
         take_input(c, bytes, has_more);
 }

@@ -1,6 +1,7 @@
 """Many clients in one turn of the loop: a stopped node finds what all of them have sent meanwhile, and gathers
 it before it runs any."""
 
+import time
 from contextlib import ExitStack, contextmanager
 
 from kvtest import eventually
@@ -118,3 +119,15 @@ def test_clients_that_vanish_or_end_their_side_with_a_command_under_way(kv):
         assert {conn.rest() for conn in ending} == {b"OK\nv\n"}
         eventually(lambda: node.number("clients") == len(staying) + 1, 5, "they are gone")
         assert node.cmd("PING") == "+PONG"
+
+
+def test_the_first_command_of_a_connection_runs_no_earlier_than_it_was_sent(kv):
+    """Otherwise it could lose against a write that another node had already acknowledged."""
+    node = kv.node()
+    with Resp(node.host, node.port) as other:
+        for _ in range(200):
+            with Resp(node.host, node.port) as client:
+                other.value("PING")  # the node reads its clock
+                sent_us = time.time_ns() // 1000
+                seconds, micros = map(int, client.value("TIME"))
+                assert seconds * 10**6 + micros >= sent_us
