@@ -4,11 +4,14 @@ it before it runs any."""
 import time
 from contextlib import ExitStack, contextmanager
 
+from backupfile import File
 from kvtest import eventually
+from olddata import backup_of
 from resp import Resp, encode
 
 CLIENTS = 300  # more than one gathering takes
 BATCH = 40
+STAMPS_PER_US = 65
 
 
 @contextmanager
@@ -123,11 +126,13 @@ def test_clients_that_vanish_or_end_their_side_with_a_command_under_way(kv):
 
 def test_the_first_command_of_a_connection_runs_no_earlier_than_it_was_sent(kv):
     """Otherwise it could lose against a write that another node had already acknowledged."""
-    node = kv.node()
+    node, sent_ns = kv.node(), []
     with Resp(node.host, node.port) as other:
-        for _ in range(200):
+        for i in range(200):
             with Resp(node.host, node.port) as client:
                 other.value("PING")  # the node reads its clock
-                sent_us = time.time_ns() // 1000
-                seconds, micros = map(int, client.value("TIME"))
-                assert seconds * 10**6 + micros >= sent_us
+                sent_ns.append(time.time_ns())
+                client.value("SET", i, "v")
+    stamps = {int(record.key): record.stamp for record in File(backup_of(node)).records if record.key}
+    for i, ns in enumerate(sent_ns):
+        assert stamps[i] >= (ns // 10**6 << 16) + ns // 1000 % 1000 * STAMPS_PER_US
