@@ -64,8 +64,14 @@ static bool is_wished_shard(const struct saved_users *u, const struct visit *v)
 static void tell_lost_users(const struct saved_users *u, const struct remote *node,
                             const char *names, const char *reason)
 {
-    tool_warn(u->tool, "these stored users do not come back:%s\n  %s: %s\n  ACL SETUSER adds them.",
-              names, node->name, reason);
+    /* After ACL SETUSER, the cluster is no longer fresh. */
+    const char *advice =
+        node->status == 0
+            ? "ACL SETUSER adds them."
+            : "Remove the cause, and run the command again, before any ACL SETUSER. It needs the "
+              "rules +transfer|users +transfer|leader +acl|setuser +acl|deluser.";
+    tool_warn(u->tool, "these stored users do not come back:%s\n  %s: %s\n  %s", names, node->name,
+              reason, advice);
 }
 
 static void plan_missing_users(struct saved_users *u, const struct visit *v, const char *names)
@@ -81,15 +87,25 @@ static void plan_missing_users(struct saved_users *u, const struct visit *v, con
              v->map != NULL ? " of " : "", v->map != NULL ? node->name : "", names);
 }
 
-/* The backups of several shards have a table each, and a cluster without shards takes only one. */
-static void tell_other_tables(const struct saved_users *u, struct bytes chosen)
+static bool has_own_shard(const struct visit *v, const struct record *table)
+{
+    for (uint32_t i = 0; v->map != NULL && i < v->map->shard_count; i++) {
+        if (user_tables_origin_of(bytes_text(v->map->shards[i].name)) == table->origin)
+            return true;
+    }
+    return false;
+}
+
+/* Each former shard has a table, and a cluster or shard takes only one. */
+static void tell_other_tables(const struct saved_users *u, const struct visit *v,
+                              struct bytes chosen)
 {
     char names[MISSING_NAMES_BYTES];
     struct record rec;
     for (size_t i = 0; i < u->backup_count; i++) {
         for (struct bytes rest = buffer_bytes(&u->backups[i].records); rest.size > 0;) {
             rest = bytes_after(rest, (size_t)record_read(&rec, rest));
-            if (name_missing(rec.value, chosen, names))
+            if (!has_own_shard(v, &rec) && name_missing(rec.value, chosen, names))
                 tool_warn(u->tool,
                           "these stored users of another shard or file do not come back:%s\n  ACL "
                           "SETUSER adds them.",
@@ -110,8 +126,8 @@ static void plan_saved_users(void *saved_users, const struct visit *v)
         return;
     list_saved_users(v->node, table.value, &list);
     first_users_read(&f, v->node, buffer_bytes(&list));
-    if (v->map == NULL && f.is_fresh)
-        tell_other_tables(u, table.value);
+    if (f.is_fresh)
+        tell_other_tables(u, v, table.value);
     if (name_missing(table.value, buffer_bytes(&f.merged), names))
         tell_lost_users(u, v->node, names, first_users_refusal(&f));
     bool is_of_present_users = record_since(&table) + 1 == f.now.version;

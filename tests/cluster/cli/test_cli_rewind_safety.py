@@ -169,19 +169,40 @@ def test_stored_users_come_back_through_a_forwarded_port_and_stay_out_of_another
         assert client.value("AUTH", "shop", "apples") == b"OK" and client.value("GET", "k") == b"v"
 
 
-def test_one_address_is_enough_to_give_each_shard_its_own_users(kv, tmp_path):
+def lose_shards_with_users(kv):
+    """Returns the words that name their histories."""
     lost = Installation(kv, HALVES)
     lost.fill("good")
     for shard in "ab":
         assert lost.run(shard, "ACL", "SETUSER", f"of-{shard}", "on", ">apples", "~*", "+@all") == b"OK"
-    copies = [word for node in lost.nodes for word in ("--from", node.options["data_dir"])]
-    for node in lost.nodes:
-        node.stop()
+    return [word for node in lost.nodes for word in ("--from", node.stop().options["data_dir"])]
+
+
+def test_a_recovery_into_fewer_shards_names_the_users_that_it_leaves_out(kv, tmp_path):
+    copies = lose_shards_with_users(kv)
+    (tmp_path / "new").mkdir()
+    with closing(Lab(tmp_path / "new")) as lab:
+        shown = Rewinder(Installation(lab, {"a": "0-16383"}).nodes, tmp_path).rewind("latest", *copies, "--yes")
+    assert "after an undo: of-a\n" in shown and "do not come back: of-b\n" in shown
+
+
+def test_users_that_lacked_a_right_come_back_in_a_second_run(kv, tmp_path):
+    lose_a_node_with_a_user(kv, tmp_path / "lost")
+    (tmp_path / "acl").write_text("user default on nopass ~* &* +@all -transfer|leader\n")
+    node = start_cluster(kv, acl_file=tmp_path / "acl", password_file="none")[0]
+    words = "latest", "--from", tmp_path / "lost", "--yes"
+    assert re.search(r"do not come back: shop\n.*\n.*run the command again.*\+transfer\|leader",
+                     Rewinder([node], tmp_path).rewind(*words))
+    assert "after an undo: shop\n" in Rewinder(f"{node.host}:{leader_port(node)}", tmp_path).rewind(*words)
+
+
+def test_one_address_is_enough_to_give_each_shard_its_own_users(kv, tmp_path):
+    copies = lose_shards_with_users(kv)
     (tmp_path / "new").mkdir()
     with closing(Lab(tmp_path / "new")) as lab:
         new = Installation(lab, HALVES)
         shown = Rewinder(new["a"], tmp_path).rewind("latest", *copies, "--yes")
-        assert new.values() == {b"good"}
+        assert new.values() == {b"good"} and "do not come back" not in shown
         for shard in "ab":
             assert f"of shard {shard} that come back, and stay after an undo: of-{shard}\n" in shown
             assert [line.split()[1] for line in new.run(shard, "ACL", "STORED")] == [f"of-{shard}".encode()]
