@@ -40,6 +40,17 @@ STAGE_TEST(failover_rule_7_a_hello_ends_only_the_other_carrier_of_its_gateway)
     assert_false(before_hello->session.closing || other->session.closing || next->session.closing);
 }
 
+/* Otherwise the event loop would spin until a quorum has answered. */
+STAGE_TEST(carrier_wakes_no_session_whose_reply_to_gateway_is_unconfirmed)
+{
+    struct visitor *v = scene_ask(&g->s, "PING\n");
+    assert_string_equal(visitor_ask(v, "*2\r\n$7\r\nGATEWAY\r\n$1\r\n1\r\n"), "");
+    assert_false(list_is_empty(&g->clients->carriers));
+    list_remove(&v->session.ready);
+    carriers_turn(g->clients, g->s.pair->now);
+    assert_true(list_is_empty(&v->session.ready));
+}
+
 static void assert_malformed(struct stage *g, struct visitor *v, enum frame_type type, size_t size)
 {
     assert_int_equal(unit_notices(&g->s.replica->notices, "the gateway"), 0);

@@ -44,6 +44,15 @@ LOBBY_TEST(gateway_takes_a_client_to_the_leader_once_its_protocol_is_clear)
     assert_bytes_are(buffer_bytes(&lobby_client(l, "*1\r\n")->passage.kept), "*1\r\n");
 }
 
+LOBBY_TEST(gateway_passes_on_a_zero_byte_after_the_request_for_the_line_protocol)
+{
+    static const char input[] = "\t \t \t"; /* with its zero */
+    lobby_lead(l, l->a);
+    struct gateway_client *client = lobby_client(l, "");
+    gateway_client_read(client, l->now, bytes_of(input, sizeof input));
+    assert_int_equal(buffer_size(&client->passage.kept), sizeof input);
+}
+
 LOBBY_TEST(gateway_sends_the_first_input_whole_or_not_at_all_whichever_allocation_fails)
 {
     bool has_failed = true;

@@ -97,6 +97,27 @@ STAGE_TEST(failover_rule_5_a_change_of_users_removes_no_other_obstacle)
     entrance_assert_closed(&g->e, OBSTACLE_OBSERVER);
 }
 
+static uint64_t a_second_later_us(void *owner)
+{
+    return *(uint64_t *)owner += 1000000;
+}
+
+/* The script pauses, so its job has the reply until the reply before it has left. */
+STAGE_TEST(failover_rule_5_a_change_of_users_does_not_finish_the_script_after_it)
+{
+    g->clients->host.owner = &g->script_us;
+    g->clients->host.monotonic_us = a_second_later_us;
+    g->s.replica->config.script_timeout_ms = 1000000;
+    stage_lose_reply(g, "ACL SETUSER app on\nINCR n\nEVAL \"for i=1,300000 do end\" 0\n");
+    while (g->s.replica->request.paused)
+        stage_wait(g);
+    stage_commit(g);
+    assert_true(scene_shows(&g->s, "n"));
+    assert_non_null(stage_route(g)->session->job);
+    stage_resume(g);
+    entrance_assert_closed(&g->e, OBSTACLE_UNFINISHED);
+}
+
 STAGE_TEST(failover_rule_5_a_receipt_has_no_reply_that_waits_for_peers)
 {
     g->s.replica->config.min_acks = 4;

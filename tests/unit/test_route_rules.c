@@ -1,6 +1,9 @@
 /* When a route waits for a leader, and when its replies and checkpoints leave: docs/internals/failover.md. */
 #include "stage.h"
 
+#include "kv/client/guests.h"
+#include "kv/client/migration.h"
+
 /* One turn of the real node. Returns true if the server would then look at the session. */
 static bool turn_wakes(struct scene *s, struct visitor *v)
 {
@@ -246,6 +249,48 @@ STAGE_TEST(failover_rule_2_the_leader_wakes_a_client_exactly_when_it_has_somethi
     assert_true(list_is_empty(&v->session.route->waiting));
 }
 
+STAGE_TEST(failover_rule_2_a_confirmation_wakes_a_client_whose_socket_was_full)
+{
+    struct visitor *v = visitor_new(g->s.pair, A);
+    v->reads = false;
+    visitor_ask(v, "INCR n\n");
+    g->s.is_busy = true;
+    scene_acknowledge(&g->s, B);
+    scene_acknowledge(&g->s, D);
+    assert_true(turn_wakes(&g->s, v));
+}
+
+STAGE_TEST(failover_rule_2_a_reply_stays_confirmed_when_one_of_its_voters_is_gone)
+{
+    struct visitor *v = scene_ask(&g->s, "INCR a\n");
+    v->reads = false;
+    scene_acknowledge(&g->s, B);
+    scene_acknowledge(&g->s, D);
+    visitor_ask(v, "INCR b\n");
+    scene_silence(&g->s, D);
+    stage_wait(g);
+    assert_true(scene_leads(&g->s));
+    assert_true(g->s.election->confirmed < v->session.route->older.claim.round);
+    v->reads = true;
+    assert_string_equal(visitor_wait(v), "1\n");
+}
+
+/* A delegation needs room in the tunnel, so without a round the reply would stay unconfirmed. */
+STAGE_TEST(failover_rule_2_a_reply_that_waits_for_room_in_its_tunnel_gets_a_round)
+{
+    struct link *entrance = scene_link_to(&g->s, C);
+    g->e.flow = OUTPUT_IS_STUCK;
+    stage_ask(g, "PING\n");
+    entrance_send(&g->e, "PING\n");
+    entrance_deliver(&g->e);
+    guests_read_all(g->clients, g->s.pair->now);
+    entrance->vote.is_pair = true; /* as with three voters */
+    assert_true(
+        election_may_delegate(entrance, &(struct election_claim){.written = g->s.log->last}));
+    stage_commit(g);
+    assert_true(stage_route(g)->newer.confirmed);
+}
+
 PAIR_TEST(3, failover_rule_2_an_entrance_asks_no_voter_about_the_replies_that_it_passes_on)
 {
     pair_start_with_leader(*state);
@@ -370,6 +415,22 @@ STAGE_TEST(failover_rule_2_busy_brings_no_checkpoint_after_an_unconfirmed_comman
     assert_int_equal(g->e.passage.last.point.input, strlen("PING\n"));
 }
 
+STAGE_TEST(failover_rule_2_busy_releases_no_pending_reply_before_its_commit)
+{
+    struct moment now = g->s.pair->now;
+    g->s.replica->config.min_acks = 4;
+    g->s.replica->config.ack_timeout_ms = 1000;
+    struct visitor *v = scene_ask(&g->s, "INCR n\nGET n\n");
+    make_script_late(g);
+    session_read(&v->session, now, bytes_text("GET k\n"));
+    now.mono_ms += g->s.replica->config.ack_timeout_ms;
+    session_release(&v->session, now);
+    assert_false(session_is_waiting(&v->session));
+    confirm_rounds_only(g);
+    stage_wait(g);
+    assert_int_equal(buffer_size(route_output(&v->session, now)), 0);
+}
+
 STAGE_TEST(failover_rule_4_busy_does_not_take_the_place_of_an_unconfirmed_reply)
 {
     struct visitor *v = scene_ask(&g->s, "INCR n\n");
@@ -421,4 +482,36 @@ STAGE_TEST(failover_rule_3_the_ids_of_xread_outlast_its_wait_at_the_next_leader)
     assert_string_equal(stage_commit(g), "");
     stage_tick(g);
     assert_non_null(strstr(stage_commit(g), "1-1"));
+}
+
+STAGE_TEST(failover_rule_3_the_ids_of_xread_outlast_a_read_without_a_command)
+{
+    struct buffer late;
+    stage_ask(g, XREAD);
+    struct ticket ticket = stage_cut(g);
+    stage_ask_beside(g, "XADD s 1-1 k v\n");
+    stage_show(g, ticket);
+    struct tunnel *t = g->e.leader.carrier.all;
+    buffer_init(&late, t->in.allocator);
+    buffer_move(&late, &t->in); /* the ticket has arrived, and the input is still on its way */
+    stage_commit(g);
+    session_read(stage_route(g)->session, g->s.pair->now, bytes_of(NULL, 0));
+    buffer_move(&t->in, &late);
+    buffer_close(&late);
+    tunnel_note_change(t);
+    assert_non_null(strstr(stage_commit(g), "1-1"));
+}
+
+/* --- shards --- */
+
+/* The keys of its commands may have moved before the next leader queues them again. */
+STAGE_TEST(failover_rule_3_a_transaction_in_a_shard_cannot_resume)
+{
+    struct shard_map *map = allocator_zalloc(g->s.replica->allocator, sizeof *map);
+    shard_map_init_whole(map, "a");
+    shard_map_seal(map);
+    migration_use_file(g->clients, map, g->s.pair->now);
+    stage_reconnect(g);
+    assert_string_equal(stage_ask(g, "MULTI\n"), "OK\n");
+    assert_int_equal(g->e.passage.last.point.obstacle, OBSTACLE_TRANSACTION);
 }

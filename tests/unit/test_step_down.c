@@ -86,6 +86,21 @@ STAGE_TEST(failover_rule_4_a_ticket_that_still_waits_stays_in_doubt)
     assert_int_equal(doubt_after_step_down(g), strlen("INCR n\n"));
 }
 
+/* An entrance that sends no ticket is too old to read checkpoints. */
+STAGE_TEST(failover_rule_4_a_guest_without_a_ticket_gets_no_final_checkpoint)
+{
+    stage_cut(g);
+    stage_wait(g);
+    entrance_open(&g->e, g->s.election->term, g->s.log->merged);
+    struct tunnel *t = g->e.passage.tunnel;
+    buffer_close(&t->ticket);
+    stage_wait(g);
+    stage_depose(g);
+    entrance_deliver(&g->e);
+    assert_true(t->yields);
+    assert_false(t->has_checkpoints);
+}
+
 STAGE_TEST(failover_rule_4_a_guest_that_has_quit_goes_to_no_other_leader)
 {
     stage_send(g, "QUIT\n");
@@ -133,6 +148,18 @@ STAGE_TEST(failover_rule_4_a_leader_closes_its_blocked_client_whose_command_it_c
     v->session.route->blocked.failed = true;
     stage_depose(g);
     assert_int_equal(g->clients->resumes.closed[OBSTACLE_NO_ROOM], 1);
+}
+
+STAGE_TEST(failover_rule_4_a_client_that_could_not_be_passed_on_still_gets_its_confirmed_reply)
+{
+    struct visitor *v = scene_ask(&g->s, "INCR n\nBLPOP jobs 0\n");
+    v->reads = false;
+    stage_commit(g);
+    v->session.route->blocked.failed = true;
+    stage_depose(g);
+    v->reads = true;
+    assert_string_equal(visitor_wait(v), "1\n");
+    assert_true(session_finished(&v->session));
 }
 
 STAGE_TEST(failover_rule_4_a_leader_does_not_pass_on_a_blocked_command_that_has_got_its_item)

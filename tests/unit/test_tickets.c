@@ -261,6 +261,15 @@ STAGE_TEST(failover_rule_11_a_connection_closes_for_its_first_reason)
     entrance_assert_closed(&g->e, OBSTACLE_REPEAT);
 }
 
+STAGE_TEST(failover_rule_11_a_refused_command_that_has_a_job_sends_no_reply)
+{
+    stage_ask(g, "BLPOP jobs 0.01\n");
+    route_refuse_repeat(stage_route(g)->session, OBSTACLE_REPEAT);
+    stage_tick(g);
+    assert_string_equal(stage_commit(g), "");
+    entrance_assert_closed(&g->e, OBSTACLE_REPEAT);
+}
+
 /* --- rule 12: promises --- */
 
 STAGE_TEST(failover_rule_12_a_blocked_command_does_not_inherit_the_wait_of_a_skipped_one)
