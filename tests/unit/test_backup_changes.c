@@ -359,6 +359,48 @@ TEST(backup_lacks_the_keys_of_a_flush)
                    "SET d 4\nFLUSHDB\nSET a 5\nHSET h e 6", NULL);
 }
 
+/* Returns the number of flushes that come with the changed keys of this round. */
+static uint32_t flushes_of_round(struct flatten *f, struct bytes rest)
+{
+    struct segment_reader reader = {0};
+    struct segment_entry e;
+    uint32_t flushes = 0;
+    for (int64_t size = segment_reader_begin(&reader, rest, true); !reader.complete;) {
+        rest = bytes_after(rest, (size_t)size);
+        size = segment_reader_next(&reader, rest, true, &e);
+        assert_true(e.kind != ENTRY_RECORD || flatten_filter(f, &e.record) >= 0);
+    }
+    for (enum flatten_step step; (step = flatten_next(f, &e.record)) != FLATTEN_END;)
+        flushes += step == FLATTEN_RECORD && e.record.flush;
+    return flushes;
+}
+
+TEST(backup_gives_a_flush_once_however_many_rounds_read_it)
+{
+    for (int has_rounds = 0; has_rounds <= 1; has_rounds++) {
+        struct story s;
+        struct flatten f;
+        story_open_with_shares(&s);
+        run(&s.pair, "MSET a 1 b 2 c 3");
+        assert_true(walk_on(&s, 2));
+        run(&s.pair, "FLUSHDB");
+        for (int i = 0; i < 20; i++)
+            run(&s.pair, "RPUSH l 1 2 3 4 5");
+        walk_on(&s, UINT32_MAX);
+        flatten_init(&f, s.replica->allocator);
+        f.round_bytes = has_rounds ? buffer_size(&s.file) / 4 : 0;
+        flatten_once(&f, buffer_bytes(&s.file), NULL);
+        uint32_t flushes = 0;
+        do
+            flushes += flushes_of_round(&f, buffer_bytes(&s.file));
+        while (flatten_needs_round(&f) && flatten_begin_round(&f) == 0);
+        assert_int_equal(f.round > 1, has_rounds);
+        assert_int_equal(flushes, 1);
+        flatten_close(&f);
+        story_close(&s);
+    }
+}
+
 static void delete_late(struct story *s)
 {
     struct record gone = {

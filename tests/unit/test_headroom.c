@@ -235,6 +235,15 @@ PAIR_TEST(2, headroom_writers_wait_until_the_links_have_sent_the_backlog)
     assert_int_equal(replica_of(p, B)->counters.deltas_received, deltas);
 }
 
+PAIR_TEST(2, headroom_a_turn_in_which_no_link_sends_releases_no_writer)
+{
+    struct pair *p = *state;
+    start(p, LIMIT, HEADROOM_AUTO);
+    assert_true(send_until_held(p, "SET k ", 1000) < 1000);
+    node_turn(p->nodes[A].node, pair_now(p, A));
+    assert_true(p->nodes[A].session.is_throttled);
+}
+
 PAIR_TEST(2, headroom_a_reader_does_not_wait_with_the_writers)
 {
     struct pair *p = *state;

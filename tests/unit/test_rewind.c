@@ -317,16 +317,11 @@ static void make_snapshot_old(struct past *p)
     put_u32(at, hash_checksum(bytes_of(at + 4, (size_t)size - 4)));
 }
 
-FIXTURE_TEST(rewind_finds_the_fields_that_a_delete_has_hidden_from_an_old_snapshot)
+static uint32_t fields_at(struct past *p, uint64_t ms)
 {
-    struct past *p = *state;
     struct replica *r = &p->t.node->replica, loaded = {0};
     struct record found;
-    struct memory_disk history;
-    uint64_t before = delete_hash_during_walk(p, &history);
-    make_snapshot_old(p);
-    p->rewind.history = &history.disk;
-    assert_int_equal(rewind_scan(&p->rewind, before), 0);
+    assert_int_equal(rewind_scan(&p->rewind, ms), 0);
     assert_int_equal(replica_init(&loaded, &r->config, &p->t.allocator.allocator, p->t.now), 0);
     assert_int_equal(rewind_load(&p->rewind, &p->rewind.at, &loaded, p->t.now), 0);
     struct store_cursor c;
@@ -335,8 +330,33 @@ FIXTURE_TEST(rewind_finds_the_fields_that_a_delete_has_hidden_from_an_old_snapsh
     while (store_pass_next(&c, &work, UINT32_MAX, &found))
         fields += found.kind == RECORD_FIELD;
     replica_close(&loaded);
+    return fields;
+}
+
+FIXTURE_TEST(rewind_finds_the_fields_that_a_delete_has_hidden_from_an_old_snapshot)
+{
+    struct past *p = *state;
+    struct memory_disk history;
+    uint64_t before = delete_hash_during_walk(p, &history);
+    make_snapshot_old(p);
+    p->rewind.history = &history.disk;
+    assert_int_equal(fields_at(p, before), 3);
     memory_disk_close(&history);
-    assert_int_equal(fields, 3);
+}
+
+FIXTURE_TEST(rewind_takes_the_end_of_the_walk_of_an_old_base_from_its_name)
+{
+    struct past *p = *state;
+    struct memory_disk history;
+    char name[DISK_NAME_BYTES];
+    uint64_t before = delete_hash_during_walk(p, &history);
+    make_snapshot_old(p);
+    snprintf(name, sizeof name, "base-0000000000000002-%016llx",
+             (unsigned long long)p->t.storage->snapshot.journal_needed);
+    memory_disk_add(&history, name, memory_file_bytes(stored_file(&p->t, "snapshot", 2)));
+    p->rewind.history = &history.disk;
+    assert_int_equal(fields_at(p, before), 3);
+    memory_disk_close(&history);
 }
 
 FIXTURE_TEST(rewind_corrects_the_stamps_of_a_clock_that_was_ahead)

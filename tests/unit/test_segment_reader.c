@@ -55,6 +55,22 @@ static int64_t read_in_pieces(struct segment_reader *r, struct bytes file, size_
     return 0;
 }
 
+TEST(segment_reader_refuses_binary_bytes_before_the_header)
+{
+    struct allocator allocator = allocator_of_c_library();
+    struct buffer file, whole;
+    struct segment_reader r;
+    (void)state;
+    buffer_init(&file, &allocator);
+    buffer_init(&whole, &allocator);
+    put_file(&file, SEGMENT_BACKUP);
+    buffer_append_text(&whole, "OK\037\n");
+    buffer_append(&whole, buffer_bytes(&file));
+    assert_int_equal(read_in_pieces(&r, buffer_bytes(&whole), 5), -EBADMSG);
+    buffer_close(&whole);
+    buffer_close(&file);
+}
+
 TEST(segment_reader_reads_pieces_of_every_size_after_text)
 {
     static const char *const texts[] = {"", "OK\n", "+OK\r\n",

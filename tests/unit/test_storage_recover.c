@@ -4,6 +4,7 @@
 #include "unit.h"
 
 #include "kv/base/hash.h"
+#include "kv/data/restore_entry.h"
 
 #include <errno.h>
 
@@ -425,6 +426,29 @@ TEST(storage_recover_starts_from_a_snapshot_of_any_name_alone_in_the_directory)
     open_given(&copy, &t, "backup of monday");
     assert_int_equal(stored_start(&copy), 0);
     stored_assert_holds(&copy, &t, 12);
+    stored_close(&copy);
+    stored_close(&t);
+}
+
+static uint32_t fresh_restores(const struct stored *t)
+{
+    const struct vector *v = &t->node->replica.vector;
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < v->count; i++)
+        count += restore_is_entry(&v->entries[i]) && v->entries[i].stamp == RESTORE_FRESH;
+    return count;
+}
+
+/* Without the entry, a node of the old cluster could link, and undo the restore. */
+TEST(storage_recover_notes_a_start_from_a_backup_in_the_vector_and_no_other_start)
+{
+    struct stored t, copy;
+    open_saved(&t);
+    open_given(&copy, &t, "monday");
+    assert_int_equal(stored_start(&copy), 0);
+    assert_int_equal(fresh_restores(&copy), 1);
+    assert_int_equal(stored_start(&t), 0);
+    assert_int_equal(fresh_restores(&t), 0);
     stored_close(&copy);
     stored_close(&t);
 }
