@@ -255,6 +255,75 @@ FIXTURE_TEST(store_trim_shows_what_an_early_delete_would_leave)
     assert_true(trimmed > 0 || rounds < ROUNDS);
 }
 
+#define COUNTED 200u
+
+/* Gives each member a score before the delete, and an increment after it. So the trim must rank each one anew. */
+static struct store *new_store_with_counted_members(struct fixture *f)
+{
+    struct store *s = new_store(f);
+    const double increment = 0.5;
+    f->end = (struct record){.key = bytes_text(KEY), .stamp = 1000, .origin = 9, .tombstone = true};
+    for (f->count = 0; f->count < 2 * COUNTED; f->count++) {
+        struct written *w = &f->parts[f->count];
+        put_u64(w->name, f->count / 2);
+        w->rec = (struct record){.key = f->end.key,
+                                 .part = bytes_of(w->name, 8),
+                                 .value = score_write(1000 + f->count, w->value),
+                                 .stamp = 2 + f->count,
+                                 .origin = 1,
+                                 .kind = RECORD_SCORE};
+        if (f->count % 2 == 1) {
+            w->rec.value =
+                bytes_of(memcpy(w->value, &increment, sizeof increment), RECORD_SHARE_BYTES);
+            w->rec.stamp += f->end.stamp;
+            w->rec.share = 101;
+        }
+        merge(s, &w->rec);
+    }
+    merge(s, &f->end);
+    assert_true(store_is_trimming(s));
+    return s;
+}
+
+static void assert_ends_as_the_model(struct fixture *f, struct store *s)
+{
+    struct store *model = new_model(f);
+    store_free_removed(s, UINT64_MAX);
+    assert_true(listed(s) == listed(model));
+    assert_true(store_digest(s) == store_digest(model));
+    store_free(s);
+    store_free(model);
+}
+
+FIXTURE_TEST(store_trim_loses_no_member_whichever_allocation_of_a_rank_fails)
+{
+    struct fixture *f = *state;
+    bool has_failed = true;
+    for (uint64_t n = 1; has_failed; n++) {
+        struct store *s = new_store_with_counted_members(f);
+        failing_allocator_arm(&f->allocator, n);
+        store_free_removed(s, UINT64_MAX);
+        has_failed = failing_allocator_disarm(&f->allocator);
+        assert_true(has_failed || n > 1);
+        assert_ends_as_the_model(f, s);
+    }
+}
+
+FIXTURE_TEST(store_trim_refuses_a_merge_whose_member_it_cannot_rank)
+{
+    struct fixture *f = *state;
+    struct store *s = new_store_with_counted_members(f);
+    uint32_t refusals = 0;
+    for (uint32_t i = 0; i < 2 * COUNTED; i += 2) {
+        failing_allocator_arm(&f->allocator, 1);
+        int outcome = store_merge(s, &f->parts[i + 1].rec, false);
+        failing_allocator_disarm(&f->allocator);
+        refusals += outcome < 0;
+    }
+    assert_ends_as_the_model(f, s);
+    assert_true(refusals > 0);
+}
+
 /* --- the size of steps --------------------------------------------------------------------- */
 
 #define MANY       20000u

@@ -3,6 +3,7 @@
 #include "visitor.h"
 
 #include "kv/data/replica.h"
+#include "kv/peer/horizon.h"
 
 #include <stdio.h>
 
@@ -338,6 +339,24 @@ PAIR_TEST(2, trim_warns_if_it_deletes_the_elements_of_a_joined_cluster)
     assert_true(has_warned(p, 0) || has_warned(p, 1));
 }
 
+PAIR_TEST(1, trim_is_not_blamed_for_the_elements_that_a_plain_delete_removes)
+{
+    struct pair *p = start(state, true);
+    struct replica *r = replica_of(p, 0);
+    struct vector of_sender;
+    struct record gone = {.key = bytes_text("l"),
+                          .stamp = stamp_of_wall(p->now.wall_ms),
+                          .origin = 77,
+                          .tombstone = true};
+    struct record cut = gone;
+    cut.since = gone.stamp - 2;
+    vector_init(&of_sender, r->allocator);
+    assert_int_equal(vector_advance(&of_sender, gone.origin, gone.stamp), 0);
+    assert_true(horizon_is_broken(r, &cut, &of_sender));
+    assert_false(horizon_is_broken(r, &gone, &of_sender));
+    vector_close(&of_sender);
+}
+
 PAIR_TEST(1, trim_keeps_the_rest_whichever_allocation_fails)
 {
     struct pair *p = start(state, true);
@@ -469,6 +488,29 @@ PAIR_TEST(1, trim_on_a_lone_node_writes_the_expiry_again)
     assert_int_equal(trim(p, "LTRIM copy -2 -1"), 1 + 2 + 1);
     assert_everywhere(p, "LRANGE copy 0 -1", "2 1998 1999");
     assert_everywhere(p, "PEXPIRETIME copy", FAR);
+}
+
+PAIR_TEST(1, trim_keeps_the_expiry_and_answers_once_whichever_allocation_fails)
+{
+    struct pair *p = start(state, true);
+    bool has_failed = true;
+    trim(p, "PEXPIREAT l " FAR);
+    for (uint64_t call = 1; has_failed; call++) {
+        struct visitor v;
+        trim(p, "DEL copy");
+        trim(p, "COPY l copy");
+        assert_true(visitor_open(&v, p, 0));
+        assert_non_null(buffer_reserve(&v.session.out, 1000));
+        failing_allocator_arm(&p->allocator, call);
+        session_read(&v.session, pair_now(p, 0), bytes_text("LTRIM copy -2 -1\n"));
+        has_failed = failing_allocator_disarm(&p->allocator);
+        const char *reply = visitor_wait(&v);
+        bool is_done = strcmp(reply, "OK\n") == 0;
+        assert_true(is_done || (has_failed && strstr(reply, "OK\n") == NULL));
+        session_close(&v.session);
+        assert_string_equal(pair_command(p, 0, "PEXPIRETIME copy"), FAR);
+        assert_true(!is_done || strcmp(pair_command(p, 0, "LLEN copy"), "2") == 0);
+    }
 }
 
 static struct pair *start_cache(void **state)
