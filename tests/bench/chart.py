@@ -4,22 +4,21 @@ from __future__ import annotations
 
 import re
 
-# A heading, the table's name, the column with the ratio, and the chosen rows.
-GROUPS = [
-    ("CPU time of 3 nodes ÷ 3 Redis, both without a proxy: 50 connections, no pipelines", "cluster-50", 5,
-     [f"{load} at {node}" for load in ("SET", "GET", "queue") for node in ("the leader", "a follower")]),
-    ("The same with one connection", "cluster-1", 5, ["SET at the leader", "GET at the leader"]),
-    ("CPU time with a gateway ÷ Redis with HAProxy: 50 connections, no pipelines", "cluster-50", 6,
-     [f"{load} through a gateway" for load in ("SET", "GET", "queue")]),
-    ("The same with one connection", "cluster-1", 6, ["SET through a gateway", "GET through a gateway"]),
-    ("The longest wait of a client", "stalls", 6,
-     ["a snapshot", "a new node or replica joins", "the first eviction", "maxmemory is halved",
-      "all keys expire at once"]),
-    ("Large values and collections: CPU time", "values", 2, ["SET of 100 KB, defaults"]),
-    ("", "worst", 3, ["RENAME of a sorted set"]),
-    ("Memory", "memory", -1, ["string of 16 bytes", "counter of a rate limiter", "set of 200 integers"]),
-]
-WIDTH, LEFT, PIXELS_OF_OTHER, LINE = 700, 190, 100, 22
+# The bars under each heading: a label, the table's name, the row, and the column with the ratio.
+GROUPS = {
+    "CPU time of three nodes ÷ Redis with two replicas": [
+        ("SET, 50 connections", "cluster-50", "SET at the leader, with a password", 5),
+        ("a job of BullMQ", "applications", "three servers at the leader", 1),
+        ("a request of a rate limiter", "applications", "three servers at the leader", 5),
+        ("a large RENAME, on the leader", "worst", "RENAME of a sorted set", 3)],
+    "The longest wait of a client": [
+        ("during a snapshot", "stalls", "a snapshot", 6),
+        ("at the first eviction", "stalls", "the first eviction", 6)],
+    "Memory": [
+        ("a string of 16 bytes", "memory", "string of 16 bytes", -1),
+        ("a small HyperLogLog", "memory", "HyperLogLog of 100", -1)],
+}
+WIDTH, LEFT, PIXELS_OF_OTHER, LINE = 740, 230, 100, 22
 LONGEST = 4  # a longer bar is cut off
 
 
@@ -65,17 +64,14 @@ def bar(y: int, label: str, parts: list[float]) -> str:
 def draw(document: str) -> str:
     y = LINE
     shapes = [f'<text x="10" y="{y}">simple-kv ÷ Redis. The line is Redis; shorter is better.</text>']
-    for heading, table, column, rows in GROUPS:
-        cells = read_table(document, table)
-        if not cells:  # not measured yet
-            continue
-        if heading:
-            y += LINE + 8
-            shapes.append(f'<text x="10" y="{y}" font-weight="bold">{heading}</text>')
-        for title in rows:
-            if parts := share(cells[title][column]):
+    for heading, bars in GROUPS.items():
+        y += LINE + 8
+        shapes.append(f'<text x="10" y="{y}" font-weight="bold">{heading}</text>')
+        for label, table, row, column in bars:
+            rows = read_table(document, table)
+            if rows and (parts := share(rows[row][column])):  # a new table has no rows until it is measured
                 y += LINE
-                shapes.append(bar(y, title, parts))
+                shapes.append(bar(y, label, parts))
     return "\n".join([f'<svg xmlns="http://www.w3.org/2000/svg" width="{WIDTH}" height="{y + LINE}" fill="#222" '
                       'font-family="sans-serif" font-size="13">', '<rect width="100%" height="100%" fill="#fff"/>',
                       *shapes, "</svg>\n"])

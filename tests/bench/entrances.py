@@ -52,10 +52,17 @@ class Proxy(Process):
         if store.is_ours:
             nodes = ",".join(f"127.0.0.1:{node.clients_port}" for node in store.nodes)
             self.command = [store.setup.program, "--gateway", nodes, "--port", str(self.port)]
+            if store.password:
+                self.command += ["--gateway-password-file", str(store.directory.with_suffix(".secret"))]
         else:
             (config := self.directory / "haproxy.cfg").write_text(HAPROXY.format(port=self.port, primary=store.port))
             self.command = [find("haproxy"), "-db", "-f", str(config)]
         self.start()
+
+
+def behind_proxy(stack: contextlib.ExitStack, title: str, store: Store) -> Entrance:
+    proxy = stack.enter_context(contextlib.closing(Proxy(store)))
+    return Entrance(title, [*store.nodes, proxy], [proxy.port], proxied=True)
 
 
 def is_open(entrance: Entrance) -> bool:
@@ -80,23 +87,19 @@ def opened(ours: Setup, theirs: Setup, directory: Path, quick: bool) -> Iterator
         def at(title: str, store: Store, *nodes: int) -> Entrance:
             return Entrance(title, store.nodes, [store.nodes[node].clients_port for node in nodes])
 
-        def behind_proxy(title: str, store: Store) -> Entrance:
-            proxy = stack.enter_context(contextlib.closing(Proxy(store)))
-            return Entrance(title, [*store.nodes, proxy], [proxy.port], proxied=True)
-
         plain, primary = start(ours, "everysec"), start(theirs, "everysec")
         locked = start(ours, "everysec", "password")
         synced = plain if quick else start(ours, "always")
         entrances = [
             at("at the leader", plain, 0), at("at a follower", plain, 2), at("at all nodes", plain, 0, 1, 2),
-            behind_proxy("through a gateway", plain),
+            behind_proxy(stack, "through a gateway", plain),
             replace(at("at the leader, with a password", locked, 0), loads=["SET", "GET"]),
             replace(at("at a follower, with a password", locked, 2), loads=["SET", "GET"]),
             replace(at("at the leader, `--fsync always`", synced, 0), loads=["SET"], syncs=True),
             Entrance("on a local port", plain.nodes, [plain.port], ["SET", "GET"]),
             at(theirs.title, primary, 0),
             replace(at("Redis with `WAIT 1`", primary, 0), loads=["SET", "queue"], waits=True),
-            behind_proxy(PROXIED_REDIS, primary)]
+            behind_proxy(stack, PROXIED_REDIS, primary)]
         members = etcd.start(stack, directory, quick)
         for store in plain, locked, synced:
             store.await_voters()

@@ -1,18 +1,20 @@
 #!/usr/bin/python3
 """Runs real job queues and clients through kills, rolling restarts, freezes and cuts, and counts what they notice.
 
-README.md has the method, under "Applications in failovers".
+The stores run side by side. README.md has the method, under "Applications in failovers".
 """
 
 from __future__ import annotations
 
 import argparse
 import contextlib
+import multiprocessing
 import signal
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -30,29 +32,71 @@ from sentinels import Sentinels  # noqa: E402
 from store import find, version  # noqa: E402
 from unchanged import APPLICATIONS, Applications, Nodes, suffer  # noqa: E402
 
-Counts = Mapping[str, Mapping[str, float]]  # by application and row
+Counts = Mapping[str, dict[str, float]]  # by application and row
+Start = Callable[[Path], Any]  # makes Applications that report into this directory
+
+LONG_FREEZE_S = 15  # much longer than a failover, and shorter than a hang
+COMPARED = {"gateway": "{} with a gateway", "direct": "{} through Sentinel clients", "sentinel": "{} with Sentinel"}
+COLUMNS = ["jobs", "lost jobs", "doubled jobs", "late jobs", "errors", "closed connections", "hangs", "missed messages",
+           "longest pause", "pause in a freeze"]
+PORTS_OF_A_STORE = 20
 
 
 def log(text: str) -> None:
-    print(f"{time.time():.3f} {text}", file=sys.stderr, flush=True)
+    print(f"{time.time():.3f} {multiprocessing.current_process().name}: {text}", file=sys.stderr, flush=True)
 
 
-def run(store: Any, applications: Any, options: argparse.Namespace, port: Callable[[], int]) -> Counts:
-    suffer(store, applications.start(), options.kills, options.restarts, log)
-    return dict(applications.finish(port(), options.wait))
+def add_long_freezes(counts: Counts, store: Any, start: Start, directory: Path, freezes: int) -> Counts:
+    """New applications suffer the freezes, so the other rows count only the kills and restarts."""
+    if not freezes:
+        return counts
+    (directory := directory / "freezes").mkdir()
+    with start(directory) as applications:
+        applications.start()
+        for number in range(1, freezes + 1):
+            leader = store.leader()
+            with applications.busy():
+                log(f"long freeze {number}: {leader.name}")
+                leader.pause()
+            time.sleep(LONG_FREEZE_S)
+            leader.resume()
+            store.wait_whole(leader)
+            applications.wait_progress()
+        for name, its in applications.finish(applications.ports[0], 0).items():
+            counts[name]["pause in a freeze"] = its["longest pause"]
+    return counts
+
+
+def run(store: Any, start: Start, port: Callable[[], int], directory: Path, options: argparse.Namespace) -> Counts:
+    with start(directory) as applications:
+        suffer(store, applications.start(), options.kills, options.restarts, log)
+        counts = applications.finish(port(), options.wait)
+    return add_long_freezes(counts, store, start, directory, options.long_freezes)
+
+
+def starter(options: argparse.Namespace, ports: list[int], sentinels: Sequence[int] = ()) -> Start:
+    return partial(Applications, node_packages=nodepackages.install(), ports=ports, sentinels=sentinels,
+                   names=options.only)
 
 
 def with_sentinel(directory: Path, options: argparse.Namespace) -> Counts:
     with contextlib.closing(Sentinels(directory)) as store:
         store.start_all()
-        with Applications(directory, nodepackages.install(), [node.port for node in store.nodes],
-                          [sentinel.port for sentinel in store.sentinels], names=options.only) as applications:
-            return run(store, applications, options, lambda: store.leader().port)
+        start = starter(options, [node.port for node in store.nodes], [sentinel.port for sentinel in store.sentinels])
+        return run(store, start, lambda: store.leader().port, directory, options)
+
+
+def without_gateway(directory: Path, options: argparse.Namespace) -> Counts:
+    """The libraries take the leader ports for Sentinels."""
+    with contextlib.closing(kvtest.Lab(directory)) as lab:
+        cluster = leadertest.start_cluster(lab, binary=options.program, cluster="main")
+        ports = [int(leadertest.leader_port(node)) for node in cluster]
+        return run(Nodes(cluster), starter(options, ports, ports), lambda: ports[0], directory, options)
 
 
 def with_gateway(directory: Path, options: argparse.Namespace) -> Counts:
     """For cuts, each node has a network namespace, and the applications share that of the gateway."""
-    packages = nodepackages.install()
+    nodepackages.install()  # while the registry can be reached
     with contextlib.ExitStack() as stack:
         net = nets = None
         if options.cuts:
@@ -62,7 +106,8 @@ def with_gateway(directory: Path, options: argparse.Namespace) -> Counts:
         lab = stack.enter_context(contextlib.closing(kvtest.Lab(directory)))
         store = Nodes(leadertest.start_cluster(lab, nets=nets, binary=options.program))
         entrance = gateway.start_gateway(lab, store.cluster, binary=options.program)
-        applications = stack.enter_context(Applications(directory, packages, [entrance.port], names=options.only))
+        start = starter(options, [entrance.port])
+        applications = stack.enter_context(start(directory))
         suffer(store, applications.start(), options.kills, options.restarts, log)
         print(f"In kills and restarts, the gateway has resumed {entrance.resumed():,} connections, and closed these: "
               f"{entrance.not_resumed() or 'none'}\n")
@@ -72,8 +117,10 @@ def with_gateway(directory: Path, options: argparse.Namespace) -> Counts:
             outages.suffer(name, outage, applications)
         if outages.closed:
             print(outages.table())
-        counts = dict(applications.finish(entrance.port, options.wait))
-    return counts
+        counts = applications.finish(entrance.port, options.wait)
+        applications.close()
+        result = add_long_freezes(counts, store, start, directory, options.long_freezes)
+    return result
 
 
 def with_follower(directory: Path, options: argparse.Namespace) -> Counts:
@@ -81,19 +128,40 @@ def with_follower(directory: Path, options: argparse.Namespace) -> Counts:
     with contextlib.closing(kvtest.Lab(directory)) as lab:
         cluster = leadertest.start_cluster(lab, binary=options.program)
         port = int(leadertest.leader_port(cluster[2]))
-        with Applications(directory, nodepackages.install(), [port], names=options.only) as applications:
-            return run(Nodes(cluster, cluster[2]), applications, options, lambda: port)
+        return run(Nodes(cluster, cluster[2]), starter(options, [port]), lambda: port, directory, options)
 
 
-STORES = {"gateway": with_gateway, "follower": with_follower, "sentinel": with_sentinel}
+STORES = {"gateway": with_gateway, "direct": without_gateway, "follower": with_follower, "sentinel": with_sentinel}
+
+
+def measure(name: str, parent: Path, options: argparse.Namespace) -> Counts:
+    """Runs in a process of its own."""
+    multiprocessing.current_process().name = name
+    kvtest.free_ports(PORTS_OF_A_STORE * list(STORES).index(name))  # leaves these to the other processes
+    (directory := parent / name).mkdir(parents=True)
+    return STORES[name](directory, options)
+
+
+def cell(counts: Mapping[str, float], row: str) -> str:
+    return f"{counts[row]:.1f} s" if "pause" in row else f"{counts[row]:,}"
 
 
 def table(title: str, counts: Counts) -> str:
-    def cell(name: str, row: str) -> str:
-        return f"{counts[name][row]:.1f} s" if row == "longest pause" else f"{counts[name][row]:,}"
+    rows = next(iter(counts.values()))
+    return pages.markdown([title, *counts], [[row, *(cell(its, row) for its in counts.values())] for row in rows])
 
-    names = list(counts)
-    return pages.markdown([title, *names], [[row, *(cell(name, row) for name in names)] for row in counts[names[0]]])
+
+def comparison(titles: Mapping[str, str], results: Mapping[str, Counts]) -> str:
+    rows = []
+    for name, heading in COMPARED.items():
+        rows.append([f"**{heading.format(titles[name])}**", *[""] * len(COLUMNS)])
+        rows += [[queue, *(cell(results[name][queue], column) for column in COLUMNS)] for queue in pages.QUEUES]
+    return pages.markdown(["", *COLUMNS], rows)
+
+
+def is_comparison(options: argparse.Namespace) -> bool:
+    has_all = set(COMPARED) <= set(options.stores) and set(pages.QUEUES) <= set(options.only)
+    return has_all and bool(options.long_freezes)
 
 
 def read_options() -> argparse.Namespace:
@@ -103,14 +171,16 @@ def read_options() -> argparse.Namespace:
     parser.add_argument("--kills", type=int, default=40, help="[%(default)s]")
     parser.add_argument("--restarts", type=int, default=10, help="rolling restarts of all nodes [%(default)s]")
     parser.add_argument("--freezes", type=int, default=0, help="rounds of three kinds [%(default)s]")
+    parser.add_argument("--long-freezes", type=int, default=0,
+                        help=f"of the leader, for {LONG_FREEZE_S} s each [%(default)s]")
     parser.add_argument("--cuts", type=int, default=0, help="rounds of two kinds; they need root [%(default)s]")
     parser.add_argument("--wait", type=float, default=70, help="seconds for missing jobs, at the end [%(default)s]")
     parser.add_argument("--keep", type=Path, help="a new directory for the logs and the applications' reports")
     parser.add_argument("--only", nargs="+", choices=APPLICATIONS, default=APPLICATIONS, help="applications [all]")
-    parser.add_argument("--write", action="store_true", help="also replace the tables in README.md")
+    parser.add_argument("--write", action="store_true", help="also replace the table in README.md")
     options = parser.parse_args()
-    if options.write and "follower" in options.stores:
-        parser.error("--write: README.md has tables only for the stores gateway and sentinel")
+    if options.write and not (options.freezes or options.cuts or is_comparison(options)):
+        parser.error('--write: use one of the commands of README.md, under "Applications in failovers"')
     if (options.freezes or options.cuts) and options.stores != ["gateway"]:
         parser.error("--freezes and --cuts need --stores gateway")
     if options.cuts and (reason := netns.why_not()):
@@ -121,14 +191,17 @@ def read_options() -> argparse.Namespace:
 def main() -> None:
     options = read_options()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # so that the servers are ended, too
-    with tempfile.TemporaryDirectory(prefix="simple-kv-bench-") as scratch:
-        for name in options.stores:
-            (directory := (options.keep or Path(scratch)).resolve() / name).mkdir(parents=True)
-            program = find("redis-server") if name == "sentinel" else options.program
-            text = table(version(program), STORES[name](directory, options))
-            print(f"{name}:\n\n{text}", flush=True)
-            if options.write:
-                pages.write("jobs-outages" if options.freezes or options.cuts else f"jobs-{name}", text)
+    titles = {name: version(find("redis-server") if name == "sentinel" else options.program) for name in options.stores}
+    with tempfile.TemporaryDirectory(prefix="simple-kv-bench-") as scratch, multiprocessing.Pool(len(titles)) as pool:
+        parent = (options.keep or Path(scratch)).resolve()
+        results = {}
+        for name, counts in zip(titles, pool.imap(partial(measure, parent=parent, options=options), titles)):
+            results[name] = counts
+            print(f"{name}:\n\n{table(titles[name], counts)}", flush=True)
+    if options.write and is_comparison(options):
+        pages.write("jobs-stores", comparison(titles, results))
+    elif options.write:
+        pages.write("jobs-outages", table(titles["gateway"], results["gateway"]))
 
 
 if __name__ == "__main__":

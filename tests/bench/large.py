@@ -64,10 +64,10 @@ def compact(store: Store) -> None:
 def cpu_ms(store: Store, work: Callable[[Store], object]) -> float:
     """Includes the processes that the server starts, and its work afterwards."""
     store.settle()
-    before = store.children_cpu_ns() + store.cpu_ns()
+    before = store.cpu_ns()
     work(store)
     store.settle()
-    return (store.children_cpu_ns() + store.cpu_ns() - before) / 1e6
+    return (store.cpu_ns() - before) / 1e6
 
 
 def await_keys(store: Store, keys: int) -> None:

@@ -12,6 +12,9 @@ DOCS = Path(__file__).resolve().parents[2] / "docs"
 PAGES = [DOCS / "guide/performance.md", Path(__file__).resolve().with_name("README.md")]
 README = DOCS.with_name("README.md")
 QUEUES = ["Sidekiq", "Celery", "BullMQ"]
+COSTS = {"one node ÷ one Redis": "one server one node",
+         "three nodes ÷ Redis with two replicas": "three servers at the leader",
+         "three nodes and a gateway ÷ Redis with two replicas": "three servers through a gateway"}
 
 
 def markdown(header: list[str], rows: Sequence[list[str]]) -> str:
@@ -28,17 +31,31 @@ def with_table(page: str, name: str, text: str) -> str:
 
 
 def sums_of_jobs(document: str) -> str:
-    """The README's table. It has only the job queues that ran on both sides."""
-    counts = ["jobs", "lost jobs", "doubled jobs", "errors"]
+    """The README's table of the job queues."""
+    counts, pauses = ["jobs", "lost jobs", "doubled jobs", "errors"], ["longest pause", "pause in a freeze"]
+    header, _, *lines = chart.read_cells(document, "jobs-stores")
+    rows = []
+    for heading, *queues in zip(*[iter(lines)] * (1 + len(QUEUES))):
+        figures = {title: [chart.share(cells[header.index(title)])[0] for cells in queues] for title in counts + pauses}
+        rows.append([re.sub(r"\*| [\d.]+", "", heading[0]), *(f"{sum(figures[title]):,.0f}" for title in counts),
+                     *(f"{max(figures[title])} s" for title in pauses)])
+    return markdown(["", *counts, *pauses], rows)
 
-    def cells(table: str) -> list[str]:
-        header, rows = chart.read_cells(document, table)[0], chart.read_table(document, table)
-        figures = {title: [chart.share(rows[title][header.index(queue)])[0] for queue in QUEUES]
-                   for title in [*counts, "longest pause"]}
-        return [*(f"{sum(figures[title]):,.0f}" for title in counts), f"{max(figures['longest pause'])} s"]
 
-    return markdown(["", *counts, "longest pause"], [["simple-kv with a gateway", *cells("jobs-gateway")],
-                                                     ["Redis with Sentinel", *cells("jobs-sentinel")]])
+def ranges_of_applications(document: str) -> str:
+    """The README's table of the CPU time."""
+    header, rows = chart.read_cells(document, "applications")[0], chart.read_table(document, "applications")
+
+    def span(row: str, of_queues: bool) -> str:
+        ratios = sorted({cell for title, cell in zip(header[1:], rows[row][1:]) if (title in QUEUES) == of_queues},
+                        key=float)
+        return f"{ratios[0]} to {ratios[-1]}" if ratios[1:] else ratios[0]
+
+    return markdown(["CPU time of all processes", "BullMQ, Sidekiq, Celery", "sessions, rate limiter, page cache"],
+                    [[title, span(row, True), span(row, False)] for title, row in COSTS.items()])
+
+
+SUMMARIES = {"jobs": sums_of_jobs, "costs": ranges_of_applications}  # the README's tables
 
 
 def check(name: str, text: str) -> None:
@@ -53,4 +70,5 @@ def write(name: str, text: str) -> None:
     for page in PAGES:
         page.write_text(with_table(page.read_text(), name, text))
     (DOCS / "performance.svg").write_text(chart.draw(read()))
-    README.write_text(with_table(README.read_text(), "jobs", sums_of_jobs(read())))
+    for summary, make in SUMMARIES.items():
+        README.write_text(with_table(README.read_text(), summary, make(read())))

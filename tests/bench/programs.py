@@ -4,23 +4,16 @@ from __future__ import annotations
 
 import contextlib
 import itertools
-import os
 import random
-import subprocess
-import sys
 import time
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
-from pathlib import Path
 
+import apps
 from batches import Clients, Commands, connected, pack
 from cpu import cpu_us
 from rounds import Figures, Plan, Series, in_turn
-from store import DEADLINE_S, Failed, Store, find
-
-sys.path.append(str(Path(__file__).parents[1] / "cluster" / "harness"))
-
-import nodepackages  # noqa: E402
+from store import Store
 
 PIPELINE, CONNECTIONS = 16, 50
 NOW_MS = 1_700_000_000_000
@@ -121,31 +114,15 @@ def pipelined(loads: Sequence[Load], stores: list[Store], plan: Plan) -> Iterato
             yield measure_load(load, clients, plan)
 
 
-@contextlib.contextmanager
-def bullmq_process() -> Iterator[Callable[[Store, int], None]]:
-    """Yields a function that runs a number of jobs on a server."""
-    with subprocess.Popen([find("node"), Path(__file__).with_name("bullmq.js"), str(DEADLINE_S)], text=True,
-                          env={**os.environ, "NODE_PATH": str(nodepackages.install())},
-                          stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
-        def run_jobs(store: Store, count: int) -> None:
-            assert process.stdin and process.stdout
-            print(store.clients_port, count, file=process.stdin, flush=True)
-            if process.stdout.readline() != "completed\n":
-                raise Failed(f"BullMQ has failed on {store.setup.title}")
-
-        try:
-            yield run_jobs
-        finally:
-            process.kill()
-
-
 def bullmq(stores: list[Store], plan: Plan) -> Iterator[Series]:
     count = max(BULLMQ_JOBS // plan.scale, 2)
     possible = [store for store in stores if not store.setup.waits]  # BullMQ sends no WAIT
-    with bullmq_process() as run_jobs:
-        for store in possible:  # loads the scripts, and lets Node.js compile its code
-            run_jobs(store, max(BULLMQ_WARM_UP_JOBS // plan.scale, 1))
-        rounds = cpu_us(possible, plan, lambda store: run_jobs(store, count), count)
+    with contextlib.ExitStack() as stack:
+        runs = {store: stack.enter_context(apps.started(["node", "with-bullmq.js", "10"], store, store.clients_port))
+                for store in possible}
+        for run in runs.values():  # loads the scripts, and lets Node.js compile its code
+            run(max(BULLMQ_WARM_UP_JOBS // plan.scale, 1))
+        rounds = cpu_us(possible, plan, lambda store: runs[store](count), count)
     yield Series("a job of BullMQ", [[dict(zip(possible, figures)).get(store) for store in stores]
                                      for figures in rounds])
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import signal
 import subprocess
 from pathlib import Path
 
@@ -40,6 +41,12 @@ class Server:
     def kill(self) -> None:
         self.process.kill()
         self.process.wait()
+
+    def pause(self) -> None:
+        self.process.send_signal(signal.SIGSTOP)
+
+    def resume(self) -> None:
+        self.process.send_signal(signal.SIGCONT)
 
 
 class Sentinels:
@@ -103,4 +110,7 @@ class Sentinels:
         """As a replica, so that there are never two primaries."""
         until(lambda: self.named() not in (node, None), "another server is the primary")
         node.start(*SERVER.split(), "--replicaof", "127.0.0.1", str(self.leader().port))
+        self.wait_whole(node)
+
+    def wait_whole(self, node: Server) -> None:
         until(self.is_whole, f"{node.name} is a replica again", 0.1)

@@ -26,7 +26,7 @@ from store import Failed, Setup, Store, running, until
 KEYS, ROUNDS = 1_000_000, 3
 PIPELINE, PERIOD_S = 20, 0.002  # of the client that is timed: up to 10,000 writes a second
 NEW_KEYS_AT_ONCE = 200
-NO_EVENT_S, AFTER_S, POLL_S = 1.5, 0.5, 0.05
+NO_EVENT_S, AFTER_S, POLL_S = 10, 0.5, 0.05
 AMPLE_BYTES = 4 << 30
 
 
@@ -34,8 +34,9 @@ AMPLE_BYTES = 4 << 30
 class Result:
     """Of one round on one cluster."""
 
-    turns_ms: dict[str, float] = field(default_factory=dict)  # by event, like the next one
+    turns_ms: dict[str, float] = field(default_factory=dict)  # by event, like the next two
     waits_ms: dict[str, float] = field(default_factory=dict)
+    calm_waits_ms: dict[str, float] = field(default_factory=dict)  # in as much time without an event
     memory_mb: list[float] = field(default_factory=list)  # before a snapshot, and during it
 
 
@@ -83,6 +84,12 @@ def take_longest_turn_ms(store: Store) -> float:
     return longest_ns / 1e6
 
 
+def longest_within(waits_ms: dict[float, float], seconds: float) -> float:
+    """The longest wait of the first seconds. The longer a client writes, the more noise it meets."""
+    end = min(waits_ms) + seconds
+    return max(wait_ms for begin, wait_ms in waits_ms.items() if begin <= end)
+
+
 def memory_mb(store: Store) -> float:
     """Includes the pages that a forked child no longer shares with the server."""
     total, pid = store.memory_bytes(), store.process.pid
@@ -98,11 +105,12 @@ class Events:
 
     def __init__(self, store: Store, keys: int, scale: int) -> None:
         self.store, self.keys, self.scale, self.result = store, keys, scale, Result()
+        self.calm_waits_ms: dict[float, float] = {}
 
     def run(self) -> Result:
         fill_s = self.fill("key")
         finish_work([self.store])
-        with self.timed("no event"):
+        with self.writes() as self.calm_waits_ms:
             time.sleep(NO_EVENT_S / self.scale)
         with self.timed("a snapshot"):
             large.compact(self.store)
@@ -122,14 +130,15 @@ class Events:
         return time.monotonic() - begin
 
     @contextlib.contextmanager
-    def writes(self) -> Iterator[list[float]]:
-        """Overwrites random keys, and collects the waits in ms. A refused pipeline waits until one is accepted."""
-        waits_ms: list[float] = []
+    def writes(self) -> Iterator[dict[float, float]]:
+        """Overwrites random keys, and collects the waits in ms, by the time at which they begin.
+        A refused pipeline waits until one is accepted."""
+        waits_ms: dict[float, float] = {}
         with writer(self.store) as write:
             def write_once() -> None:
                 keys, begin = DRAW.choices(range(self.keys), k=PIPELINE), time.monotonic()
                 until(lambda: write(keys), "the server accepts writes", PERIOD_S)
-                waits_ms.append((time.monotonic() - begin) * 1000)
+                waits_ms[begin] = (time.monotonic() - begin) * 1000
 
             with repeated(write_once, POLL_S if self.store.quick else PERIOD_S):
                 yield waits_ms
@@ -140,7 +149,9 @@ class Events:
         with self.writes() as waits_ms:
             yield
             time.sleep(AFTER_S / self.scale)
-        self.result.turns_ms[title], self.result.waits_ms[title] = take_longest_turn_ms(self.store), max(waits_ms)
+        self.result.turns_ms[title] = take_longest_turn_ms(self.store)
+        self.result.waits_ms[title] = max(waits_ms.values())
+        self.result.calm_waits_ms[title] = longest_within(self.calm_waits_ms, max(waits_ms) - min(waits_ms))
 
     def weigh_snapshot(self) -> None:
         """This snapshot is not timed, because reading the pages of a child takes CPU time from the client."""
@@ -200,9 +211,11 @@ def measure(setups: Sequence[Setup], keys: int, plan: Plan, directory: Path) -> 
                 rounds.append(Events(store, keys // plan.scale, plan.scale).run())
     ours, redis = (setup.title for setup in setups)
     yield "stalls", markdown(
-        [f"{keys:,} keys", f"longest turn: {ours}", redis, "÷ Redis", "longest wait: simple-kv", "Redis", "÷ Redis"],
+        [f"{keys:,} keys", f"longest turn: {ours}", redis, "÷ Redis", "longest wait: simple-kv", "Redis", "÷ Redis",
+         "without the event: simple-kv", "Redis"],
         [[title, *compared(([its.turns_ms[title] for its in rounds] for rounds in results), "ms"),
-          *compared(([its.waits_ms[title] for its in rounds] for rounds in results), "ms")]
+          *compared(([its.waits_ms[title] for its in rounds] for rounds in results), "ms"),
+          *compared(([its.calm_waits_ms[title] for its in rounds] for rounds in results), "ms")[:2]]
          for title in results[0][0].turns_ms])
     yield "stalls-memory", markdown(["", ours, redis, "÷ Redis"], [
         ["before a snapshot", *compared(([its.memory_mb[0] for its in rounds] for rounds in results), "MB")],

@@ -43,6 +43,9 @@ FEATURES = {
                  "--appendonly yes --appendfsync everysec --auto-aof-rewrite-percentage 0"),
     "always": ("--data-dir {dir} --fsync always --snapshot-size 1024GiB",
                "--appendonly yes --appendfsync always --auto-aof-rewrite-percentage 0"),
+    # With "as Redis": the servers write snapshots, or rewrite their logs, as often as their defaults say.
+    # Random values do not shrink, and Redis would spend most of its time on trying.
+    "rewrites": ("--appendonly yes", "--appendonly yes --rdbcompression no"),
     "dumps": ("--dbfilename dump.rdb", ""),
     "TLS": ("--tls-cert {certificate} --tls-key {certificate}",
             "--port 0 --tls-port {port} --tls-auth-clients no "
@@ -181,7 +184,7 @@ class Store(Process):
         super().__init__(directory, CLIENT_CORE if peer_of and "one core" not in features else SERVER_CORE)
         self.setup, self.quick = setup, quick
         self.peers: list[Store] = []
-        self.features, self.syncs_later = features, "everysec" in features or "saves" in features
+        self.features, self.syncs_later = features, bool({"everysec", "saves", "rewrites"} & set(features))
         own, [leader_port] = self.directory, free_ports(1)
         self.password, self.turns_path = PASSWORD if "password" in features else None, own.with_suffix(".turns")
         if self.password:
@@ -241,12 +244,14 @@ class Store(Process):
 
         until(lambda: not self.setup.leads or all_vote(), "all three nodes vote", 0.05)
 
-    def children_cpu_ns(self) -> int:
-        """User and system time of the server's child processes. They count once it has reaped them."""
+    def await_children(self) -> None:
         children = Path(f"/proc/{self.process.pid}/task/{self.process.pid}/children")
         until(lambda: not children.read_text(), f"the child processes of {self.setup.title} end")
+
+    def cpu_ns(self) -> int:
+        """Includes the server's child processes, once it has reaped them."""
         ticks = Path(f"/proc/{self.process.pid}/stat").read_text().rpartition(")")[2].split()[13:15]
-        return sum(map(int, ticks)) * 10**9 // os.sysconf("SC_CLK_TCK")
+        return super().cpu_ns() + sum(map(int, ticks)) * 10**9 // os.sysconf("SC_CLK_TCK")
 
     def settle(self, windows: int = 4) -> None:
         """Waits until the server and its peers are idle: work for peers and the disk goes on after a load."""
@@ -260,6 +265,7 @@ class Store(Process):
             idle_windows = idle_windows + 1 if used_ns < IDLE_PART * IDLE_WINDOW_S * 1e9 else 0
             return idle_windows >= windows
 
+        self.await_children()
         until(lambda: self.quick or is_idle(), f"{self.setup.title} is idle", 0)
 
     def await_end_of_tombstones(self, but: int = 0) -> None:

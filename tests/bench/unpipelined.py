@@ -125,7 +125,7 @@ def measure(ours: Setup, redis: Setup, plan: Plan, directory: Path) -> Iterator[
             measure_idle_parts(list({process for its in entrances for process in its.processes}), IDLE_PERIOD_S)
         for connections in REQUESTS:
             rows, count = [], min(connections, 5) if plan.quick else connections
-            for name in LOADS:
+            for name in LOADS if connections > 1 else ["SET", "GET"]:  # applications.py has queues with one client
                 with contextlib.ExitStack() as stack:
                     callers = {its: stack.enter_context(Callers(its, count))
                                for its in entrances if name in its.loads and len(its.ports) <= connections}

@@ -13,12 +13,15 @@ import pytest
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path.append(str(ROOT / "tests" / "bench"))
 
+import applications  # noqa: E402
 import chart  # noqa: E402
 import cpu  # noqa: E402
 import etcd  # noqa: E402
+import jobs  # noqa: E402
 import load  # noqa: E402
 import pages  # noqa: E402
 import rounds  # noqa: E402
+import stalls  # noqa: E402
 import unpipelined  # noqa: E402
 
 TRUE_RATIO, RUNS = 1.5, 1000
@@ -119,8 +122,34 @@ def test_the_chart_matches_the_tables():
     assert chart.draw(pages.read()) == (ROOT / "docs/performance.svg").read_text()
 
 
-def test_the_jobs_of_the_readme_match_the_tables():
-    assert pages.sums_of_jobs(pages.read()) in pages.README.read_text()
+@pytest.mark.parametrize("name", pages.SUMMARIES)
+def test_the_readme_matches_the_tables(name):
+    assert f"<!-- {name} -->\n\n{pages.SUMMARIES[name](pages.read())}\n" in pages.README.read_text()
+
+
+def test_the_readme_adds_up_the_jobs_of_each_store_and_takes_the_longest_pause():
+    def counts(store, queue):
+        return {column: store * 1000 + queue for column in jobs.COLUMNS}
+
+    results = {name: {title: counts(store, queue) for queue, title in enumerate(pages.QUEUES)}
+               for store, name in enumerate(jobs.COMPARED)}
+    table = jobs.comparison({"gateway": "kv 1.2", "direct": "kv 1.2", "sentinel": "Redis 8.8.0"}, results)
+    assert pages.sums_of_jobs(f"<!-- jobs-stores -->\n\n{table}").splitlines()[2:] == [
+        "| kv with a gateway | 3 | 3 | 3 | 3 | 2.0 s | 2.0 s |",
+        "| kv through Sentinel clients | 3,003 | 3,003 | 3,003 | 3,003 | 1002.0 s | 1002.0 s |",
+        "| Redis with Sentinel | 6,003 | 6,003 | 6,003 | 6,003 | 2002.0 s | 2002.0 s |"]
+
+
+def test_an_application_is_compared_with_the_redis_of_its_section_in_the_same_round():
+    one, node, three, nodes = (mock.Mock(title=title) for title in "abcd")
+    cpu_us = {one: [10, 20, 40], node: [30, 10, 60], three: [100, 100, 100], nodes: [200, 900, 200]}
+    assert list(applications.rows({"x": [one, node], "y": [three, nodes]}, [cpu_us])) == [
+        ["**x**", ""], ["a", "20.0 µs"], ["b", "1.5"], ["**y**", ""], ["c", "100 µs"], ["d", "2.0"]]
+
+
+def test_an_event_is_compared_with_a_calm_time_of_the_same_length():
+    waits_ms = {100: 2, 101: 5, 102: 1, 103: 9}
+    assert [stalls.longest_within(waits_ms, seconds) for seconds in (0, 2.5, 60)] == [2, 5, 9]
 
 
 class Machine:

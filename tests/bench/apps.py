@@ -1,0 +1,43 @@
+"""Runs the programs of the folder `apps`, which use real libraries.
+
+A program connects to the server that the variables PORT and PASSWORD name. For each number on stdin, it runs so many
+jobs or requests, and prints "completed". It exits at the first error."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import select
+import signal
+import subprocess
+import sys
+import tempfile
+from collections.abc import Callable, Iterator, Sequence
+from pathlib import Path
+
+from store import DEADLINE_S, Failed, Store
+
+sys.path.append(str(Path(__file__).parents[1] / "cluster" / "harness"))
+
+import nodepackages  # noqa: E402
+
+
+@contextlib.contextmanager
+def started(command: Sequence[str], store: Store, port: int) -> Iterator[Callable[[int], None]]:
+    """Yields a function that runs a number of jobs. `port` is that of the store, or of a proxy before it."""
+    env = {**os.environ, "NODE_PATH": str(nodepackages.install()), "PORT": str(port), "PASSWORD": store.password or ""}
+    with tempfile.TemporaryFile("w+") as log, \
+            subprocess.Popen(command, cwd=Path(__file__).with_name("apps"), env=env, text=True, process_group=0,
+                             stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log) as process:
+        def run(count: int) -> None:
+            assert process.stdin and process.stdout
+            os.write(process.stdin.fileno(), b"%d\n" % count)
+            answered = select.select([process.stdout], [], [], DEADLINE_S)[0]
+            if (line := process.stdout.readline() if answered else "no answer\n") != "completed\n":
+                log.seek(0)
+                raise Failed(f"{' '.join(command)} has failed on {store.setup.title}: {line}{log.read()[-1000:]}")
+
+        try:
+            yield run
+        finally:
+            os.killpg(process.pid, signal.SIGKILL)
