@@ -69,7 +69,7 @@ static void tell_lost_users(const struct saved_users *u, const struct remote *no
         node->status == 0
             ? "ACL SETUSER adds them."
             : "Remove the cause, and run the command again, before any ACL SETUSER. It needs the "
-              "rules +transfer|users +transfer|leader +acl|setuser +acl|deluser.";
+              "rules +transfer|users +transfer|leader +acl|list +acl|setuser +acl|deluser.";
     tool_warn(u->tool, "these stored users do not come back:%s\n  %s: %s\n  %s", names, node->name,
               reason, advice);
 }
