@@ -103,17 +103,21 @@ PAIR_TEST(2, expiry_rule_4_stays_for_what_is_added_while_the_last_element_goes)
 /* The store has only 32 bits for the second in which a key became empty. */
 PAIR_TEST(2, expiry_rule_4_holds_with_stamps_after_the_year_2106)
 {
-    struct pair *p = meshed(state, "SADD k old\nEXPIRE k 100");
+    struct pair *p = meshed(state, "SELECT 1\nSADD k old\nEXPIRE k 100");
+    const struct record key = {.database = 1, .key = bytes_text("k")};
+    struct expiry x;
     for (uint32_t node = A; node <= B; node++)
         clock_adopt(&p->nodes[node].node->replica.clock, p->now, UINT64_C(1000) << 32);
     pair_run(p, CONFIRMED_MS);
     pair_cut(p, A, B);
     pair_command(p, A, "SREM k old");
     pair_run(p, CONFIRMED_MS);
-    assert_true(expiry_at(p, A).is_left_over);
+    store_find_expiry(p->nodes[A].node->replica.store, &key, &x);
+    assert_true(x.is_left_over);
     heal(p);
     pair_run(p, 2 * CONFIRMED_MS);
-    assert_false(expiry_at(p, A).is_part);
+    store_find_expiry(p->nodes[A].node->replica.store, &key, &x);
+    assert_false(x.is_part);
 }
 
 PAIR_TEST(2, expiry_rule_4_of_an_empty_key_goes_once_all_have_confirmed)
