@@ -296,6 +296,7 @@ static void become_leader(struct mesh *mesh, struct moment now)
     quorum_refresh(mesh, now);
     e->unlogged = r->last_write;
     e->term_mono_ms = now.mono_ms;
+    lateness_begin_term(&e->lateness);
     e->first = e->idle_until = e->own.needs = r->log.last;
     e->began = election_is_leader(e) ? e->began : e->first;
     for (uint32_t i = 0; i < mesh->members.count; i++) {

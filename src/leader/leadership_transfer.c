@@ -1,5 +1,5 @@
-/* Leadership transfer from a healthy leader: for FAILOVER, to a node that reaches more leader ports, for
- * --leader-priority, and before the leader is forgotten.
+/* Leadership transfer from a running leader: for FAILOVER, to a node that reaches more leader ports, for
+ * --leader-priority, from a late leader, and before the leader is forgotten.
  *
  * The leader appoints a successor, which then announces the best rank. The leader runs no more commands, sends the replies
  * that it owes, and steps down. An ordinary election follows. */
@@ -153,8 +153,9 @@ static const struct member *choose_successor(const struct mesh *mesh, struct mom
     uint32_t most = 0;
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct member *m = mesh->members.list[i];
+        bool relieves = e->lateness.rests != LATE_NOT && lateness_is_prompt(m, now);
         if (merit_of(mesh, now, m) <= most || is_to_be_forgotten(mesh, now, m->name) ||
-            !(must_go || has_proved_better(mesh, now, m)))
+            !(must_go || relieves || has_proved_better(mesh, now, m)))
             continue;
         best = m;
         most = merit_of(mesh, now, m);

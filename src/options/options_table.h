@@ -52,6 +52,8 @@ enum option_scope {
       "2s", "TIME", "time that the leader may be unreachable before a failover")                   \
     X(LEADER_PRIORITY, "leader-priority", OWN, NUMBER, 0, 1000, OPTION_AT(leader_priority), "0",   \
       "N", "0 to 1000; the healthy node with the highest number leads")                            \
+    X(LEADER_GIVES_WAY, "leader-gives-way", SHARED, CHOICE, 0, 0, OPTION_AT(keeps_lead), "yes",    \
+      "yes|no", "hand over the lead if only this node keeps clients waiting")                      \
     X(LEADER_PUBLISH, "leader-publish", OWN, ADDRESS, 0, 0, OPTION_AT(leader_publish), NULL,       \
       "HOST:PORT", "address that SENTINEL gives to clients outside the container network")         \
     X(BIND, "bind", OWN, BIND, 0, 0, OPTION_AT(bind), "127.0.0.1", "ADDRESS",                      \

@@ -320,6 +320,8 @@ static void on_tick(uv_timer_t *timer)
         recorder_tick(&s->recorder, s->loop.node, now);
     warn_of_merging(s);
     defer_join_timeout(s);
+    s->loop.node->spent = (struct time_spent){
+        .cpu_ms = loop_cpu_ms(), .writing_ms = s->persistence.disk.writing_ns / 1000000};
     uint64_t due = tick_heap(s, now, node_tick(s->loop.node, now));
     loop_check_disk(&s->loop);
     for (size_t i = 0; i < s->loop.listener_count && !s->loop.stopping; i++) {
@@ -580,6 +582,7 @@ static struct node *make_node(struct server *s, uint16_t port, uint16_t leader_p
         .is_shard = o->shards_file[0] != '\0',
         .leader_timeout_ms = o->leader_timeout_ms,
         .leader_priority = o->leader_priority,
+        .keeps_lead = o->keeps_lead,
         .region = o->region,
         .link_compression = o->link_compression,
         .bootstrap_expect = s->credentials.bootstrap_expect != 0 ? s->credentials.bootstrap_expect

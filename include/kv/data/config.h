@@ -63,6 +63,7 @@ struct node_config {
     bool publishes_to_all; /* clients in the container network get the published addresses, too */
     uint64_t leader_timeout_ms;
     uint16_t leader_priority; /* the greater one is preferred */
+    bool keeps_lead; /* also if it alone is late */
     uint16_t bootstrap_expect; /* nodes that begin a cluster; 0 = a majority of the listed ones */
     uint64_t login_timeout_ms; /* for guests; the server closes its own clients */
     uint64_t origin; /* > 0, random, new at every start */

@@ -36,6 +36,8 @@ static inline void election_enter_stage(struct election *e, struct moment now,
 /* --- voter.c --- */
 
 link_handler link_on_candidate;
+/* True if a sync has run for so many times --leader-timeout. */
+bool voter_disk_hangs(const struct replica *r, struct moment now, uint32_t timeouts);
 /* Returns the flags of VOTE that describe this node, whichever candidate asks. */
 unsigned voter_flags(const struct mesh *mesh, struct moment now);
 /* Returns the stamp up to which a crash would not take the entries of a term from this node. */
@@ -130,6 +132,17 @@ uint32_t rank_of_member(const struct member *m, struct moment now);
 const struct member *rank_best_member(const struct mesh *mesh, struct moment now);
 /* True if only this leader's disk keeps the log from being committed, and another node could lead. */
 bool rank_leader_is_stuck(const struct mesh *mesh, struct moment now);
+
+/* --- lateness.c --- */
+
+/* Returns this node's flags of VOTE about its lateness. */
+unsigned lateness_flags(const struct lateness *own);
+/* True if the member would not keep clients waiting, as this late leader does. */
+bool lateness_is_prompt(const struct member *m, struct moment now);
+/* A node that begins to lead no longer rests, and has no debt. */
+void lateness_begin_term(struct lateness *own);
+/* True if this leader gives way, and the leadership transfer has had its time. */
+bool lateness_ends_term(const struct mesh *mesh, struct moment now);
 
 /* --- health.c --- */
 

@@ -45,6 +45,7 @@ struct file_disk {
     bool in_use; /* by another process; set only by FILE_DISK_LOOK */
     bool unsyncable; /* the file system cannot sync directories */
     bool unlockable; /* the file system has no locks */
+    uint64_t writing_ns; /* for which write() has blocked its callers */
     struct file_disk_work works[FILE_DISK_REQUESTS_MAX];
 
     /* Called in the event loop's thread when a request has ended. status: 0 or a negative errno. */

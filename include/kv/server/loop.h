@@ -80,6 +80,9 @@ static inline void loop_begin_turn(struct loop *l)
  * from up to 1 ms before this turn began. */
 struct moment loop_now(struct loop *l);
 
+/* Returns the CPU time of the calling thread. */
+uint64_t loop_cpu_ms(void);
+
 /* Reads the clocks for loop_now(). Must be called before client commands run: otherwise a command
  * could run with a time from before the client sent it. */
 void loop_read_clock(struct loop *l);

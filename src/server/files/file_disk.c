@@ -48,12 +48,13 @@ static const char *error_text(struct disk *d, int error)
 static int64_t write_some(struct disk *d, struct disk_file *f, uint64_t offset, struct bytes bytes)
 {
     ssize_t written;
-    (void)d;
+    uint64_t begun_ns = uv_hrtime();
     do
         written = pwrite(f->fd, bytes.data, bytes.size, (off_t)offset);
     while (written < 0 && errno == EINTR);
     if (written < 0)
         return -errno;
+    of(d)->writing_ns += uv_hrtime() - begun_ns;
     return written == 0 ? -EIO : written;
 }
 

@@ -31,6 +31,13 @@ struct moment loop_now(struct loop *l)
     return l->now;
 }
 
+uint64_t loop_cpu_ms(void)
+{
+    struct timespec used = {0};
+    clock_gettime(CLOCK_THREAD_CPUTIME_ID, &used);
+    return (uint64_t)used.tv_sec * 1000 + (uint64_t)used.tv_nsec / 1000000;
+}
+
 static void loop_follow_verbosity(struct loop *l)
 {
     static const enum log_level levels[] = {[VERBOSITY_DEBUG] = LOG_LEVEL_DEBUG,
