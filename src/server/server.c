@@ -582,7 +582,7 @@ static struct node *make_node(struct server *s, uint16_t port, uint16_t leader_p
         .is_shard = o->shards_file[0] != '\0',
         .leader_timeout_ms = o->leader_timeout_ms,
         .leader_priority = o->leader_priority,
-        .keeps_lead = o->keeps_lead,
+        .keeps_lead = o->keeps_lead != 0,
         .region = o->region,
         .link_compression = o->link_compression,
         .bootstrap_expect = s->credentials.bootstrap_expect != 0 ? s->credentials.bootstrap_expect

@@ -93,7 +93,7 @@ struct options {
     bool leader_port_is_auto; /* the node also starts if another program has the port */
     uint64_t leader_timeout_ms;
     uint16_t leader_priority;
-    bool keeps_lead; /* --leader-gives-way no */
+    uint32_t keeps_lead; /* 1 = --leader-gives-way no */
     char region[OPTIONS_NAME_BYTES_MAX + 1]; /* "" = none */
     enum link_compression link_compression;
     uint16_t bootstrap_expect; /* 0 = it is not set */
