@@ -546,6 +546,8 @@ static void on_busy(struct link *l, struct moment now, struct frame_reader *payl
     l->delta_in.mono_ms = now.mono_ms;
     if (other != NULL && other->origin == l->origin)
         other->heard_mono_ms = other->delta_in.mono_ms = now.mono_ms;
+    if (l->member->receiver != NULL)
+        tunnels_note_busy(&l->member->receiver->tunnels);
 }
 
 /* Clients must not wait for a leader that has gone, and the leader must not give items to clients that have. This takes

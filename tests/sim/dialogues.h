@@ -269,6 +269,8 @@ void gateways_break(struct sim *s, uint32_t index, const struct sim_node *n);
 void gateways_cut(struct sim *s, uint32_t index, const struct sim_node *n, uint32_t ms);
 /* The gateway loses its leader after its next bytes, which arrive so much later. */
 void gateways_strand(struct sim *s, uint32_t index, uint32_t ms);
+/* Returns the follower that relays the gateway, or NULL. */
+struct sim_node *gateways_relay(const struct sim *s, uint32_t index);
 void gateways_strike(struct sim *s);
 void gateways_heal(struct sim *s);
 

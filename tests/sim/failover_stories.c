@@ -760,6 +760,72 @@ static void tell_no_receipts(struct sim *s, struct sim_node *leader)
     }
 }
 
+/* --- relays ---------------------------------------------------------------------------------- */
+
+#define RELAY_SEED 38u /* of FAILOVER_SEEDS: the first of the two that tell it */
+
+static bool all_are_relayed(struct sim *s)
+{
+    return gateways_relay(s, 0) != NULL && gateways_relay(s, GATEWAYS - 1) != NULL;
+}
+
+static void crash_relay(struct sim *s, struct sim_node *leader)
+{
+    (void)leader;
+    operator_restart(s, gateways_relay(s, 0), MEMORY_KILL, 3000);
+}
+
+static void stop_relay(struct sim *s, struct sim_node *leader)
+{
+    (void)leader;
+    let_close(s, gateways_relay(s, 0));
+    operator_stop(s, gateways_relay(s, 0), false);
+}
+
+static void reset_link_of_relay(struct sim *s, struct sim_node *leader)
+{
+    network_reset(s, leader->index, gateways_relay(s, 0)->index);
+}
+
+/* Rule 7: the direct way overtakes the last requests of the relay. */
+static void overtake_relay(struct sim *s, struct sim_node *leader)
+{
+    (void)leader;
+    gateways_heal(s);
+    for (uint32_t i = 0; i < GATEWAYS; i++)
+        gateways_strand(s, i, REPLY_MS);
+    callers_pass(s, 3 * (uint64_t)REPLY_MS);
+}
+
+/* The gateways are cut off from only the leader. Their connections outlive that, and then a second fault. */
+static void tell_relay(struct sim *s, struct sim_node *leader)
+{
+    static void (*const faults[])(struct sim *, struct sim_node *) = {
+        crash, stop, hand_over, crash_relay, stop_relay, reset_link_of_relay, overtake_relay};
+    for (size_t round = 0; round < sizeof faults / sizeof faults[0] && s->failed_invariant == 0;
+         round++) {
+        leader = gather(s, STATE_ASKS);
+        work(s, PLAIN_ASKS);
+        for (uint32_t i = 0; i < GATEWAYS; i++)
+            gateways_cut(s, i, leader, LONG_MS);
+        dialogues_of(s)->asks = 0;
+        await_replies(s);
+        callers_await(s, all_are_relayed, ELECTION_MS);
+        work(s, PLAIN_ASKS);
+        if (!all_are_relayed(s)) {
+            sim_fail(s, 54, "no follower relays a gateway that is cut off from %s", leader->name);
+            return;
+        }
+        faults[round](s, leader);
+        work(s, PLAIN_ASKS);
+        finish(s);
+        gateways_heal(s);
+    }
+}
+
+static const struct operator_story RELAY_STORIES[] = {{"relay", tell_relay, 3, 3, false},
+                                                      {"relay", tell_relay, 5, 5, false}};
+
 static const struct operator_story STORIES[] = {{"crash", tell_crash, 3, 3, false},
                                                 {"crash", tell_crash, 5, 5, false},
                                                 {"stop", tell_stop, 3, 3, false},
@@ -795,6 +861,8 @@ static const struct operator_story STORIES[] = {{"crash", tell_crash, 3, 3, fals
 
 const struct operator_story *failover_story_at(uint64_t place)
 {
+    if (place == RELAY_SEED || place == RELAY_SEED + 1)
+        return &RELAY_STORIES[place - RELAY_SEED];
     return place < sizeof STORIES / sizeof STORIES[0] ? &STORIES[place] : NULL;
 }
 

@@ -59,6 +59,12 @@ void passage_take_over(struct passage *p, struct moment now, uint64_t term,
 
 /* --- the client --- */
 
+/* True if the client is a gateway, which this node relays. */
+static inline bool passage_is_relay(const struct passage *p)
+{
+    return p->tunnel != NULL && p->tunnel->is_relay;
+}
+
 /* False if out of memory: the connection must close. */
 bool passage_send(struct passage *p, struct moment now, struct bytes bytes);
 void passage_end_input(struct passage *p);

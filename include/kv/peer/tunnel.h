@@ -10,6 +10,7 @@
  *       | PROGRESS  position, tunnels that lag --------> |   each tick in which the log has grown
  *
  * An end may send TUNNEL_WINDOW_BYTES more than the other one has taken. So a slow client delays no other.
+ * A *relay* is a tunnel of a link whose client is the carrier of a gateway. It has many clients inside, and a wider window.
  *
  * The leader can *delegate* replies to another node before they are confirmed. That node holds them until their condition
  * is met, and closes the tunnel if it cannot be: "One round trip" in docs/internals/leader.md. */
@@ -23,6 +24,7 @@
 #include <uthash.h>
 
 #define TUNNEL_WINDOW_BYTES  (256u << 10)
+#define TUNNEL_RELAY_BYTES   (4u << 20) /* the window of a relay */
 #define TUNNEL_PIECE_BYTES   (32u << 10) /* in one frame */
 #define TUNNEL_ADDRESS_BYTES 64u /* "[IPv6]:port" and its NUL */
 
@@ -63,6 +65,10 @@ struct tunnel {
     enum obstacle refusal; /* … the reason for which it does not resume the connection */
     uint8_t mark; /* the owner sets it before tunnel_send(): what holds after `out`; sentinel.h */
     uint8_t marked; /* the other end's mark for the end of `in`; 0 = none */
+    bool is_relay; /* the leader's owner sets it, and then puts only whole frames into `out` */
+    bool is_wide; /* the other end knows that, too. A node of 0.9.0 never does */
+    bool is_between_frames; /* of a relay: the bytes so far end with a whole frame */
+    bool owes_heartbeat; /* of a relay, to its gateway: tunnels_note_busy() */
     bool opened, end_told; /* the other end knows of it; of `ends` */
     bool released; /* the owner has gone */
     char client[TUNNEL_ADDRESS_BYTES]; /* the client's address, and … */
@@ -132,6 +138,9 @@ int tunnels_read_open(struct tunnels *carrier, struct frame_reader *payload,
 
 /* Reads TUNNEL. Refuses delegated replies. */
 int tunnels_read(struct tunnels *carrier, struct frame_reader *payload);
+
+/* At a follower: the leader is in a long turn, so the owners of relays must send its signs of life. */
+void tunnels_note_busy(struct tunnels *carrier);
 
 /* Sends PROGRESS, if the position is news. It must be committed. */
 void tunnels_tell_progress(struct tunnels *carrier, struct oplog_position position);

@@ -47,7 +47,9 @@ static void open_tunnel(struct route *r, struct moment now, struct link *to_lead
 
 void passed_send(struct route *r, struct moment now, struct bytes bytes)
 {
-    r->session->clients->replica->counters.forwarded += request_count_read(&r->forwarded, bytes);
+    if (!passage_is_relay(&r->passage))
+        r->session->clients->replica->counters.forwarded +=
+            request_count_read(&r->forwarded, bytes);
     if (!passage_send(&r->passage, now, bytes))
         r->session->failed = true;
 }

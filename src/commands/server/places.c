@@ -1,6 +1,7 @@
 /* Chooses the address of a node that a client can reach. */
 #include "places.h"
 
+#include "kv/client/carriers.h"
 #include "kv/client/clients.h"
 #include "kv/data/replica.h"
 #include "kv/peer/link.h"
@@ -32,7 +33,7 @@ static bool is_loopback(const char *host)
 static const char *host_nearby(const struct session *s, const struct member *m, const char *used)
 {
     const char *known = m->host;
-    const struct link *l = s->is_guest ? tunnel_link(s->route->tunnel) : NULL;
+    const struct link *l = s->is_guest ? carrier_link_of(s->route->tunnel) : NULL;
     if (l != NULL && known[0] == 0)
         known = l->own_host;
     return known[0] == 0 || (is_loopback(known) && !is_loopback(used)) ? used : known;

@@ -4,6 +4,7 @@
 #include "waiting_input.h"
 
 #include "kv/base/check.h"
+#include "kv/peer/greeting.h"
 
 /* An empty buffer of kept input gives its memory back if it is larger. */
 #define KEPT_IDLE_BYTES 1024u
@@ -90,7 +91,7 @@ bool passage_send(struct passage *p, struct moment now, struct bytes bytes)
         buffer_append(&p->kept, bytes);
         return !buffer_failed(&p->kept);
     }
-    bool keeps = buffer_size(&p->kept) + bytes.size <= PASSAGE_KEPT_BYTES;
+    bool keeps = !passage_is_relay(p) && buffer_size(&p->kept) + bytes.size <= PASSAGE_KEPT_BYTES;
     if (keeps)
         buffer_append(&p->kept, bytes);
     if (!keeps || buffer_failed(&p->kept))
@@ -158,6 +159,10 @@ static void part_from_tunnel(struct passage *p, struct moment now)
 {
     struct tunnel *t = p->tunnel;
     struct checkpoint *point = &p->last.point;
+    if (t->is_relay) { /* the gateway resumes its clients, and counts them */
+        passage_close(p, true);
+        return;
+    }
     p->marked = t->marked;
     p->has_yielded = t->yields;
     p->was_lost = t->is_lost;
@@ -189,6 +194,9 @@ void passage_receive(struct passage *p, struct moment now, struct buffer *out, b
         buffer_append(out, buffer_bytes(&t->in));
         p->output += buffer_size(&t->in);
         tunnel_take(t);
+        if (t->owes_heartbeat && t->is_between_frames)
+            greeting_put_frame(out, FRAME_HEARTBEAT, bytes_of(NULL, 0));
+        t->owes_heartbeat = false;
     }
     if (t->checkpoint.is_set && !keep_checkpoint(p, now, &t->checkpoint))
         passage_close(p, true);

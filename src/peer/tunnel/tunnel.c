@@ -22,6 +22,7 @@
 #define TUNNEL_REPLACES   16u
 #define TUNNEL_YIELDS     32u
 #define TUNNEL_REFUSES    64u
+#define TUNNEL_RELAYS     128u
 #define TUNNEL_MARK_SHIFT 8u /* the upper byte is tunnel.mark */
 
 /* The other end is told when the owner has taken this much. */
@@ -183,6 +184,8 @@ static void put_open(struct buffer *out, struct tunnel *t)
 static unsigned last_flags(const struct tunnel *t)
 {
     unsigned flags = (t->ends ? TUNNEL_ENDS : 0) | (unsigned)t->mark << TUNNEL_MARK_SHIFT;
+    if (t->is_relay)
+        flags |= TUNNEL_RELAYS;
     if (owes_checkpoint(t))
         flags |= TUNNEL_CHECKPOINT | (t->checkpoint.replaces ? TUNNEL_REPLACES : 0);
     if (!t->released)
@@ -341,10 +344,27 @@ static int take_checkpoint(struct tunnel *t, const struct tunnel_frame *f)
     return news->is_set ? 0 : -ENOMEM;
 }
 
+/* Only the leader makes a relay. Each end uses the wider window once the other one has sent the flag. */
+static void take_relay_flag(struct tunnel *t, unsigned flags)
+{
+    bool may_relay = t->carrier->at_leader ? t->is_relay : t->carrier->link != NULL;
+    t->is_between_frames = may_relay && (flags & TUNNEL_RELAYS) != 0;
+    if (!t->is_between_frames || t->is_wide)
+        return;
+    t->is_relay = t->is_wide = true;
+    t->room += TUNNEL_RELAY_BYTES - TUNNEL_WINDOW_BYTES;
+}
+
+static size_t window_bytes(bool is_wide)
+{
+    return is_wide ? TUNNEL_RELAY_BYTES : TUNNEL_WINDOW_BYTES;
+}
+
 int tunnel_deliver(struct tunnel *t, const struct tunnel_frame *f)
 {
-    if (f->taken > TUNNEL_WINDOW_BYTES - t->room ||
-        buffer_size(&t->in) + t->taken + f->bytes.size > TUNNEL_WINDOW_BYTES)
+    take_relay_flag(t, f->flags);
+    if (f->taken > window_bytes(t->is_wide) - t->room ||
+        buffer_size(&t->in) + t->taken + f->bytes.size > window_bytes(t->is_relay))
         return -EOVERFLOW;
     t->room += f->taken;
     if (t->released)
@@ -378,6 +398,15 @@ int tunnels_read(struct tunnels *carrier, struct frame_reader *payload)
         return -EBADMSG;
     int outcome = t == NULL ? 0 : tunnel_deliver(t, &f); /* this end may have closed it meanwhile */
     return outcome < 0 ? outcome : 0;
+}
+
+void tunnels_note_busy(struct tunnels *carrier)
+{
+    for (struct tunnel *t = carrier->all; t != NULL; t = t->hh.next) {
+        t->owes_heartbeat = t->is_relay;
+        if (t->is_relay)
+            tunnel_note_change(t);
+    }
 }
 
 /* --- progress -------------------------------------------------------------------------------- */

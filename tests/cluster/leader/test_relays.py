@@ -1,0 +1,112 @@
+"""The nodes' side of a relay. The gateway knows one follower, and the nodes publish only a closed port."""
+
+import select
+import socket
+from collections.abc import Iterator
+from contextlib import ExitStack
+from pathlib import Path
+
+import pytest
+
+from gateway import prepare_gateway, start_gateway
+from kvtest import MIB, Cluster, Lab, Node, eventually
+from leadertest import ask, leader_port, prepare_nodes, queue_slow, wait_voters
+from released import released_program
+from resp import encode
+from securitytest import PASSWORD, Authority, Client, SafeLab
+
+OTHER_MACHINE = "127.0.0.2"  # as the source of a connection to 127.0.0.1
+
+
+@pytest.fixture
+def safe(tmp_path: Path) -> Iterator[SafeLab]:
+    with SafeLab(tmp_path) as lab:
+        yield lab
+
+
+@pytest.fixture
+def closed() -> Iterator[str]:
+    """An address that refuses connections."""
+    with socket.socket() as sock:
+        sock.bind(("127.0.0.1", 0))
+        yield f"127.0.0.1:{sock.getsockname()[1]}"
+
+
+def start_hidden_leader(lab: Lab, closed: str, binary: Path | None = None, **options: object) -> tuple[Node, Node]:
+    """Returns the leader, and a follower that runs `binary`."""
+    leader, follower, _ = nodes = prepare_nodes(lab, leader_publish=closed, **options)
+    leader.options["leader_priority"] = 1
+    follower.binary = binary or follower.binary
+    cluster = Cluster([node.start() for node in nodes]).wait_linked()
+    eventually(lambda: wait_voters(cluster) is leader, 60, "the preferred node leads")
+    return leader, follower
+
+
+def test_a_relay_weakens_no_check(safe: SafeLab, closed: str) -> None:
+    authority, acl, secret = Authority(safe.directory, "ca"), safe.directory / "acl", safe.directory / "secret"
+    acl.write_text(f"user gateway on >{PASSWORD} +gateway\nuser app on >tiger ~app:* +@all -@admin\n")
+    secret.write_text(PASSWORD)
+    pair, own = authority.sign("node"), authority.sign("gateway")
+    _, follower = start_hidden_leader(safe, closed, acl_file=acl, tls_cert=pair[0], tls_key=pair[1],
+                                      tls_ca=authority.certificate)
+
+    def answer(**options: object) -> bytes:
+        with Client(follower.host, leader_port(follower), source=OTHER_MACHINE, **options) as conn:
+            return conn.ask("GATEWAY", 2).raw
+    assert b"needs TLS" in answer()
+    with pytest.raises(OSError):
+        answer(tls=authority.trust(), login=("gateway", PASSWORD))
+    assert answer(tls=authority.trust(own)).startswith(b"-NOAUTH")
+    assert answer(tls=authority.trust(own), login=("app", "tiger")).startswith(b"-NOPERM")
+
+    login = {"gateway_user": "gateway", "gateway_password_file": secret}
+    public = prepare_gateway(safe, [follower], "public", bind="0.0.0.0", **login).start()
+    public.wait_log("would let them in without")
+    gateway = start_gateway(safe, [follower], **login, gateway_ca=authority.certificate, gateway_cert=own[0],
+                            gateway_key=own[1])
+    gateway.wait_log("relayed by")
+    assert public.status("/readyz") == 503
+    with gateway.client() as conn:
+        assert conn.ask("GET", "app:n").raw.startswith(b"-NOAUTH")
+        conn.value("AUTH", "app", "tiger")
+        assert conn.value("INCR", "app:n") == 1
+        assert conn.ask("GET", "other").raw.startswith(b"-NOPERM")
+        conn.value("AUTH", "gateway", PASSWORD)
+        assert conn.ask("GATEWAY", 2).raw.startswith(b"-ELSEWHERE")
+
+
+def test_a_busy_leader_is_not_taken_for_silent_behind_a_relay(kv: Lab, closed: str) -> None:
+    # New clients wait 4.1 s for a silent leader, and then get LOADING.
+    _, follower = start_hidden_leader(kv, closed, leader_timeout="2s", max_clock_drift="100ms", script_timeout="30s")
+    gateway = start_gateway(kv, [follower])
+    gateway.wait_log("relayed by")
+    with gateway.client() as conn, ExitStack() as stack:
+        queue_slow(conn, 6)
+        conn.send(encode(["EXEC"]))
+        newcomers = []
+        while not select.select([conn.sock], [], [], 0.2)[0]:
+            newcomers.append(stack.enter_context(gateway.client()))
+            newcomers[-1].send(encode(["PING"]))
+        assert conn.reply().plain() == [1]
+        assert {newcomer.reply().plain() for newcomer in newcomers} == {b"PONG"}
+
+
+@pytest.mark.parametrize("version", [None, "0.9.0"])
+def test_a_follower_relays_large_values_and_a_handover(kv: Lab, closed: str, version: str | None) -> None:
+    leader, follower = start_hidden_leader(kv, closed, released_program(version) if version else None,
+                                           leader_timeout="6s")
+    gateway = start_gateway(kv, [follower])
+    gateway.wait_log("relayed by")
+    value = bytes(range(256)) * (MIB // 2 // 256)
+    with ExitStack() as stack:
+        worker, *conns = (stack.enter_context(gateway.client()) for _ in range(13))
+        worker.send(encode(["BRPOP", "jobs", 0]))
+        for key, conn in enumerate(conns):
+            conn.send(encode(["SET", key, value]) + encode(["GET", key]))
+        assert all([conn.reply().plain(), conn.reply().plain()] == [b"OK", value] for conn in conns)
+        eventually(lambda: b"cmd=brpop" in ask(leader, "CLIENT", "LIST"), 10, "the worker waits")
+        leader.stop()
+        assert conns[0].value("LPUSH", "jobs", "job") == 1
+        assert worker.reply().plain() == [b"jobs", b"job"]
+    assert gateway.not_resumed() == {}
+    assert "without waiting any longer" not in leader.log()
