@@ -2,7 +2,6 @@
 #include "route_internal.h"
 
 #include "kv/base/check.h"
-#include "kv/client/carriers.h"
 #include "kv/leader/bypass.h"
 
 struct oplog_position checkpoints_position(const struct clients *clients)
@@ -26,9 +25,6 @@ enum obstacle checkpoints_obstacle(const struct route *r)
     const struct session *s = r->session;
     if (s->closing || s->killed || s->failed || s->input_ended)
         return OBSTACLE_ENDED;
-    /* With OBSTACLE_UNFINISHED, a follower of 0.9.0 would keep the gateway waiting for the next leader. */
-    if (s->is_guest && session_is_carrier(s))
-        return OBSTACLE_STATE;
     /* Its position may pass the bypass while such input waits behind a blocked command. */
     if (r->receipts.may_lack_publish && r->input - buffer_size(&s->in) < r->repeated)
         return OBSTACLE_DOUBT;
