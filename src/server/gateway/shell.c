@@ -118,6 +118,7 @@ static void shell_on_tick(uv_timer_t *tick)
         s->served_mono_ms = now.mono_ms;
     resume_report_tick(&p->report, &s->core->counts.resumes, &s->core->notices, now.mono_ms);
     client_sockets_tick(s, now);
+    node_names_tick(s, now);
     node_sockets_tick(s, now);
     shell_secrets_tick(s, false);
 }
@@ -222,7 +223,7 @@ int gateway_run(const struct options *options)
         uv_run(&l->uv, UV_RUN_NOWAIT);
     if (has_started)
         log_write(&l->log, LOG_LEVEL_INFO, "stopped");
-    if (!list_is_empty(&l->dials))
+    if (!list_is_empty(&l->dials) || node_names_are_busy(&p->shell))
         _exit(0); /* a thread still uses the memory */
     if (p->shell.core != NULL)
         gateway_free(p->shell.core);

@@ -2,6 +2,7 @@
 #ifndef KV_SERVER_GATEWAY_SHELL_H
 #define KV_SERVER_GATEWAY_SHELL_H
 
+#include "../net/connector.h"
 #include "../web/http.h"
 #include "kv/client/users.h"
 #include "kv/gateway/gateway.h"
@@ -27,10 +28,29 @@ struct shell_secrets {
     uint64_t checked_mono_ms;
 };
 
+#define NODE_NAMES_MAX          GATEWAY_CARRIERS_MAX
+#define NODE_NAME_ADDRESSES_MAX 32u
+
+union node_address {
+    struct sockaddr_in v4;
+    struct sockaddr_in6 v6;
+};
+
+/* A host with the last answer for it. An IP address is its own answer. */
+struct node_name {
+    char host[ADDRESS_HOST_BYTES + 1];
+    struct connector lookup; /* it never connects */
+    uint64_t asked_mono_ms;
+    union node_address addresses[NODE_NAME_ADDRESSES_MAX];
+    uint32_t address_count;
+    char problem[GATEWAY_TEXT_BYTES]; /* why there is no address */
+};
+
 struct shell {
     struct loop loop; /* without a node; its lists `conns` and `dials` have the gateway's */
     struct gateway *core; /* owned */
     struct shell_secrets secrets;
+    struct node_name names[NODE_NAMES_MAX];
     uint32_t socket_count; /* in loop.conns */
     uint64_t served_mono_ms; /* when a leader last served the gateway; 0 = never */
     char input[SHELL_READ_BYTES]; /* for the next read of any connection */
@@ -63,6 +83,25 @@ void client_sockets_close(struct shell *s);
 void node_sockets_send(struct shell *s, struct moment now);
 void node_sockets_tick(struct shell *s, struct moment now);
 void node_sockets_close(struct shell *s);
+
+/* --- node_names.c: the addresses of the nodes --- */
+
+/* Starts a look-up, unless one for this host still runs. The result is borrowed while a carrier has the host. NULL if the
+ * look-ups of former members fill the table. */
+const struct node_name *node_names_look_up(struct shell *s, const char *host, struct moment now);
+
+/* True if a dial waits no longer. The name then has addresses, or a problem. */
+bool node_name_is_ready(const struct node_name *n, struct moment now);
+
+/* Of n > 0 addresses, writes the one at index % n. */
+void node_name_address(const struct node_name *n, uint32_t index, uint16_t port,
+                       struct sockaddr_storage *address);
+
+/* Looks up the members that have no address yet. */
+void node_names_tick(struct shell *s, struct moment now);
+
+/* True while a thread uses the table. */
+bool node_names_are_busy(const struct shell *s);
 
 /* --- shell_secrets.c: the password and the certificates --- */
 

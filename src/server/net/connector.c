@@ -51,7 +51,7 @@ static bool take_next(struct connector *c, struct sockaddr_storage *address)
     if (c->untried_count == 0)
         return c->events->one_more != NULL && c->events->one_more(c, address);
     memcpy(address, c->next->ai_addr, c->next->ai_addrlen);
-    c->next = c->next->ai_next != NULL ? c->next->ai_next : c->found;
+    c->next = c->next->ai_next;
     c->untried_count--;
     return true;
 }
@@ -78,6 +78,12 @@ static void try_next(struct connector *c)
         note_error(c, AF_UNSPEC, UV_ECANCELED);
     c->events->failed(c, c->error == UV_ECANCELED ? "no connection within 5 s"
                                                   : uv_strerror(c->error));
+}
+
+void connector_start_without_lookup(struct connector *c)
+{
+    c->deadline_mono_ms = uv_now(c->uv) + CONNECTOR_TIMEOUT_MS;
+    try_next(c);
 }
 
 /* --- names ---------------------------------------------------------------------------------- */
@@ -108,8 +114,6 @@ static void take_found(struct connector *c, struct addrinfo *found)
     c->found = c->next = found;
     for (; found != NULL; found = found->ai_next)
         c->untried_count++;
-    for (uint32_t i = 0; c->untried_count > 0 && i < c->first % c->untried_count; i++)
-        c->next = c->next->ai_next;
 }
 
 static void on_resolved(uv_getaddrinfo_t *resolve, int status, struct addrinfo *found)

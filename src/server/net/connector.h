@@ -35,13 +35,12 @@ struct connector_events {
     void (*failed)(struct connector *c, const char *reason);
 };
 
-/* The owner zeroes it, and sets the first five fields. */
+/* The owner zeroes it, and sets the first four fields. */
 struct connector {
     uv_loop_t *uv; /* borrowed */
     const struct connector_events *events; /* borrowed */
     const char *host; /* borrowed */
     uint16_t port;
-    uint32_t first; /* of n addresses, the one at first % n is tried first */
 
     uv_getaddrinfo_t resolve;
     uv_connect_t connect;
@@ -62,6 +61,9 @@ struct connector {
 
 /* The events can come before it returns. */
 void connector_start(struct connector *c);
+
+/* Like connector_start(), but looks nothing up: `one_more` gives all addresses, at least one. */
+void connector_start_without_lookup(struct connector *c);
 
 /* Cancels after CONNECTOR_TIMEOUT_MS, or goes on to the next address. */
 void connector_tick(struct connector *c, uint64_t mono_ms);
