@@ -290,9 +290,44 @@ static void clients_receive(struct gateway *g, struct moment now)
     }
 }
 
+/* A command that has just left may be one that cannot resume, such as CLIENT TRACKING. For a blocked one, a checkpoint has
+ * said so by now. */
+static bool client_can_resume(const struct gateway_client *c, struct moment now)
+{
+    const struct passage *p = &c->passage;
+    if (p->state != PASSAGE_OPEN)
+        return true;
+    const uint64_t unanswered = p->input - p->last.point.input;
+    const bool has_obstacle =
+        p->last.point.obstacle != OBSTACLE_NONE || p->tunnel->marked != 0 || p->input_ended;
+    const bool has_all_replies =
+        p->output == p->last.point.output && buffer_size(&p->tunnel->in) == 0;
+    const bool is_blocked = now.mono_ms >= p->waits_mono_ms + c->gateway->leader_timeout_ms / 4 &&
+                            buffer_size(&p->kept) == unanswered;
+    return !has_obstacle && has_all_replies && (unanswered == 0 || is_blocked);
+}
+
+static void clients_try_offer(struct gateway *g, struct moment now)
+{
+    if (!ways_offer_holds(g, now)) {
+        carrier_finish(g->ways.offer, now, GATEWAY_FOLLOWS,
+                       "the gateway cannot change its way now");
+        return;
+    }
+    list_for_each (item, &g->clients) {
+        if (!client_can_resume(container_of(item, struct gateway_client, all), now))
+            return;
+    }
+    notice_add(&g->notices, NOTICE_INFO, "the direct way works again; leaving the relay");
+    carrier_finish(g->leader, now, GATEWAY_FOLLOWS, "");
+    carrier_serve(g->ways.offer, now);
+}
+
 void gateway_turn(struct gateway *g, struct moment now)
 {
     clients_receive(g, now);
+    if (g->ways.offer != NULL)
+        clients_try_offer(g, now);
     if (!g->waiting_is_due)
         return;
     g->waiting_is_due = false;

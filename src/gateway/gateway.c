@@ -56,6 +56,8 @@ uint64_t gateway_tick(struct gateway *g, struct moment now)
     if (now.mono_ms - g->tick_mono_ms >= NODE_TICK_MS) {
         g->tick_mono_ms = now.mono_ms;
         gateway_carriers_tick(g, now);
+        if (ways_tick(g, now))
+            carriers_hurry(g);
         gateway_clients_tick(g, now);
         warn_of_no_leader(g, now);
     }
@@ -76,7 +78,7 @@ bool gateway_is_busy(const struct gateway *g)
 
 bool gateway_is_healthy(const struct gateway *g, struct moment now, char text[NOTICE_TEXT_BYTES])
 {
-    char address[ADDRESS_TEXT_BYTES], other[ADDRESS_TEXT_BYTES], reason[NOTICE_TEXT_BYTES];
+    char way[WAY_TEXT_BYTES], other[ADDRESS_TEXT_BYTES], reason[NOTICE_TEXT_BYTES];
     const struct gateway_carrier *worst = carriers_worst(g);
     /* A busy leader is no reason to take the gateway out of service, until its clients get errors. */
     if (g->leader == NULL || (g->is_silent && now.mono_ms - g->heard_mono_ms >= g->election_ms)) {
@@ -84,11 +86,11 @@ bool gateway_is_healthy(const struct gateway *g, struct moment now, char text[NO
         snprintf(text, NOTICE_TEXT_BYTES, "no leader: %.300s", reason);
         return false;
     }
-    address_text(g->leader->host, g->leader->port, address);
-    snprintf(text, NOTICE_TEXT_BYTES, "the leader is at %s", address);
+    ways_describe(g, way);
+    snprintf(text, NOTICE_TEXT_BYTES, "the leader is at %s", way);
     if (worst != NULL && worst->trouble == GATEWAY_MISFIT) {
         address_text(worst->host, worst->port, other);
-        snprintf(text, NOTICE_TEXT_BYTES, "the leader is at %.44s; cannot use %.44s: %s", address,
+        snprintf(text, NOTICE_TEXT_BYTES, "the leader is at %.44s; cannot use %.44s: %s", way,
                  other, worst->problem);
     }
     return true;

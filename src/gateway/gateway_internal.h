@@ -52,6 +52,28 @@ void gateway_carriers_tick(struct gateway *g, struct moment now);
 /* Returns when the next dial is due. */
 uint64_t carriers_next_due(const struct gateway *g);
 
+/* ways.c. term: of the greeting that has just come; hinted_term is still that of the one before. */
+#define WAY_TEXT_BYTES 280u
+/* Returns the argument of GATEWAY, which says whether a follower may relay this carrier. */
+const char *ways_version(const struct gateway_carrier *c, struct moment now);
+/* True if the gateway takes this way, on which a new leader has welcomed it. */
+bool ways_accept(const struct gateway_carrier *c, struct moment now, uint64_t term);
+/* A leader has answered on a way that the gateway has not taken. */
+void ways_note_passed(struct gateway *g, struct moment now, uint64_t term);
+/* These two return true if ways_version() has changed, so that the nodes must be asked again. */
+bool ways_note_old_leader(struct gateway *g);
+bool ways_tick(struct gateway *g, struct moment now);
+/* A carrier has begun to serve, or is about to be finished. */
+void ways_note_taken(struct gateway *g, struct moment now);
+void ways_note_finished(const struct gateway_carrier *c);
+/* Writes the leader's address, and that of its relay. There must be a leader. */
+void ways_describe(const struct gateway *g, char text[WAY_TEXT_BYTES]);
+/* True if it is time to return to the best way. */
+bool ways_seek_best(const struct gateway *g);
+/* True if this welcomed carrier stays open, as ways.offer, so that the clients can move to it. */
+bool ways_keep_offer(struct gateway_carrier *c, struct moment now, uint64_t term);
+bool ways_offer_holds(const struct gateway *g, struct moment now);
+
 /* outdated.c */
 /* Warns if most given addresses are no members any more. news: from the leader. */
 void outdated_check(struct gateway *g, const struct greeting *news);

@@ -113,7 +113,9 @@ def test_a_learned_address_may_prove_a_given_name(kv, login, authority, fault, t
     given = f"localhost:{leader_port(known)}" + (f",127.0.0.3:{leader_port(leader)}" if fault == "given" else "")
     gateway = prepare_gateway(kv, [], gateway=given, gateway_ca=authority.certificate, **login[1]).start()
     gateway.wait_log(text)
-    assert ("the leader is at 127.0.0.3" in gateway.log()) == (fault is None)
+    direct = rf"the leader is at 127\.0\.0\.3:{leader_port(leader)}(?!, relayed)"
+    gateway.wait_log(direct if fault is None else "relayed by ")
+    assert fault is None or not re.search(direct, gateway.log())
 
 
 def test_clients_on_other_machines_need_tls_and_a_certificate(kv, login, authority):
