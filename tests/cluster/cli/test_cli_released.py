@@ -15,12 +15,7 @@ from released import LAST, unpack_release
 HERE = Path(__file__).resolve()
 TODAY = HERE.parents[1]
 # Tests of the last release that demand a fault, a wording or an internal. Empty this list after a release.
-OUTDATED: set[str] = {
-    # rewind --from names missing users in other words than restore
-    "test_cli_rewind_safety.py::test_stored_users_come_back_only_into_a_cluster_that_never_had_any",
-    # rewind --from leaves the users out behind a forwarded port
-    "test_cli_rewind_safety.py::test_stored_users_stay_out_of_another_cluster_that_has_the_published_port",
-}
+OUTDATED: set[str] = set()
 
 
 def find(folder, name):

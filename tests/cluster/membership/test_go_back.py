@@ -5,7 +5,7 @@ import json
 import pytest
 
 from clitest import USAGE, Cli, fails
-from kvtest import BINARY, MIB, eventually, free_ports
+from kvtest import BINARY, MIB, Lab, eventually, free_ports
 from leadertest import connect, wait_leader
 from olddata import everything_of
 from released import BUILT_VERSIONS, COMMITS, PEER_VERSIONS, released_program, unpack_release
@@ -103,3 +103,12 @@ def test_export_names_the_versions_for_which_it_can_write():
     for words in ["--for", "0.2.0"], ["--for"]:
         fails(cli("export", *words), USAGE, *COMMITS)
     fails(cli("export", "--for=0.3.0", "dump.rdb"), USAGE, "JSON lines")
+
+
+def test_export_writes_for_each_release_and_for_this_version(kv: Lab) -> None:
+    node = kv.node()
+    node.cmd("SET", "key", "value")
+    cli, own = Cli([node], KV_BINARY=BINARY), node.info()["version"]
+    for version in *COMMITS, own:
+        assert cli.out("export", "--for", version) == cli.out("export")
+    fails(cli("export", "--for", "0.1.0"), USAGE, own)

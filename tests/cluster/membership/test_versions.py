@@ -18,7 +18,7 @@ from clitest import Cli, fails
 from disktest import Ledger, TINY, Writer, check, make_snapshot
 from documentpeer import checksum
 from histories import Histories
-from kvtest import BINARY, MIB, Clock, Cluster, eventually, free_ports
+from kvtest import BINARY, MIB, Clock, Cluster, Lab, eventually, free_ports
 from leadertest import LONG, connect, prepare_nodes, start_cluster, wait_leader, wait_voters
 from released import LAST, PEER_VERSIONS, REFUSED_VERSIONS, released_program
 from resp import RedisServer, Resp
@@ -118,7 +118,8 @@ later_formats = pytest.mark.parametrize("files, read", [
     pytest.param(olddata.DATA / "format7", olddata.everything_of, id="0.5.0"),
     pytest.param(olddata.DATA / "format7-0.6.0", olddata.everything_of, id="0.6.0"),
     pytest.param(olddata.DATA / "format7-0.7.0", olddata.everything_of, id="0.7.0"),
-    pytest.param(olddata.DATA / "format7-0.8.0", olddata.everything_of, id="0.8.0")])
+    pytest.param(olddata.DATA / "format7-0.8.0", olddata.everything_of, id="0.8.0"),
+    pytest.param(olddata.DATA / "format7-0.9.0", olddata.everything_of, id="0.9.0")])
 
 
 @later_formats
@@ -135,18 +136,27 @@ def test_the_data_directory_of_a_cluster_node_opens_whole(kv, tmp_path, files, r
     assert "damaged" not in node.log() and "torn" not in node.log()
 
 
-def test_a_volume_of_the_redis_image_of_0_8_0_opens_from_its_journal(tmp_path: Path) -> None:
-    volume = shutil.copytree(olddata.DATA / "volume-0.8.0", tmp_path / "volume")
+@pytest.mark.parametrize("old", ["0.8.0", "0.9.0"])
+def test_a_volume_of_the_redis_image_opens_from_its_journal(tmp_path: Path, old: str) -> None:
+    volume = shutil.copytree(olddata.DATA / f"volume-{old}", tmp_path / "volume")
     (program := tmp_path / "redis-server").symlink_to(BINARY)
     with closing(RedisServer(volume, "--appendonly", "yes", program=str(program))) as server:
         found = olddata.everything_of(server)
-    assert found == json.loads((olddata.DATA / "format7-0.8.0/expected.json").read_text())
+    assert found == json.loads((olddata.DATA / f"format7-{old}/expected.json").read_text())
+
+
+def test_the_compressed_dump_of_0_9_0_opens_whole(kv: Lab, tmp_path: Path) -> None:
+    (data := tmp_path / "data").mkdir()
+    shutil.copy(olddata.DATA / "volume-0.9.0/dump.rdb", data)
+    found = olddata.everything_of(kv.node(data_dir=data))
+    del found["0 only-in-the-save"]
+    assert found == json.loads((olddata.DATA / "format7-0.9.0/expected.json").read_text())
 
 
 def write_file(node, *words):
     """Returns the stdout of a restore or import, which may only remark on the file's users."""
     done = Cli([node], KV_BINARY=BINARY)(*words)
-    remark = re.compile(rb"users may be missing|users that come back.*: shop$")
+    remark = re.compile(rb"users may be missing|users that come back.*: shop( token-\S+)*$")
     assert done.returncode == 0 and all(remark.search(line) for line in done.stderr.splitlines()), done
     return done.stdout
 
@@ -161,7 +171,8 @@ def test_the_backup_and_the_export_of_a_cluster_open_whole(kv, files, read, word
     assert read(node) == expected
 
 
-@pytest.mark.parametrize("old, overwritten", [("0.7.0", []), ("0.8.0", ["placed1", "placed3"])])
+@pytest.mark.parametrize("old, overwritten", [("0.7.0", []), ("0.8.0", ["placed1", "placed3"]),
+                                              ("0.9.0", ["placed1", "placed3"])])
 def test_small_collections_keep_their_order(kv, tmp_path, old, overwritten):
     files, data = olddata.DATA / f"format7-{old}", tmp_path / "data"
     shutil.copytree(files, data, ignore=shutil.ignore_patterns("backup", "*.json*", "members"))

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+import olddata
 from clitest import Cli
 from gateway import start_gateway
 from kvtest import BINARY, REPOSITORY, Lab, Node, free_ports
@@ -167,3 +168,27 @@ def test_a_backup_without_users_says_so_only_to_another_cluster(kv: Lab, tmp_pat
     for node in old, new:
         done = Cli([node], script=BINARY)("restore", "--yes", tmp_path / "plain")
         assert done.returncode == 0 and (b"users may be missing" in done.stderr) == (node is new), done
+
+
+@pytest.mark.parametrize("source", ["directory", "backup"])
+def test_the_logins_in_the_files_of_0_9_0_work(kv: Lab, source: str) -> None:
+    files, data = olddata.DATA / "format7-0.9.0", kv.directory / "data"
+    if source == "directory":
+        shutil.copytree(files, data, ignore=shutil.ignore_patterns("backup", "*.json*", "members"))
+    else:
+        data.mkdir()
+        shutil.copy(files / "backup", data / "all.backup")
+    node = kv.node(data_dir=data)
+    for name in logins(1, 2):
+        assert node.cmd("AUTH", name, "cherries" if name.endswith("app") else "plums") == "OK"
+
+
+def test_a_token_that_0_9_0_has_revoked_stays_revoked(kv: Lab) -> None:
+    files = olddata.DATA / "tokens-0.9.0"
+    shutil.copytree(files, kv.directory / "node1", ignore=shutil.ignore_patterns("backup"))
+    node = single(kv, "node1")
+    assert users(node) == logins(3) and ask(node, "DEL", "lone") == 1
+    for backup in files / "backup", olddata.DATA / "format7-0.9.0/backup":
+        done = Cli([node], KV_BINARY=BINARY)("restore", "--yes", backup)
+        assert done.returncode == 0, done
+    assert users(node) == {"shop", *logins(1, 3)} and ask(node, "EXISTS", "lone") == 1
