@@ -50,29 +50,37 @@ def test_leaders_are_killed_at_each_step_of_an_upgrade(kv, version, order):
 
 
 def test_the_clients_of_gateways_notice_neither_an_upgrade_nor_the_way_back(kv):
-    """Operators can upgrade a gateway before or after the nodes, so one of each version runs."""
+    """Operators can upgrade a gateway before or after the nodes, so one of each version runs.
+
+    A third gateway changes its version between two nodes. Only its clients must reconnect."""
     released = released_program(LAST)
     cluster = start_cluster(kv, binary=released, **PATIENT)
     gateways = [start_gateway(kv, cluster, "old", binary=released), start_gateway(kv, cluster, "new")]
+    replaced = start_gateway(kv, cluster, "replaced", binary=released)
+    everywhere = [*gateways, replaced]
     cli = Cli(cluster, KV_BINARY=BINARY)
 
     def lead(node):
         if wait_voters(cluster) is not node:
             cli.out("failover", node.name)
-        traffic.wait_progress(gateways)
+        traffic.wait_progress(everywhere)
 
-    with Traffic(gateways, lambda gateway: gateway.client()) as traffic:
+    with Traffic(everywhere, lambda gateway: gateway.client()) as traffic:
         for binary in BINARY, released:
             for node in cluster:
                 lead(node)  # so each version takes over connections from the other one
                 cli.out("safe-to-stop", node.name)
                 node.stop().binary = binary
-                traffic.wait_progress(gateways)
+                traffic.wait_progress(everywhere)
                 node.start()
                 cluster.wait_linked()
+                if node is cluster[0]:
+                    replaced.stop().binary = binary
+                    replaced.start().wait_ready()
+                    assert f'simplekv_gateway_build_info{{version="{node.info()["version"]}"}}' in replaced.metrics()
                 lead(node)
             assert binary != released or {node.info()["version"] for node in cluster} == {LAST}
-    for gateway in gateways:
+    for gateway in everywhere:
         assert gateway.not_resumed() == {} and gateway.resumed() > 0
     with connect(cluster[0]) as conn:
         traffic.check(conn, undisturbed=gateways)
