@@ -4,7 +4,7 @@ import json
 import random
 import subprocess
 
-from kvtest import BINARY, eventually
+from kvtest import BINARY, Node, eventually
 from leadertest import connect, wait_leader, wait_voters
 from rewindcli import moment
 from soakapplications import fresh, transaction
@@ -23,6 +23,7 @@ class Operator:
         self.kv, self.cluster = kv, cluster
         self.survivor, *self.mortals = cluster
         self.victim = None
+        self.expected_changes = self.survivor.number("leader_changes")
         self.catalog = {fresh("catalog"): fresh("item") for _ in range(CATALOG_KEYS)}
         with self._connect_to_catalog() as conn:
             transaction(conn, *(["SET", *pair] for pair in self.catalog.items()))
@@ -40,10 +41,10 @@ class Operator:
 
     def kill_the_leader(self):
         leader = wait_leader(self.cluster)
-        self.victim = (self.mortals[0] if leader is self.survivor else leader).kill()
+        self._kill(self.mortals[0] if leader is self.survivor else leader)
 
     def kill_a_follower(self):
-        self.victim = random.choice(self.mortals).kill()
+        self._kill(random.choice(self.mortals))
 
     def restart(self):
         self.victim.start()
@@ -90,6 +91,16 @@ class Operator:
         for path in *backups, *(node.options["data_dir"] for node in self.cluster):
             self._run("check", path)
 
+    def report_the_lead(self) -> str:
+        moves = self.survivor.number("leader_changes") - self.expected_changes
+        given_up = sum(node.log().count("giving up the lead") for node in self.cluster)
+        return f"the lead moved {moves} times without a kill or FAILOVER; a late leader gave way {given_up} times"
+
+    def _kill(self, node: Node) -> None:
+        self.expected_changes += wait_leader(self.cluster) is node
+        self.victim = node.kill()
+        wait_leader([other for other in self.cluster if other is not node], 60)
+
     def _rewind(self, *words):
         saved = self.kv.directory / "before-rewind.backup"
         self._run("rewind", *words, "--yes", "--save", saved)
@@ -110,6 +121,7 @@ class Operator:
 
     def _hand_over(self, node):
         if wait_leader(self.cluster) is not node:
+            self.expected_changes += 1
             with connect(self.survivor, timeout_s=60) as conn:
                 conn.value("FAILOVER", "TO", node.host, node.port)
             eventually(lambda: wait_leader(self.cluster) is node, 60, f"{node.name} leads")

@@ -93,6 +93,7 @@ def test_a_cluster_stays_right_and_level_through_kills_backups_and_rewinds(kv):
         rounds = operate(operator, load)
     print(f"\n{rounds} rounds, {sum(worker.steps for worker in workers)} steps; the samples are in {path}")
     print("closed connections:", {worker.name: worker.broken_visits for worker in workers if worker.broken_visits})
+    print(operator.report_the_lead())
     grown = soaklevels.report(path)
 
     with connect(cluster[0]) as conn:
