@@ -129,12 +129,11 @@ static void judge_follower(struct link *l, struct moment now, const struct tick_
 {
     const struct election *e = &l->mesh->election;
     struct vote *v = &l->vote;
-    bool is_slow = !answers_promptly(l) || (v->answer.flags & VOTE_SLOW) != 0;
     bool can_judge = election_is_leader(e) && !e->lateness.is_slow && !is_missed_tick(t) &&
                      election_hears(l, now);
     /* These followers know the cause themselves. */
     bool is_explained = (v->answer.flags & (VOTE_SLOW | VOTE_FETCHES)) != 0;
-    update_debt(&v->slow_ms, can_judge && is_slow, t);
+    update_debt(&v->slow_ms, can_judge && !answers_promptly(l), t);
     v->has_late_link =
         !is_explained && (v->has_late_link ? v->slow_ms > 0 : v->slow_ms == t->timeout_ms);
 }
@@ -164,8 +163,11 @@ struct lateness_report lateness_of(const struct mesh *mesh, const struct member 
 
 bool lateness_bars_relay(const struct member *m)
 {
-    return m != NULL && m->sender != NULL &&
-           m->sender->vote.slow_ms >= m->sender->replica->config.leader_timeout_ms / 4;
+    const struct link *l = m != NULL ? m->sender : NULL;
+    if (l == NULL || l->mesh->election.lateness.is_slow)
+        return false;
+    return l->vote.slow_ms >= l->replica->config.leader_timeout_ms / 4 ||
+           report_in(l->vote.answer.flags).late != LATE_NOT;
 }
 
 const char *late_cause_name(enum late_cause cause)

@@ -6,7 +6,7 @@ target_link_libraries(memory_disk PUBLIC kv_base)
 # A library, so that mutations.py can replace some of its files.
 add_library(sim STATIC bank.c bank_audit.c evictions.c excuses.c lives.c port_client.c queues.c trims.c visits.c
                        checker.c checker_bounds.c checker_disk.c checker_end.c checker_join.c checker_reload.c
-                       choice_stories.c disks.c faults.c
+                       choice_stories.c disks.c faults.c late_stories.c
                        fields.c fields_observers.c fields_reads.c fields_writes.c hash_model.c heaps.c libraries.c
                        keeping.c kept_flushes.c pasts.c rewinds.c
                        dialogue_checks.c dialogue_excuses.c dialogue_requests.c dialogues.c failover_stories.c gateways.c

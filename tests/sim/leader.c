@@ -194,6 +194,8 @@ static void strike(struct sim *s)
     bool may_crash = limits_allow_crash(s);
     if (plan_uses(&s->plan, FEATURE_TIME) && way % (leader_story_of(&s->plan) != NULL ? 2 : 8) == 1)
         time_faults_tell(s);
+    else if (plan_uses(&s->plan, FEATURE_SLOWNESS) && way % 4 == 2)
+        late_strike(s, n);
     else if (s->plan.parts == PARTS_OPERATOR && way < 16)
         operator_act(s);
     else if (way < 6 || leader_story_of(&s->plan) != NULL)

@@ -13,6 +13,7 @@
 #define OPERATOR_SEEDS  50u /* of so many seeds, the first ones tell the stories of the operator */
 #define ROUND_TRIP_SEED 16u /* those of one round trip begin here */
 #define CHOICE_SEED     31u /* those of the choice of a leader */
+#define LATE_SEED       40u /* those of slow nodes */
 #define MEMBER_SEED     44u /* those of member_stories.c begin here */
 #define PIPELINE_MAX    3u
 #define REQUESTS_MAX    20000u
@@ -432,6 +433,11 @@ const struct operator_story *round_trip_story_at(uint64_t place);
 /* choice_stories.c */
 /* Returns NULL behind the last one. */
 const struct operator_story *choice_story_at(uint64_t place);
+
+/* late_stories.c */
+const struct operator_story *late_story_at(uint64_t place);
+/* Makes the leader, or else this node, slow for some time. */
+void late_strike(struct sim *s, struct sim_node *n);
 
 /* leader_stories.c */
 /* About half of the runs only repeat one story, in the cluster that it needs. Returns NULL for the others. */

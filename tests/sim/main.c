@@ -58,6 +58,7 @@ static int usage(void)
           "      history         keep a history on a disk, which the checker rewinds\n"
           "      time            sleep, boot with a wrong clock, and get all clocks stepped\n"
           "      splits          split even small entries of the log into frames, for elections\n"
+          "      slowness        get a slow disk, network or CPU, in the modes with a leader\n"
           "  --without NAME,…  frames to leave out, so that an older seed keeps its story\n"
           "      contact-reports the contacts in MEMBERS\n"
           "      missed-members  the missed names, in MEMBERS and on the disk\n"
@@ -157,9 +158,9 @@ static double seconds_now(void)
 /* Returns false if several seeds have never used a feature that they were to test. A single seed may have no occasion. */
 static bool print_uses(const struct sim_plan *given, const struct tally *t)
 {
-    static const char *const what[FEATURE_COUNT] = {"blocks were moved", "frames were compressed",
-                                                    "rewinds were checked", "clocks were set",
-                                                    "pieces were skipped"};
+    static const char *const what[FEATURE_COUNT] = {
+        "blocks were moved", "frames were compressed", "rewinds were checked",
+        "clocks were set",   "pieces were skipped",    "slow nodes have rested"};
     bool all_used = true;
     for (uint32_t f = 0; f < FEATURE_COUNT; f++) {
         if (!plan_uses(given, f))

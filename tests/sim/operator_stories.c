@@ -272,6 +272,8 @@ const struct operator_story *operator_story_of(const struct sim_plan *plan)
         return NULL;
     if (place >= MEMBER_SEED)
         return member_story_at(place - MEMBER_SEED);
+    if (place >= LATE_SEED)
+        return late_story_at(place - LATE_SEED);
     if (place >= CHOICE_SEED)
         return choice_story_at(place - CHOICE_SEED);
     if (place >= ROUND_TRIP_SEED)

@@ -79,6 +79,7 @@ enum feature {
     FEATURE_HISTORY,
     FEATURE_TIME,
     FEATURE_SPLITS,
+    FEATURE_SLOWNESS,
     FEATURE_COUNT
 };
 
