@@ -54,6 +54,9 @@ LOBBY_TEST(gateway_names_its_relay_and_warns)
     const char *way = "the leader is at 10.0.0.1:6379, relayed by 10.0.0.2:6379";
     relay_for(l, 0);
     assert_int_equal(unit_notices(&l->gateway->notices, way), 1);
+    l->news.term++;
+    l->news.places[0].port++;
+    lobby_hint(l, l->c); /* of the next leader */
     assert_true(gateway_is_healthy(l->gateway, l->now, l->text));
     assert_string_equal(l->text, way);
     lobby_reset(l);
@@ -89,6 +92,8 @@ LOBBY_TEST(gateway_stops_asking_an_old_leader_for_a_relay_without_a_warning_or_a
     lobby_say(l, l->a, OLD_LEADER);
     assert_int_equal(l->a->due_mono_ms, 0);
     assert_int_equal(unit_notices(&l->gateway->notices, "cannot use"), 0);
+    lobby_say(l, l->a, OLD_LEADER);
+    assert_int_not_equal(l->a->due_mono_ms, 0);
     hear_only_followers(l);
     assert_false(asks_for_relay(l, l->a));
     l->news.term++;
@@ -117,6 +122,8 @@ static void assert_return_after(struct lobby *l, uint64_t ms)
     assert_false(takes(l, l->a));
     lobby_pass(l, NODE_TICK_MS);
     assert_false(takes(l, l->c));
+    l->news.is_relayed = false;
+    lobby_hint(l, l->c);
     l->news.term--;
     assert_false(takes(l, l->a));
     l->news.term++;

@@ -90,7 +90,8 @@ def test_it_dials_the_last_answer(kv: Lab, dns: NameServer, fault: str) -> None:
     gateway = open_gateway(kv, dns, f"kv.test:{leader_port(node)}")
     dns.fault, asked = fault, dns.asked["kv"]
     node.kill()
-    eventually(lambda: gateway.log().count("connection refused") >= 5, 20, "several dials")
+    refusal = f"kv.test:{leader_port(node)}: connection refused"
+    eventually(lambda: gateway.log().count(refusal) >= 5, 20, "several dials")
     assert fault == "fails" or dns.asked["kv"] <= asked + 1
     node.start()
     assert gateway.wait_ready().cmd("SET", "fruit", "apple") == "OK"
