@@ -63,7 +63,7 @@ class Site:
         """Only on the leaders, because a leader does not give way if its followers are late, too."""
         for leader in map(wait_leader, self.clusters):
             before = leader.number("snapshots")
-            assert leader.cmd("SNAPSHOT") == "OK"
+            leader.cmd("SNAPSHOT")  # fails if the load has just begun one
             eventually(lambda leader=leader, before=before: leader.number("snapshots") > before, 120,
                        f"{leader.name} makes a snapshot")
 
