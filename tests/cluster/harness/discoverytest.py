@@ -92,11 +92,11 @@ class Etcd(Service):
 
 
 class DnsServer(Service):
-    """Listens at a random address of this machine, at the port of DNS."""
+    """Listens at the port of DNS; by default, at a random address of this machine."""
 
-    def __init__(self, directory):
+    def __init__(self, directory, address=None):
         self.directory = directory
-        self.address = "127.%d.%d.%d" % tuple(random.SystemRandom().randrange(1, 255) for _ in range(3))
+        self.address = address or "127.%d.%d.%d" % tuple(random.SystemRandom().randrange(1, 255) for _ in range(3))
         (directory / "resolv.conf").write_text(f"nameserver {self.address}\n")
         (directory / "hosts").write_text("127.0.0.1 localhost\n")
         mounts = " && ".join(f"mount --bind {directory}/{name} /etc/{name}" for name in ("resolv.conf", "hosts"))

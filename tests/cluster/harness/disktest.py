@@ -28,10 +28,10 @@ CALLS = ("openat", "fallocate", "pwrite", "ftruncate", "fdatasync", "fsync", "re
 class Faults:
     """Rules of faulty.c that may change while the node runs: faults.set("pwrite ENOSPC")."""
 
-    def __init__(self, path):
-        self.path = Path(path)
+    def __init__(self, path, library=FAULTY):
+        self.path, self.library = Path(path), library
         self.set()
-        assert FAULTY.exists(), f"{FAULTY} is missing: build the tests (-DBUILD_TESTS=ON)"
+        assert library.exists(), f"{library} is missing: build the tests (-DBUILD_TESTS=ON)"
 
     def set(self, *rules):
         written = self.path.with_suffix(".new")
@@ -39,7 +39,7 @@ class Faults:
         written.replace(self.path)
 
     def environment(self):
-        return {"LD_PRELOAD": str(FAULTY), "KV_FAULT_FILE": str(self.path)}
+        return {"LD_PRELOAD": str(self.library), "KV_FAULT_FILE": str(self.path)}
 
     def killing(self, call, number, when):
         """Besides: the process kills itself at that call, "before" or "after" it."""

@@ -7,6 +7,8 @@
  *                       pwrite:journal ENOSPC    it fails, with this error
  *                       pwrite short             it writes half of what it was given, at least a byte
  *                       fdatasync delay          it takes half a second
+ *                       fdatasync 200ms          it takes this long
+ *                       fdatasync locked         it waits for a flock() on the rules, and uses no CPU time
  *                       fdatasync hang           it waits until the rule is gone
  * KV_FAULT_KILL_AT  a call and a number, as in "renameat 2": at that one of these calls the process
  *                   kills itself (SIGKILL), …
@@ -28,6 +30,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/file.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/types.h>
@@ -88,10 +91,25 @@ static bool rule_fits(char *rule, const struct call *c)
     return strcmp(rule, c->name) == 0 && (part == NULL || strstr(c->file, part) != NULL);
 }
 
+static void wait_for_lock(void)
+{
+    int fd = (int)syscall(SYS_openat, AT_FDCWD, getenv("KV_FAULT_FILE"), O_RDONLY | O_CLOEXEC);
+    while (syscall(SYS_flock, fd, LOCK_SH) != 0 && errno == EINTR)
+        continue;
+    syscall(SYS_close, fd);
+}
+
 static void apply_rule(struct call *c, const char *what)
 {
     const struct timespec delay = {.tv_nsec = DELAY_NS};
-    if (strcmp(what, "delay") == 0) {
+    char *unit;
+    long ms = strtol(what, &unit, 10);
+    if (strcmp(unit, "ms") == 0) {
+        const struct timespec span = {.tv_sec = ms / 1000, .tv_nsec = ms % 1000 * 1000000};
+        syscall(SYS_nanosleep, &span, NULL);
+    } else if (strcmp(what, "locked") == 0) {
+        wait_for_lock();
+    } else if (strcmp(what, "delay") == 0) {
         syscall(SYS_nanosleep, &delay, NULL);
     } else if (strcmp(what, "short") == 0) {
         c->fault = FAULT_SHORT;
@@ -211,6 +229,17 @@ ssize_t pwritev64(int fd, const struct iovec *parts, int count, off64_t offset)
 {
     return pwritev(fd, parts, count, offset);
 }
+
+/* Redis appends with write(). Tests leave this call alone, because the sanitizers must see it. */
+#ifdef FAULTY_WRITE
+ssize_t write(int fd, const void *data, size_t size)
+{
+    struct stat file;
+    if (fstat(fd, &file) != 0 || !S_ISREG(file.st_mode))
+        return syscall(SYS_write, fd, data, size);
+    CALL("write", name_descriptor(fd, c.file), syscall(SYS_write, fd, data, size));
+}
+#endif
 
 static bool creates(int flags)
 {

@@ -140,6 +140,13 @@ class Recorder(Client):
         return request
 
 
+class GatewayRecorder(Recorder):
+    """Its `node` is a gateway."""
+
+    def connect(self):
+        return self.node.client()
+
+
 class LocalCounter(Client):
     """Increments a key of its own on the local port, which shares the store with the leader's open requests."""
 
@@ -184,12 +191,13 @@ def set_deadlines(sessions, terms):
 
 
 class Histories:
-    """Each node has a Recorder for each group of keys, a LocalCounter and an Observer."""
+    """Each node has a Recorder for each group of keys, a LocalCounter and an Observer. A gateway has Recorders."""
 
-    def __init__(self, nodes, seed):
+    def __init__(self, nodes, seed, gateways=()):
         self.nodes, numbers = list(nodes), itertools.count(1)
-        options = {"pause_s": len(nodes) * (len(GROUPS) + 1) / REQUESTS_PER_S, "seed": seed}
+        options = {"pause_s": (len(nodes) + len(gateways)) * (len(GROUPS) + 1) / REQUESTS_PER_S, "seed": seed}
         self.recorders = [Recorder(group, node, numbers, **options) for node in nodes for group in GROUPS]
+        self.recorders += [GatewayRecorder(group, one, numbers, **options) for one in gateways for group in GROUPS]
         self.observers = [Observer(node, **options) for node in nodes]
         self.clients = [*self.recorders, *self.observers,
                         *(LocalCounter(f"local:{node.name}", node, **options) for node in nodes)]

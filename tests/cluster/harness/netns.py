@@ -47,6 +47,13 @@ def _ip(*words):
         raise RuntimeError(f"ip {' '.join(words)}: {done.stderr.strip()}")
 
 
+def limit_device(namespace, device, bits_per_s):
+    """Limits what a device sends. None lifts the limit."""
+    change = (f"add dev {device} root tbf rate {bits_per_s:.0f}bit burst 32k latency 200ms" if bits_per_s
+              else f"del dev {device} root")
+    subprocess.run(["tc", "-n", namespace, "qdisc", *change.split()], check=True)
+
+
 def _enter(descriptor):
     if _libc.setns(descriptor, CLONE_NEWNET) != 0:
         raise OSError(ctypes.get_errno(), "setns")
@@ -134,21 +141,33 @@ class Network:
         for name in names:
             self._cable(name, "type", "bridge_slave", "isolated", "off")
 
-    def deafen(self, hearer, *speakers):
-        self._drop(hearer, *(f"ip saddr {self[name].address}" for name in speakers))
+    def deafen(self, hearer, *speakers, only=""):
+        """only: a match of nftables, such as "meta length > 1400"."""
+        self._drop(hearer, *(f"ip saddr {self[name].address} {only}" for name in speakers))
 
     def bar(self, dialler, *listeners):
         for name in listeners:
             self._drop(name, f"ip saddr {self[dialler].address} tcp dport {LISTENING_PORTS}")
             self._drop(dialler, f"ip saddr {self[name].address} tcp sport {LISTENING_PORTS}")
 
-    def undo_deafen(self, hearer, *speakers):
-        self._allow(hearer, *(f"ip saddr {self[name].address}" for name in speakers))
+    def undo_deafen(self, hearer, *speakers, only=""):
+        self._allow(hearer, *(f"ip saddr {self[name].address} {only}" for name in speakers))
 
     def undo_bar(self, dialler, *listeners):
         for name in listeners:
             self._allow(name, f"ip saddr {self[dialler].address} tcp dport {LISTENING_PORTS}")
             self._allow(dialler, f"ip saddr {self[name].address} tcp sport {LISTENING_PORTS}")
+
+    def throttle(self, name, bits_per_s):
+        """Limits what a host sends, and what it receives. None lifts the limit."""
+        limit_device(self[name].name, "eth0", bits_per_s)
+        limit_device(self.hub, f"to-{name}", bits_per_s)
+
+    def use_real_packets(self):
+        """Gives TCP the packet size of Ethernet, and the congestion control of most systems."""
+        for host in self.hosts.values():
+            _ip("-n", host.name, "link", "set", "eth0", "gso_max_segs", "1")
+            _ip("-n", host.name, "route", "replace", "10.213.7.0/24", "dev", "eth0", "congctl", "cubic")
 
     def restore(self):
         for name, drops in self._drops.items():

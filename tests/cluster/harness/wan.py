@@ -20,6 +20,7 @@ import netns
 TUN = "/dev/net/tun"
 TUNSETIFF, IFF_TUN, IFF_NO_PI = 0x400454CA, 0x0001, 0x1000
 QUEUE_S = 0.2  # a packet that would wait longer for its line is dropped
+LINE = struct.Struct("iidd")  # changes a line: the numbers of its source and target, its delay and its bandwidth
 
 
 def why_not():
@@ -31,6 +32,8 @@ class Wan(netns.Network):
 
     def __init__(self, names, round_trip_s=0.1, bits_per_s=50e6):
         self._devices, self._carrier = [], None
+        self._bits_per_s, self._limits = bits_per_s, {}
+        self._delays_s = defaultdict(lambda: round_trip_s / 2)
         super().__init__(names)
         arguments = map(str, [round_trip_s / 2, bits_per_s, *self._devices])
         self._carrier = subprocess.Popen([sys.executable, "-B", __file__, *arguments], stdin=subprocess.PIPE,
@@ -55,6 +58,24 @@ class Wan(netns.Network):
     def plug(self, name):
         self._both_ways(self.undo_deafen, name)
 
+    def lengthen(self, a, b, round_trip_s):
+        """Adds to the round trip between two hosts."""
+        for line in (a, b), (b, a):
+            self._delays_s[line] += round_trip_s / 2
+            self._update(*line)
+
+    def throttle(self, name, bits_per_s):
+        """Limits what a host sends, and what it receives from each other host."""
+        netns.limit_device(self[name].name, "eth0", bits_per_s)
+        self._limits[name] = bits_per_s
+        for other in self.hosts:
+            self._update(other, name)
+
+    def _update(self, source, target):
+        numbers = map(list(self.hosts).index, (source, target))
+        os.write(self._carrier.stdin.fileno(),
+                 LINE.pack(*numbers, self._delays_s[source, target], self._limits.get(target) or self._bits_per_s))
+
     def carried_bytes(self, name):
         """To and from a host, with the headers of IP and TCP."""
         with self[name].entered():
@@ -78,20 +99,26 @@ def packets_of(device):
 
 
 def carry(delay_s, bits_per_s, devices):
-    """Runs until the standard input ends. The address of the n-th host ends with n."""
+    """Runs until the standard input, which has LINEs, ends. The address of the n-th host ends with n."""
     under_way, free_at = [], defaultdict(float)
+    lines = defaultdict(lambda: (delay_s, bits_per_s))
     while True:
         wait_s = max(under_way[0][0] - time.monotonic(), 0.0005) if under_way else None
         readable = select.select([sys.stdin, *devices], [], [], wait_s)[0]
         if sys.stdin in readable:
-            return
+            if not (change := os.read(sys.stdin.fileno(), LINE.size)):
+                return
+            source, target, *line = LINE.unpack(change)
+            lines[devices[source], target] = line
+            continue
         now = time.monotonic()
         for source, packet in ((device, packet) for device in readable for packet in packets_of(device)):
             target = packet[19] - 1
             if 0 <= target < len(devices) and free_at[source, target] < now + QUEUE_S:
-                free_at[source, target] = max(free_at[source, target], now) + len(packet) * 8 / bits_per_s
-                heapq.heappush(under_way, (free_at[source, target] + delay_s, devices[target], packet))
-        while under_way and under_way[0][0] <= now:
+                line_s, line_bits_per_s = lines[source, target]
+                free_at[source, target] = max(free_at[source, target], now) + len(packet) * 8 / line_bits_per_s
+                heapq.heappush(under_way, (free_at[source, target] + line_s, devices[target], packet))
+        while under_way and under_way[0][0] <= time.monotonic():
             os.write(*heapq.heappop(under_way)[1:])
 
 

@@ -1,26 +1,27 @@
-"""The leader port of real nodes is linearizable under kills, freezes and cuts.
+"""The leader port of real nodes is linearizable under kills, freezes, cuts and sicknesses, also through a gateway.
 
 KV_HISTORY_FAULTS   the number of random faults in each long run (default: 100)
 """
 
 import os
 import random
-from contextlib import closing
 from types import SimpleNamespace
 
 import pytest
 
-import netns
 from disktest import TINY
 from histories import Histories, set_deadlines
 from kvtest import SLOWNESS
-from leadertest import LONG, faults_of, start_cluster, wait_leader
+from leadertest import LONG, faults_of, wait_leader
 from linearizable import Request, violation
 from seeds import one_seed
+from sickmachines import GatewayCluster, machines_or_skip
+from sicknesses import SICKNESSES
 
 FAULTS = int(os.environ.get("KV_HISTORY_FAULTS", 100))
 # With TINY, nodes make snapshots and delete journal files all the time.
 OPTIONS = {**TINY, "leader_timeout": "500ms" if SLOWNESS == 1 else "800ms", "max_clock_drift": "200ms"}
+SLOW = ["write-200ms", "fsync-500ms", "loss-10", "starved-300ms"]  # sicknesses with which a node still answers
 
 
 # --- the checker ------------------------------------------------------------------------------------
@@ -56,19 +57,16 @@ def test_a_request_of_a_closed_connection_is_over_at_the_first_reply_of_the_next
 # --- real nodes -------------------------------------------------------------------------------------
 
 @pytest.fixture
-def hosts(count):
-    """Like `net`, with `count` hosts."""
-    if reason := netns.why_not():
-        pytest.skip(reason)
-    with closing(netns.Network("abcde"[:count])) as network:
-        yield network
+def hosts(tmp_path, count):
+    yield from machines_or_skip(tmp_path, count)
 
 
 class Trouble:
     """Keeps the faults of a cluster. A fault lasts at least until the healthy nodes have answered requests."""
 
-    def __init__(self, net, cluster, histories):
-        self.cluster, self.histories, self.faults = cluster, histories, faults_of(net, cluster)
+    def __init__(self, store, histories):
+        self.store, self.cluster, self.histories = store, store.cluster, histories
+        self.faults = faults_of(store.machines.net, store.cluster)
         self.failed = {}  # the fault of each node, oldest first
 
     def healthy(self):
@@ -85,7 +83,30 @@ class Trouble:
             self.failed[node] = fault
         while len(self.failed) > len(self.cluster) // 2:
             self._end(next(iter(self.failed)))
-        self.histories.wait_progress(self.healthy())
+        self.wait_progress()
+
+    def wait_progress(self):
+        self.histories.wait_progress([*self.healthy(), self.store.gateway])
+
+    def sick(self, sickness, *nodes):
+        """A context in which the nodes have this sickness."""
+        print(sickness, *(names := [node.name for node in nodes]))
+        return SICKNESSES[sickness](self.store, names)
+
+    def while_relayed(self, fault, victim):
+        """Leaves the gateway one follower as its only way. Then the "leader" or this "relay" fails or falls sick."""
+        self.end_all()
+        leader = self.leader()
+        relay, *others = (node for node in self.cluster if node is not leader)
+        node = {"leader": leader, "relay": relay}[victim]
+        with self.sick("app-cut", leader):
+            with self.sick("app-cut", *others):
+                self.wait_progress()
+            if fault in self.faults:
+                self.begin(fault, node)
+            else:
+                with self.sick(fault, node):
+                    self.wait_progress()
 
     def _end(self, node):
         print("back:", node.name)
@@ -94,15 +115,16 @@ class Trouble:
     def end_all(self):
         for node in list(self.failed):
             self._end(node)
-        self.histories.wait_progress(self.cluster)
+        self.wait_progress()
 
 
-def record_and_check(net, kv, make_trouble, **options):
+def record_and_check(machines, kv, make_trouble, **options):
     seed = one_seed()
     print("KV_SEED", seed)
-    cluster = start_cluster(kv, len(net.hosts), list(net.hosts.values()), **OPTIONS, **options)
-    with Histories(cluster, seed) as histories:
-        trouble = Trouble(net, cluster, histories)
+    store = GatewayCluster(machines, kv, **{**OPTIONS, **options}).start()
+    cluster = store.cluster
+    with Histories(cluster, seed, [store.gateway]) as histories:
+        trouble = Trouble(store, histories)
         trouble.end_all()
         make_trouble(trouble, random.Random(seed))
         trouble.end_all()
@@ -118,6 +140,36 @@ def test_one_leader_after_the_other_fails(hosts, kv, faults):
         for fault in faults:
             trouble.begin(fault, trouble.leader())
     record_and_check(hosts, kv, make_trouble)
+
+
+@pytest.mark.parametrize("count", [3])
+def test_a_late_leader_gives_way(hosts, kv):
+    def make_trouble(trouble, _):
+        leader = trouble.leader()
+        with trouble.sick("starved-300ms", leader):
+            trouble.store.wait_successor(leader.name)
+            trouble.wait_progress()
+    record_and_check(hosts, kv, make_trouble, leader_timeout="2s")
+
+
+@pytest.mark.parametrize("count", [3])
+def test_the_relay_or_the_leader_of_a_gateway_fails(hosts, kv):
+    def make_trouble(trouble, _):
+        for fault, victim in ("kill", "relay"), ("mute", "leader"), ("write-200ms", "relay"), ("loss-10", "leader"):
+            trouble.while_relayed(fault, victim)
+    record_and_check(hosts, kv, make_trouble)
+
+
+@LONG
+@pytest.mark.parametrize("count, fsync", [(3, "everysec"), (5, "everysec"), (3, "always")])
+def test_random_sicknesses_and_relays(hosts, kv, fsync):
+    def make_trouble(trouble, source):
+        for _ in range(FAULTS // 4):
+            trouble.while_relayed(source.choice([*trouble.faults, *SLOW]), source.choice(["leader", "relay"]))
+            trouble.end_all()
+            with trouble.sick(source.choice(SLOW), source.choice([trouble.leader(), *trouble.cluster])):
+                trouble.wait_progress()
+    record_and_check(hosts, kv, make_trouble, fsync=fsync)
 
 
 @LONG
