@@ -607,3 +607,25 @@ tests:
             exp_annotations:
               summary: If one more voter fails, the leader port of simple-kv stops
               runbook: docs/guide/runbook.md#no-more-voters-may-fail
+
+  - name: two nodes report one that is late on and off; another is late for only two minutes
+    interval: 1m
+    input_series:
+      - series: simplekv_member_slow{job="simple-kv", instance="node1", member="node2", cause="disk"}
+        values: 0x4 1 1 0 1 1 0 1 1 0 1 0x10
+      - series: simplekv_member_slow{job="simple-kv", instance="node2", member="node2", cause="disk"}
+        values: 0x4 1 1 0 1 1 0 1 1 0 1 0x10
+      - series: simplekv_member_slow{job="simple-kv", instance="node1", member="node3", cause="cpu"}
+        values: 0x8 1 1 0x14
+    alert_rule_test:
+      - eval_time: 9m
+        alertname: SimpleKvNodeSlow
+      - eval_time: 12m
+        alertname: SimpleKvNodeSlow
+        exp_alerts:
+          - exp_labels: {severity: warning, job: simple-kv, member: node2, cause: disk}
+            exp_annotations:
+              summary: "node2 is slow; likely cause: disk"
+              runbook: docs/guide/runbook.md#a-node-is-slow
+      - eval_time: 20m
+        alertname: SimpleKvNodeSlow

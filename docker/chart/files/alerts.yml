@@ -130,6 +130,16 @@ groups:
           summary: "If one more voter fails, the leader port of {{ $labels.job }} stops"
           runbook: docs/guide/runbook.md#no-more-voters-may-fail
 
+      # A sick machine is often late only on and off, and several nodes report it.
+      - alert: SimpleKvNodeSlow
+        expr: max by (job, member, cause) (avg_over_time(simplekv_member_slow[3m])) > 0.3
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.member }} is slow; likely cause: {{ $labels.cause }}"
+          runbook: docs/guide/runbook.md#a-node-is-slow
+
       # The node stays linked to the peers that it knows.
       - alert: SimpleKvLookUpFails
         expr: simplekv_look_ups_failing > 0

@@ -237,6 +237,24 @@
       "Unlike in Redis, the line `SET k v EX 60` stores `v EX 60`, which never expires. The log "  \
       "names the client. Start the nodes with `--inline redis` (`KV_INLINE=redis`), and write "    \
       "these keys again.")                                                                         \
+    X(STAYS_LATE, WARNING, BOTH, "a-node-is-slow",                                                 \
+      "{node} is late, probably because of its {detail}",                                          \
+      "node {node} is late: its {detail} is the likely cause",                                     \
+      "It keeps answering late, or its disk hangs. Check its {detail}. Repair or replace the "     \
+      "machine.")                                                                                  \
+    X(RESTS, WARNING, BOTH, "a-node-is-slow", "{node} rests, probably because of its {detail}",    \
+      "node {node} rests: it was late, and gave up the lead; its {detail} is the likely cause",    \
+      "It was late as the leader, and now leads only if no other node can. Check its {detail}. "   \
+      "After the repair, wait ten minutes, or run `simple-kv failover NAME`.")                     \
+    X(OVERLOAD, WARNING, BOTH, "a-node-is-slow", "The load is probably too high",                  \
+      "the load is probably too high: more than one node has been late; now: {detail}",            \
+      "Most nodes are late, or a new leader has not helped. Late now: {detail}. Reduce the load, " \
+      "or give all nodes faster machines.")                                                        \
+    X(HOLDS_BACK, WARNING, BOTH, "a-node-is-slow", "{node} holds back the writes",                 \
+      "node {node} holds back the writes: it is slow, and the memory is limited; stop it if "      \
+      "simple-kv safe-to-stop {node} agrees",                                                      \
+      "Writers wait for it, so that the memory stays bounded. Unless it has just started, check "  \
+      "`simple-kv safe-to-stop NAME`, and stop it until it is repaired.")                          \
     X(TIMEOUT, WARNING, BOTH, "", "A timeout is too short for the distance to {node}",             \
       "a round trip to a peer takes {n} ms: raise {detail} to more than {limit}ms",                \
       "A round trip takes {n} ms, so one lost packet can look like a failure. Raise {detail} to "  \

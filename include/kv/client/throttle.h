@@ -20,6 +20,7 @@
 
 struct clients;
 struct command_call;
+struct member;
 
 struct throttle {
     bool is_on; /* the node has --max-memory */
@@ -31,6 +32,9 @@ struct throttle {
     uint64_t written_bytes_max; /* of replica.written_bytes, in this turn */
     uint64_t shrunk_mono_ms; /* when throttle_lets_shrink() last returned true */
     uint64_t waits; /* how often a command had to wait; for INFO */
+    uint64_t period_waits; /* `waits` when the period began */
+    const struct member *slow_peer; /* for which writers have last waited; NULL = none */
+    uint64_t slow_first_mono_ms, slow_last_mono_ms; /* of the latest series of such waits */
 };
 
 /* Sets the limits for this turn, and wakes the sessions that may go on. Called once per turn. */
@@ -41,6 +45,9 @@ bool throttle_holds(const struct command_call *call);
 
 /* True if the next throttle_turn() will wake a session. Otherwise it can wait for the next tick. */
 bool throttle_has_turn(const struct clients *clients);
+
+/* Returns the peer that has been holding back the writers for some seconds, or NULL. */
+const struct member *throttle_slow_peer(const struct throttle *t, struct moment now);
 
 /* True if the node may now evict some keys that no write has displaced. This is so at least once in each period. */
 bool throttle_lets_shrink(struct clients *clients, struct moment now);

@@ -6,6 +6,7 @@
 #ifndef KV_SERVER_VIEW_H
 #define KV_SERVER_VIEW_H
 
+#include "kv/leader/lateness.h"
 #include "kv/node.h"
 
 /* This node, its members, and addresses at which no node was identified. */
@@ -36,6 +37,7 @@ struct view_node {
     bool self;
     bool links_to, links_from; /* this node has a working link to it, and from it */
     unsigned refusals; /* why it refuses writes: enum replica_refusal */
+    struct lateness_report lateness;
     uint32_t index; /* in view_past */
     uint64_t origin; /* 0 = unknown */
     const struct vector *vector; /* what it has, as far as this node knows; NULL = unknown */

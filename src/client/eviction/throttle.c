@@ -35,6 +35,13 @@
 /* What the buffers of the kernel can still bring after the peers have slowed down. */
 #define IN_FLIGHT_BYTES (12u << 20)
 
+/* A peer is slow if it lags by so much, and by so many times as much as the quickest one. */
+#define SLOW_LAG_MS     2000u
+#define SLOW_LAG_FACTOR 4u
+
+/* A slow peer is reported when writers have waited for so long, and until they have not waited for so long. */
+#define SLOW_REPORT_MS 5000u
+
 static uint64_t waiting_bytes(const struct replica *r)
 {
     return replica_surplus_bytes(r) + CHANGE_COPIES * walks_moving_bytes(r);
@@ -138,6 +145,47 @@ static bool has_room(const struct clients *clients, uint64_t written_max)
            waiting_bytes(clients->replica) <= clients->throttle.waiting_bytes_max;
 }
 
+/* Crowding does not show which peer is slow, because the others must keep their tombstones for it, too. */
+static const struct member *find_slow_peer(const struct mesh *mesh, struct moment now)
+{
+    const struct member *slowest = NULL;
+    uint64_t most_ms = SLOW_LAG_MS, least_ms = UINT64_MAX;
+    for (uint32_t i = 0; i < mesh->members.count; i++) {
+        const struct member *m = mesh->members.list[i];
+        if (!mesh_is_linked(m))
+            continue;
+        uint64_t lag_ms = mesh_lag_ms(mesh, m, now);
+        least_ms = lag_ms < least_ms ? lag_ms : least_ms;
+        if (lag_ms > most_ms) {
+            most_ms = lag_ms;
+            slowest = m;
+        }
+    }
+    return mesh_linked_count(mesh) == 1 || least_ms <= most_ms / SLOW_LAG_FACTOR ? slowest : NULL;
+}
+
+static void note_slow_peer(struct throttle *t, const struct mesh *mesh, struct moment now)
+{
+    const struct replica *r = mesh->replica;
+    bool has_waited = t->waits != t->period_waits;
+    bool is_for_backup = CHANGE_COPIES * walks_moving_bytes(r) > replica_surplus_bytes(r);
+    const struct member *peer = has_waited && !is_for_backup ? find_slow_peer(mesh, now) : NULL;
+    t->period_waits = t->waits;
+    if (peer == NULL)
+        return;
+    if (t->slow_peer == NULL || now.mono_ms >= t->slow_last_mono_ms + SLOW_REPORT_MS)
+        t->slow_first_mono_ms = now.mono_ms;
+    t->slow_peer = peer;
+    t->slow_last_mono_ms = now.mono_ms;
+}
+
+const struct member *throttle_slow_peer(const struct throttle *t, struct moment now)
+{
+    bool lasts = t->slow_last_mono_ms >= t->slow_first_mono_ms + SLOW_REPORT_MS &&
+                 now.mono_ms < t->slow_last_mono_ms + SLOW_REPORT_MS;
+    return lasts && mesh_hears(t->slow_peer) ? t->slow_peer : NULL;
+}
+
 void throttle_turn(struct clients *clients, struct moment now)
 {
     struct throttle *t = &clients->throttle;
@@ -145,8 +193,10 @@ void throttle_turn(struct clients *clients, struct moment now)
     bool begins = !t->is_on || now.mono_ms - t->period_mono_ms >= NODE_TICK_MS;
     t->is_on = r->config.max_memory_bytes != 0;
     clients->mesh->crowding = t->is_on ? own_crowding(clients) : 0;
-    if (t->is_on && begins)
+    if (t->is_on && begins) {
+        note_slow_peer(t, clients->mesh, now);
         begin_period(t, r, now);
+    }
     if (t->is_on)
         t->written_bytes_max = written_bytes_max(clients);
     if (t->holds && (!t->is_on || begins || has_room(clients, t->written_bytes_max)))

@@ -86,6 +86,9 @@ struct saving_state saving_state_of(const struct clients *clients, bool of_leade
 /* slots.c: prints the facts about the shards. */
 void slots_tell(const struct facts *f);
 
+/* slow_nodes.c */
+void slow_nodes_tell(const struct facts *f);
+
 /* differences.c */
 void differences_print_metrics(const struct facts *f);
 

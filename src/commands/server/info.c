@@ -622,6 +622,7 @@ static void tell_own(const struct facts *f)
     fact_info(f, "request_p99_us", f->process.p99_us);
     tell_peers(f);
     leader_port_tell(f);
+    slow_nodes_tell(f);
     tell_storage(f);
 }
 

@@ -4,6 +4,7 @@
 #include "facts.h"
 #include "kv/client/clients.h"
 #include "kv/client/statistics.h"
+#include "kv/commands/slow_nodes.h"
 #include "kv/data/replica.h"
 #include "kv/leader/regions.h"
 #include "kv/peer/link.h"
@@ -40,7 +41,7 @@ static void print_region(const struct facts *f)
     buffer_append_text(f->out, " 1\n");
     fact_number(f, NULL, regions_vital(mesh).name != NULL, "depends_on_region",
                 "1 if the loss of one region would stop the leader port");
-    fact_number(f, NULL, regions_short_timeouts(mesh, timeouts), "short_timeouts",
+    fact_number(f, NULL, slow_nodes_short_timeouts(mesh, f->now, timeouts), "short_timeouts",
                 "Timeouts that are too short for the round trip to a peer");
 }
 

@@ -20,7 +20,7 @@ static const char REPORTED[] =
     " request_p50_us request_p99_us peers_linked peers_expected lag_ms history_oldest_ms"
     " leader leader_port leader_port_published leader_port_ready leader_nodes_reached"
     " leader_nodes_needed voters voters_state voters_count voters_may_fail is_voter safe_to_stop"
-    " ignored_settings problem link ";
+    " late rests ignored_settings problem link ";
 
 /* Health checks and heartbeats change these all the time. On an idle node, that is no news. */
 static const char RESTLESS[] = " clients commands_per_second request_p50_us request_p99_us link ";

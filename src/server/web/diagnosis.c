@@ -3,12 +3,15 @@
 
 #include "../credentials/credentials.h"
 #include "../os/ignored.h"
+#include "kv/base/fields.h"
 #include "kv/client/shard_map.h"
 #include "kv/client/user_reports.h"
 #include "kv/commands/leader_port.h"
+#include "kv/commands/slow_nodes.h"
 #include "kv/leader/election.h"
 #include "kv/leader/hazards.h"
 #include "kv/leader/regions.h"
+#include "kv/leader/voting.h"
 #include "kv/peer/link.h"
 #include "kv/peer/unfinished_restore.h"
 #include "kv/peer/versions.h"
@@ -129,6 +132,57 @@ static void check_shard_map(struct diagnosis *g, const struct shard_map *map)
         report(g, PROBLEM_SHARD_SLOTS, &d);
 }
 
+/* --- slow nodes ----------------------------------------------------------------------------- */
+
+/* The status joins the problems of all nodes. So the leader adds only what a follower has not reported itself. */
+static bool speaks_for(const struct diagnosis *g, const struct view_node *n)
+{
+    if (n->self || g->place == SHOW_PAGE)
+        return true;
+    const struct bytes said = report_of(n->member);
+    return election_is_leader(&g->loop->node->mesh.election) &&
+           (fields_is(said, "late", "") ||
+            (fields_is(said, "late", "none") && fields_is(said, "rests", "none")));
+}
+
+static void check_lateness(struct diagnosis *g, const struct view_node *n)
+{
+    const bool rests = n->lateness.rests != LATE_NOT;
+    const enum late_cause cause = rests ? n->lateness.rests : n->lateness.late;
+    if (cause != LATE_NOT && speaks_for(g, n))
+        report(g, rests ? PROBLEM_RESTS : PROBLEM_STAYS_LATE,
+               &(struct problem_details){.node = n->name, .detail = slow_nodes_cause_text(cause)});
+}
+
+static void report_overload(struct diagnosis *g, const struct election *e)
+{
+    char names[PROBLEM_TEXT_BYTES / 2] = "";
+    bool speaks = g->place == SHOW_PAGE || election_is_leader(e);
+    for (const struct view_node *n = g->view.nodes; n < g->view.nodes + g->view.count; n++) {
+        if (n->lateness.late == LATE_NOT)
+            continue;
+        const size_t used = strlen(names);
+        snprintf(names + used, sizeof names - used, "%s%s (%s)", used > 0 ? ", " : "", n->name,
+                 slow_nodes_cause_text(n->lateness.late));
+        speaks = speaks || n->self;
+    }
+    if (speaks)
+        report(g, PROBLEM_OVERLOAD, &(struct problem_details){.detail = names});
+}
+
+static void check_slow_nodes(struct diagnosis *g, const struct node *n)
+{
+    const struct member *peer = throttle_slow_peer(&n->clients.throttle, g->view.now);
+    if (peer != NULL)
+        report(g, PROBLEM_HOLDS_BACK, &(struct problem_details){.node = peer->name});
+    if (slow_nodes_blame_load(&n->mesh, g->view.now)) {
+        report_overload(g, &n->mesh.election);
+        return;
+    }
+    for (uint32_t i = 0; i < g->view.count; i++)
+        check_lateness(g, &g->view.nodes[i]);
+}
+
 /* --- this node ------------------------------------------------------------------------------ */
 
 static void check_state(struct diagnosis *g, const struct node *n)
@@ -183,7 +237,7 @@ static void check_regions(struct diagnosis *g, const struct mesh *mesh)
 {
     struct vital_region vital = regions_vital(mesh);
     struct short_timeout timeouts[REGIONS_TIMEOUTS];
-    size_t count = regions_short_timeouts(mesh, timeouts);
+    size_t count = slow_nodes_short_timeouts(mesh, g->view.now, timeouts);
     for (const struct short_timeout *t = timeouts; t < timeouts + count; t++)
         report(g, PROBLEM_TIMEOUT,
                &(struct problem_details){.node = t->farthest->name,
@@ -361,6 +415,7 @@ void diagnosis_run(struct loop *l, enum problem_places place, problem_fn *take, 
     check_leader(&g, &n->mesh);
     for (uint32_t i = 0; i < g.view.count; i++)
         check_node(&g, &g.view.nodes[i]);
+    check_slow_nodes(&g, n);
     check_timed_out(&g, &n->mesh.members);
     if (n->clients.shards != NULL)
         check_shard_map(&g, n->clients.shards);

@@ -80,8 +80,9 @@ static const char *kind_of(const struct page *p, const struct view_node *n)
     const struct view_node *whom;
     if (!view_is_linked(n))
         return view_witness(&p->view, n) != NULL ? "apart" : "down";
-    bool is_late =
-        view_late(&p->view, n) != NULL || view_behind(&p->view, n, &whom) >= VIEW_BEHIND_MS;
+    bool is_late = n->lateness.late != LATE_NOT || n->lateness.rests != LATE_NOT ||
+                   view_late(&p->view, n) != NULL ||
+                   view_behind(&p->view, n, &whom) >= VIEW_BEHIND_MS;
     return takes_writes(p, n) && !is_late ? "up" : "late";
 }
 
@@ -262,6 +263,10 @@ void page_nodes(struct page *p)
         buffer_append_text(p->out, "</span><p>");
         if (is_leader(p, n))
             buffer_append_text(p->out, "<strong>leader</strong>, ");
+        if (n->lateness.rests != LATE_NOT)
+            buffer_append_text(p->out, "rests, ");
+        else if (n->lateness.late != LATE_NOT)
+            buffer_append_text(p->out, "answers late, ");
         if (n->self)
             describe_self(p, n);
         else if (view_is_linked(n))

@@ -4,6 +4,7 @@
 #ifndef KV_SERVER_WEB_RECORDER_H
 #define KV_SERVER_WEB_RECORDER_H
 
+#include "kv/leader/lateness.h"
 #include "kv/node.h"
 #include "timeline_file.h"
 
@@ -19,6 +20,7 @@ struct recorded_leader {
     uint64_t run, term;
     bool leads;
     bool hands_over; /* it is this node, and has chosen a successor */
+    enum late_cause rests; /* kept, because the link to a sick leader may break */
     struct operator_order order; /* the last one of its term */
     const char *failure; /* why it no longer leads; NULL = it has not failed */
     bool is_gap_recorded; /* the timeline says that there is no leader */

@@ -54,9 +54,16 @@ static bool is_ordered(const struct operator_order *order, enum order_kind kind,
     return m != NULL && order->kind == kind && strcmp(order->name, m->name) == 0;
 }
 
+static const char *const GAVE_WAY[] = {
+    [LATE_DISK] = "was late and gave way; its disk was the likely cause",
+    [LATE_NETWORK] = "was late and gave way; its network was the likely cause",
+    [LATE_CPU] = "was late and gave way; its CPU was the likely cause"};
+
 static struct leader_cause cause_of(const struct recorded_leader *last, const struct mesh *mesh)
 {
     const struct election *e = &mesh->election;
+    if (last->rests != LATE_NOT && !has_stopped(last, mesh))
+        return (struct leader_cause){GAVE_WAY[last->rests], true};
     if (is_ordered(&last->order, ORDER_FAILOVER, e->leader))
         return (struct leader_cause){"handed over for a FAILOVER command", false};
     if (is_ordered(&last->order, ORDER_FORGET, last->member) && last->failure == NULL)
@@ -112,12 +119,23 @@ static void remember_order(struct recorded_leader *last, const struct operator_o
         last->order = *order;
 }
 
+static void remember_rest(struct recorded_leader *last, const struct mesh *mesh, struct moment now)
+{
+    if (last->member == NULL)
+        return;
+    const enum late_cause rests = lateness_of(mesh, last->member, now).rests;
+    const bool leads = last->leads && mesh->election.leader == last->member;
+    if (leads || rests != LATE_NOT)
+        last->rests = rests;
+}
+
 void recorder_watch_leader(struct recorder *r, const struct mesh *mesh, struct moment now)
 {
     const struct election *e = &mesh->election;
     struct recorded_leader *last = &r->leader;
     remember_order(last, &e->heard_order);
     remember_order(last, &e->order);
+    remember_rest(last, mesh, now);
     if (last->leads && e->leader != last->member) {
         last->leads = false;
         last->failure = failure_of(last, mesh, now);

@@ -2,6 +2,7 @@
 #include "kv/server/view.h"
 
 #include "kv/base/hash.h"
+#include "kv/commands/slow_nodes.h"
 #include "kv/leader/health.h"
 #include "kv/peer/blank.h"
 
@@ -20,26 +21,31 @@ static bool view_is_live(const struct link *l)
 static void add_self(struct view *v)
 {
     const struct replica *r = &v->node->replica;
-    v->nodes[v->count++] = (struct view_node){.name = r->config.name,
-                                              .self = true,
-                                              .refusals = replica_refusals(r, v->now),
-                                              .origin = r->origin,
-                                              .vector = &r->vector};
+    const struct mesh *mesh = &v->node->mesh;
+    v->nodes[v->count++] =
+        (struct view_node){.name = r->config.name,
+                           .self = true,
+                           .refusals = replica_refusals(r, v->now),
+                           .lateness = slow_nodes_report(mesh, &mesh->election.self, v->now),
+                           .origin = r->origin,
+                           .vector = &r->vector};
 }
 
 static void add_member(struct view *v, uint32_t i)
 {
     const struct members *members = &v->node->mesh.members;
     const struct member *m = members->list[i];
-    v->nodes[v->count++] = (struct view_node){.name = m->name,
-                                              .member = m,
-                                              .address = members_address_of(members, m),
-                                              .links_to = view_is_live(m->sender),
-                                              .links_from = view_is_live(m->receiver),
-                                              .refusals = m->refusals & ~MEMBER_IS_BLANK,
-                                              .index = i + 1,
-                                              .origin = m->run,
-                                              .vector = &m->confirmed};
+    v->nodes[v->count++] =
+        (struct view_node){.name = m->name,
+                           .member = m,
+                           .address = members_address_of(members, m),
+                           .links_to = view_is_live(m->sender),
+                           .links_from = view_is_live(m->receiver),
+                           .refusals = m->refusals & ~MEMBER_IS_BLANK,
+                           .lateness = slow_nodes_report(&v->node->mesh, m, v->now),
+                           .index = i + 1,
+                           .origin = m->run,
+                           .vector = &m->confirmed};
 }
 
 /* After --forget-after, an election still waits for a voter. */

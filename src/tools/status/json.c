@@ -26,6 +26,8 @@ static const struct member_key {
     {"leader_port", "leader_port", JSON_INTEGER},
     {"is_voter", "is_voter", JSON_TRUE},
     {"voters_may_fail", "voters_may_fail", JSON_INTEGER},
+    {"late", "late", JSON_STRING},
+    {"rests", "rests", JSON_STRING},
 };
 
 /* A problem may quote a path that is not UTF-8. */
