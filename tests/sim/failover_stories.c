@@ -805,10 +805,10 @@ static void tell_relay(struct sim *s, struct sim_node *leader)
     for (size_t round = 0; round < sizeof faults / sizeof faults[0] && s->failed_invariant == 0;
          round++) {
         leader = gather(s, STATE_ASKS);
-        work(s, PLAIN_ASKS);
+        ask_all(s, ASK_WRITE); /* other requests could leave a hole, as in tell_hole() */
+        callers_pass(s, leader_draw(s, 10));
         for (uint32_t i = 0; i < GATEWAYS; i++)
             gateways_cut(s, i, leader, LONG_MS);
-        dialogues_of(s)->asks = 0;
         await_replies(s);
         callers_await(s, all_are_relayed, ELECTION_MS);
         work(s, PLAIN_ASKS);

@@ -224,7 +224,8 @@ RELAY_TEST(3, relay_holds_a_reply_until_the_follower_has_stored_its_entry)
 RELAY_TEST(3, relay_holds_a_short_reply_that_overtakes_its_large_entry)
 {
     struct way *w = relay_through_b(g);
-    const char *script = "EVAL \"for i = 1, 16 do redis.call('SETRANGE', i, 500000, 'x') end\" 0\n";
+    const char *script =
+        "EVAL \"for i = 1, 16 do redis.call('SET', i, ('x'):rep(500001)) end\" 0\n";
     assert_true(passage_send(&g->client, g->pair->now, bytes_text(script)));
     send_frames(g, w);
     for (int turn = 0; buffer_size(&g->client.tunnel->in) == 0; turn++) {

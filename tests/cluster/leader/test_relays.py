@@ -1,21 +1,19 @@
-"""The nodes' side of a relay. The gateway knows one follower, and the nodes publish only a closed port."""
+"""The nodes' side of a relay. The machine `app` reaches only one follower."""
 
 import select
-import socket
 from collections.abc import Iterator
 from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
 
+import netns
 from gateway import prepare_gateway, start_gateway
 from kvtest import MIB, Cluster, Lab, Node, eventually
 from leadertest import ask, leader_port, prepare_nodes, queue_slow, wait_voters
 from released import released_program
 from resp import encode
 from securitytest import PASSWORD, Authority, Client, SafeLab
-
-OTHER_MACHINE = "127.0.0.2"  # as the source of a connection to 127.0.0.1
 
 
 @pytest.fixture
@@ -25,16 +23,18 @@ def safe(tmp_path: Path) -> Iterator[SafeLab]:
 
 
 @pytest.fixture
-def closed() -> Iterator[str]:
-    """An address that refuses connections."""
-    with socket.socket() as sock:
-        sock.bind(("127.0.0.1", 0))
-        yield f"127.0.0.1:{sock.getsockname()[1]}"
+def machines() -> Iterator[netns.Network]:
+    if reason := netns.why_not():
+        pytest.skip(reason)
+    network = netns.Network([*"123", "app"])
+    network.deafen("app", "1", "3")
+    yield network
+    network.close()
 
 
-def start_hidden_leader(lab: Lab, closed: str, binary: Path | None = None, **options: object) -> tuple[Node, Node]:
-    """Returns the leader, and a follower that runs `binary`."""
-    leader, follower, _ = nodes = prepare_nodes(lab, leader_publish=closed, **options)
+def start_nodes(lab: Lab, machines: netns.Network, binary: Path | None = None, **options: object) -> tuple[Node, Node]:
+    """Returns the leader, and the follower that `app` reaches. Only that one runs `binary`."""
+    leader, follower, _ = nodes = prepare_nodes(lab, nets=[machines[name] for name in "123"], **options)
     leader.options["leader_priority"] = 1
     follower.binary = binary or follower.binary
     cluster = Cluster([node.start() for node in nodes]).wait_linked()
@@ -42,16 +42,16 @@ def start_hidden_leader(lab: Lab, closed: str, binary: Path | None = None, **opt
     return leader, follower
 
 
-def test_a_relay_weakens_no_check(safe: SafeLab, closed: str) -> None:
+def test_a_relay_weakens_no_check(machines: netns.Network, safe: SafeLab) -> None:
     authority, acl, secret = Authority(safe.directory, "ca"), safe.directory / "acl", safe.directory / "secret"
     acl.write_text(f"user gateway on >{PASSWORD} +gateway\nuser app on >tiger ~app:* +@all -@admin\n")
     secret.write_text(PASSWORD)
-    pair, own = authority.sign("node"), authority.sign("gateway")
-    _, follower = start_hidden_leader(safe, closed, acl_file=acl, tls_cert=pair[0], tls_key=pair[1],
-                                      tls_ca=authority.certificate)
+    pair, own = authority.sign("node", ip=machines["2"].address), authority.sign("gateway")
+    _, follower = start_nodes(safe, machines, acl_file=acl, tls_cert=pair[0], tls_key=pair[1],
+                              tls_ca=authority.certificate, bind="0.0.0.0")
 
     def answer(**options: object) -> bytes:
-        with Client(follower.host, leader_port(follower), source=OTHER_MACHINE, **options) as conn:
+        with machines["app"].entered(), Client(follower.host, leader_port(follower), **options) as conn:
             return conn.ask("GATEWAY", 2).raw
     assert b"needs TLS" in answer()
     with pytest.raises(OSError):
@@ -60,10 +60,11 @@ def test_a_relay_weakens_no_check(safe: SafeLab, closed: str) -> None:
     assert answer(tls=authority.trust(own), login=("app", "tiger")).startswith(b"-NOPERM")
 
     login = {"gateway_user": "gateway", "gateway_password_file": secret}
-    public = prepare_gateway(safe, [follower], "public", bind="0.0.0.0", **login).start()
+    public = prepare_gateway(safe, [], "public", net=machines["2"], gateway=f"127.0.0.1:{leader_port(follower)}",
+                             bind="0.0.0.0", **login).start()
     public.wait_log("would let them in without")
     gateway = start_gateway(safe, [follower], **login, gateway_ca=authority.certificate, gateway_cert=own[0],
-                            gateway_key=own[1])
+                            gateway_key=own[1], net=machines["app"])
     gateway.wait_log("relayed by")
     assert public.status("/readyz") == 503
     with gateway.client() as conn:
@@ -75,10 +76,10 @@ def test_a_relay_weakens_no_check(safe: SafeLab, closed: str) -> None:
         assert conn.ask("GATEWAY", 2).raw.startswith(b"-ELSEWHERE")
 
 
-def test_a_busy_leader_is_not_taken_for_silent_behind_a_relay(kv: Lab, closed: str) -> None:
+def test_a_busy_leader_is_not_taken_for_silent_behind_a_relay(machines: netns.Network, kv: Lab) -> None:
     # New clients wait 4.1 s for a silent leader, and then get LOADING.
-    _, follower = start_hidden_leader(kv, closed, leader_timeout="2s", max_clock_drift="100ms", script_timeout="30s")
-    gateway = start_gateway(kv, [follower])
+    _, follower = start_nodes(kv, machines, leader_timeout="2s", max_clock_drift="100ms", script_timeout="30s")
+    gateway = start_gateway(kv, [follower], net=machines["app"])
     gateway.wait_log("relayed by")
     with gateway.client() as conn, ExitStack() as stack:
         queue_slow(conn, 6)
@@ -92,10 +93,10 @@ def test_a_busy_leader_is_not_taken_for_silent_behind_a_relay(kv: Lab, closed: s
 
 
 @pytest.mark.parametrize("version", [None, "0.9.0"])
-def test_a_follower_relays_large_values_and_a_handover(kv: Lab, closed: str, version: str | None) -> None:
-    leader, follower = start_hidden_leader(kv, closed, released_program(version) if version else None,
-                                           leader_timeout="6s")
-    gateway = start_gateway(kv, [follower])
+def test_a_follower_relays_large_values_and_a_handover(machines: netns.Network, kv: Lab, version: str | None) -> None:
+    leader, follower = start_nodes(kv, machines, released_program(version) if version else None,
+                                   leader_timeout="6s")
+    gateway = start_gateway(kv, [follower], net=machines["app"])
     gateway.wait_log("relayed by")
     value = bytes(range(256)) * (MIB // 2 // 256)
     with ExitStack() as stack:
