@@ -397,9 +397,16 @@ RELAY_TEST(3, relay_without_a_hello_delays_the_fence_of_the_direct_way)
     assert_one_write(g);
 }
 
-RELAY_TEST(3, relay_brings_the_last_reply_and_a_final_checkpoint_in_a_handover)
+static void clog_with_heartbeat(struct play *g)
 {
-    struct way *w = relay_through_b(g);
+    relay_at_leader(g)->room = 0;
+    carriers_tick(&node_at(g, A)->clients, g->pair->now);
+    replies(g);
+}
+
+static void assert_whole_handover(struct play *g)
+{
+    struct way *w = &g->ways[0];
     ask_with_room(g, "INCR n\n", 0);
     node_begin_stop(node_at(g, A), g->pair->now);
     replies(g);
@@ -414,6 +421,19 @@ RELAY_TEST(3, relay_brings_the_last_reply_and_a_final_checkpoint_in_a_handover)
     assert_string_equal(replies(g), "2\n");
 }
 
+RELAY_TEST(3, relay_brings_the_last_reply_and_a_final_checkpoint_in_a_handover)
+{
+    relay_through_b(g);
+    assert_whole_handover(g);
+}
+
+RELAY_TEST(3, relay_delays_a_handover_for_a_reply_that_queues_behind_other_frames)
+{
+    relay_through_b(g);
+    clog_with_heartbeat(g);
+    assert_whole_handover(g);
+}
+
 static void fail_disks_of_followers(struct play *g)
 {
     for (uint32_t node = B; node <= C; node++)
@@ -426,9 +446,8 @@ static void await_stall(struct play *g)
     assert_true(node_at(g, A)->mesh.election.hides_tail);
 }
 
-RELAY_TEST(3, relay_ends_in_a_stall_if_a_reply_from_the_tail_has_not_left)
+static void assert_end_in_stall(struct play *g)
 {
-    relay_through_b(g);
     fail_disks_of_followers(g);
     g->pair->stalled[A][B] = true; /* or B would report its disk before the delegation */
     ask_with_room(g, "SET k v\n", 0);
@@ -437,6 +456,19 @@ RELAY_TEST(3, relay_ends_in_a_stall_if_a_reply_from_the_tail_has_not_left)
     assert_true(list_is_empty(&node_at(g, A)->clients.carriers));
     make_room(g);
     assert_string_equal(replies(g), "");
+}
+
+RELAY_TEST(3, relay_ends_in_a_stall_if_a_reply_from_the_tail_has_not_left)
+{
+    relay_through_b(g);
+    assert_end_in_stall(g);
+}
+
+RELAY_TEST(3, relay_ends_in_a_stall_if_such_a_reply_queues_behind_other_frames)
+{
+    relay_through_b(g);
+    clog_with_heartbeat(g);
+    assert_end_in_stall(g);
 }
 
 RELAY_TEST(3, relay_serves_reads_in_a_stall)

@@ -47,8 +47,8 @@ def test_a_relay_weakens_no_check(machines: netns.Network, safe: SafeLab) -> Non
     acl.write_text(f"user gateway on >{PASSWORD} +gateway\nuser app on >tiger ~app:* +@all -@admin\n")
     secret.write_text(PASSWORD)
     pair, own = authority.sign("node", ip=machines["2"].address), authority.sign("gateway")
-    _, follower = start_nodes(safe, machines, acl_file=acl, tls_cert=pair[0], tls_key=pair[1],
-                              tls_ca=authority.certificate, bind="0.0.0.0")
+    leader, follower = start_nodes(safe, machines, acl_file=acl, tls_cert=pair[0], tls_key=pair[1],
+                                   tls_ca=authority.certificate, bind="0.0.0.0")
 
     def answer(**options: object) -> bytes:
         with machines["app"].entered(), Client(follower.host, leader_port(follower), **options) as conn:
@@ -73,7 +73,7 @@ def test_a_relay_weakens_no_check(machines: netns.Network, safe: SafeLab) -> Non
         assert conn.value("INCR", "app:n") == 1
         assert conn.ask("GET", "other").raw.startswith(b"-NOPERM")
         conn.value("AUTH", "gateway", PASSWORD)
-        assert conn.ask("GATEWAY", 2).raw.startswith(b"-ELSEWHERE")
+        assert conn.ask("GATEWAY", 2).raw.startswith(f"-ELSEWHERE the leader is at {leader.host}:".encode())
 
 
 def test_a_busy_leader_is_not_taken_for_silent_behind_a_relay(machines: netns.Network, kv: Lab) -> None:
