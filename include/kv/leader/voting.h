@@ -37,7 +37,11 @@ static inline void election_enter_stage(struct election *e, struct moment now,
 
 link_handler link_on_candidate;
 /* True if a sync has run for so many times --leader-timeout. */
-bool voter_disk_hangs(const struct replica *r, struct moment now, uint32_t timeouts);
+static inline bool voter_disk_hangs(const struct replica *r, struct moment now, uint32_t timeouts)
+{
+    return r->sync_mono_ms != 0 &&
+           now.mono_ms >= r->sync_mono_ms + timeouts * r->config.leader_timeout_ms;
+}
 /* Returns the flags of VOTE that describe this node, whichever candidate asks. */
 unsigned voter_flags(const struct mesh *mesh, struct moment now);
 /* Returns the stamp up to which a crash would not take the entries of a term from this node. */
