@@ -21,6 +21,9 @@ static inline bool guest_has_room(const struct session *s)
 /* Sends the session's replies, and frees the session if it has finished. out: from node_reply(); NULL = there is no room. */
 void guest_send(struct session *s, struct buffer *out);
 
+/* Sends the frames of relayed carriers, so that they need not wait for the next turn. Call it after carriers_turn(). */
+void guests_feed_relays(struct clients *clients, struct moment now);
+
 /* Runs the timeouts of all guests, and tells their entrances how far the log has come. */
 void guests_tick(struct clients *clients, struct moment now);
 
