@@ -33,6 +33,7 @@ class Site:
         self.tls = dict(zip(("tls_cert", "tls_key"), self.authority.sign("node")))
         self.backup = kv.directory / "all.backup"
         self.clusters: list[Cluster] = []
+        self.first_changes: list[int] = []
         self.loads: list[subprocess.Popen[bytes]] = []
 
     @property
@@ -53,19 +54,27 @@ class Site:
             "KV_CA": str(self.authority.certificate), "KV_PASSWORD_FILE": str(self.nodes[0].password_path)})
         assert done.returncode == 0, done.stdout + done.stderr
 
+    def check(self) -> None:
+        assert [line for node in self.nodes for line in node.log_lines() if "giving up the lead" in line] == []
+        assert changes(self.nodes) == self.first_changes, "the lead has moved"
+        assert all(load.poll() is None for load in self.loads), "a client has failed"
+
+    def wait_count(self, leader: Node, field: str, goal: int) -> None:
+        def is_reached() -> bool:
+            self.check()
+            return leader.number(field) >= goal
+        eventually(is_reached, 120, f"{field} of {leader.name} reaches {goal}")
+
     def wait_writes(self) -> None:
         for leader in map(wait_leader, self.clusters):
-            goal = leader.number("total_commands_processed") + KEYS
-            eventually(lambda leader=leader, goal=goal: leader.number("total_commands_processed") >= goal, 120,
-                       f"clients write to {leader.name}")
+            self.wait_count(leader, "total_commands_processed", leader.number("total_commands_processed") + KEYS)
 
     def snapshot(self) -> None:
         """Only on the leaders, because a leader does not give way if its followers are late, too."""
         for leader in map(wait_leader, self.clusters):
             before = leader.number("snapshots")
             leader.cmd("SNAPSHOT")  # fails if the load has just begun one
-            eventually(lambda leader=leader, before=before: leader.number("snapshots") > before, 120,
-                       f"{leader.name} makes a snapshot")
+            self.wait_count(leader, "snapshots", before + 1)
 
     def restore(self) -> None:
         if not self.backup.exists():
@@ -83,14 +92,12 @@ class Site:
         shutil.rmtree(new.options["data_dir"])
 
     def watch(self, *chores: Callable[["Site"], None]) -> None:
-        before, end_s = changes(self.nodes), time.monotonic() + SECONDS
+        self.first_changes, end_s = changes(self.nodes), time.monotonic() + SECONDS
         self.wait_writes()
         while True:
             for chore in chores:
                 chore(self)
-                assert [line for node in self.nodes for line in node.log_lines() if "giving up the lead" in line] == []
-                assert changes(self.nodes) == before, f"the lead has moved during {chore.__name__}"
-                assert all(load.poll() is None for load in self.loads), "a client has failed"
+                self.check()
             if time.monotonic() >= end_s:
                 return
 
