@@ -117,6 +117,9 @@ enum option_scope {
     X(GATEWAY_PASSWORD_FILE, "gateway-password-file", OWN, PATH, 1, 0,                             \
       OPTION_AT(gateway.password_file), NULL, "FILE",                                              \
       "file with the password of --gateway-user (default: no login)")                              \
+    X(GATEWAY_MEMBERS_FILE, "gateway-members-file", OWN, PATH, 1, 0,                               \
+      OPTION_AT(gateway.members_file), NULL, "FILE",                                               \
+      "file in which the gateway keeps the members' addresses for its next start")                 \
     X(GATEWAY_CA, "gateway-ca", OWN, PATH, 1, 0, OPTION_AT(gateway.ca), NULL, "FILE",              \
       "CA certificate that verifies the nodes; the gateway then uses TLS")                         \
     X(GATEWAY_CERT, "gateway-cert", OWN, PATH, 1, 0, OPTION_AT(gateway.cert), NULL, "FILE",        \

@@ -72,6 +72,7 @@ struct options_gateway {
     char user[OPTIONS_TEXT_MAX], password_file[OPTIONS_TEXT_MAX];
     char ca[OPTIONS_TEXT_MAX]; /* "" = no TLS */
     char cert[OPTIONS_TEXT_MAX], key[OPTIONS_TEXT_MAX]; /* both or none */
+    char members_file[OPTIONS_TEXT_MAX];
 };
 
 /* What a signal does about the dump: Redis' shutdown-on-sigterm and shutdown-on-sigint. */
