@@ -179,11 +179,9 @@ const char *late_cause_name(enum late_cause cause)
 
 /* --- giving way, and the rest ---------------------------------------------------------------- */
 
-/* An old answer proves nothing: the voter may be in one long turn, for which this leader waits. */
 bool lateness_is_prompt(const struct member *m, struct moment now)
 {
     return candidate_reaches(m, now) &&
-           m->sender->vote.answer.round >= m->sender->mesh->election.lateness.doubt_round &&
            (m->sender->vote.answer.flags & (VOTE_SLOW | VOTE_STALLED | VOTE_FETCHES)) == 0;
 }
 
@@ -211,8 +209,6 @@ static void consider_giving_way(struct mesh *mesh, struct moment now)
     struct election *e = &mesh->election;
     struct lateness *own = &e->lateness;
     const struct node_config *config = &mesh->replica->config;
-    if (own->late_ms < config->leader_timeout_ms * 3 / 4)
-        own->doubt_round = e->wanted_of_all;
     if (own->late_ms < config->leader_timeout_ms || config->keeps_lead ||
         e->stage != ELECTION_RUNS || e->is_stalled || !others_would_do_better(mesh, now))
         return;
@@ -246,7 +242,7 @@ bool lateness_ends_term(const struct mesh *mesh, struct moment now)
 {
     const struct lateness *own = &mesh->election.lateness;
     return own->rests != LATE_NOT &&
-           now.mono_ms - own->rest_mono_ms >= mesh->replica->config.leader_timeout_ms;
+           now.mono_ms - own->rest_mono_ms >= mesh->replica->config.leader_timeout_ms / 2;
 }
 
 void lateness_tick(struct mesh *mesh, struct moment now, struct time_spent spent)

@@ -546,6 +546,8 @@ static void on_busy(struct link *l, struct moment now, struct frame_reader *payl
     l->delta_in.mono_ms = now.mono_ms;
     if (other != NULL && other->origin == l->origin)
         other->heard_mono_ms = other->delta_in.mono_ms = now.mono_ms;
+    if (l->member->sender != NULL) /* in its long turn, the peer cannot say so in a VOTE */
+        l->member->sender->vote.answer.flags |= VOTE_SLOW;
     if (l->member->receiver != NULL)
         tunnels_note_busy(&l->member->receiver->tunnels);
 }

@@ -248,15 +248,19 @@ PAIR_TEST(3, lateness_keeps_the_lead_without_a_prompt_quorum_of_others)
 }
 
 /* In one long turn, the followers send only signs of life. */
-PAIR_TEST(3, lateness_trusts_no_old_answer)
+PAIR_TEST(3, lateness_keeps_the_lead_while_the_followers_are_busy)
 {
+    struct buffer busy;
     struct scene s = scene_of(state, A);
+    buffer_init(&busy, &s.pair->wire_allocator);
+    frame_end(&busy, frame_begin(&busy), FRAME_BUSY);
     for (uint32_t ms = 0; ms < NOTICE_MS; ms += NODE_TICK_MS) {
         list_for_each (item, &s.mesh->links) {
-            container_of(item, struct link, all)->heard_mono_ms = s.pair->now.mono_ms;
+            link_read(container_of(item, struct link, all), s.pair->now, buffer_bytes(&busy));
         }
         SUFFER(s.pair, NODE_TICK_MS, [B] = STARVED, STARVED);
     }
+    buffer_close(&busy);
     assert_int_equal(seen_by(s.pair, A, A).late, LATE_NETWORK);
     assert_int_equal(seen_by(s.pair, A, A).rests, LATE_NOT);
 }
@@ -280,6 +284,16 @@ PAIR_TEST(3, lateness_keeps_the_lead_if_the_rule_is_off)
     assert_int_equal(seen_by(p, A, B).late, LATE_NOT);
 }
 
+PAIR_TEST(3, lateness_is_not_needed_to_replace_a_leader_whose_sync_hangs)
+{
+    struct pair *p = cluster_of(state);
+    p->nodes[A].node->replica.config.keeps_lead = true;
+    p->nodes[A].disk_hangs = true;
+    visitor_ask(visitor_new(p, A), "SET k v\n");
+    pair_run(p, TIMEOUT_MS + 500);
+    assert_leads(p, B, 1);
+}
+
 PAIR_TEST(5, lateness_hands_over_to_a_prompt_node)
 {
     struct pair *p = cluster_of(state);
@@ -292,7 +306,7 @@ PAIR_TEST(3, lateness_steps_down_if_the_handover_takes_too_long)
 {
     struct scene s = scene_of(state, A);
     s.election->lateness.rests = LATE_NETWORK;
-    s.election->lateness.rest_mono_ms = s.pair->now.mono_ms - TIMEOUT_MS + 1;
+    s.election->lateness.rest_mono_ms = s.pair->now.mono_ms - TIMEOUT_MS / 2 + 1;
     scene_settle(&s);
     assert_true(scene_leads(&s));
     s.election->lateness.rest_mono_ms--;
