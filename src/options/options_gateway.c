@@ -16,6 +16,7 @@ bool options_gateway_takes(const struct options *o, enum option_id id, bool is_v
     case OPTION_GATEWAY_CERT_ID:
     case OPTION_GATEWAY_KEY_ID:
     case OPTION_GATEWAY_MEMBERS_FILE_ID:
+    case OPTION_GATEWAY_CONTAINERS_ID:
     case OPTION_PORT_ID:
     case OPTION_BIND_ID:
     case OPTION_PUBLISH_ID:
@@ -92,6 +93,15 @@ static const char *find_gateway_conflict(const struct options *o)
     if (g->cert[0] != '\0' && g->ca[0] == '\0')
         return "--gateway-cert without --gateway-ca: expected the CA of the nodes' certificates, "
                "too";
+    if (g->containers && g->password_file[0] == '\0')
+        return "--gateway-containers without --gateway-password-file: expected a login, and nodes "
+               "with a password";
+    if (g->containers && !options_bind_only_loopback(o))
+        return "--gateway-containers with a --bind that other machines can reach: expected --bind "
+               "127.0.0.1";
+    if (g->containers && (g->cert[0] != '\0' || o->tls_ca[0] != '\0'))
+        return "--gateway-containers with --gateway-cert or --tls-ca would admit containers "
+               "without a certificate: expected --bind instead";
     if (o->healthcheck && o->port == 0 && o->http_port == 0)
         return "--healthcheck with --port \"0\": expected the port that the gateway listens on";
     return NULL;

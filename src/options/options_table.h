@@ -120,6 +120,8 @@ enum option_scope {
     X(GATEWAY_MEMBERS_FILE, "gateway-members-file", OWN, PATH, 1, 0,                               \
       OPTION_AT(gateway.members_file), NULL, "FILE",                                               \
       "file in which the gateway keeps the members' addresses for its next start")                 \
+    X(GATEWAY_CONTAINERS, "gateway-containers", OWN, CHOICE, 0, 0, OPTION_AT(gateway.containers),  \
+      "no", "no|yes", "also serve this machine's Docker containers, which must log in")            \
     X(GATEWAY_CA, "gateway-ca", OWN, PATH, 1, 0, OPTION_AT(gateway.ca), NULL, "FILE",              \
       "CA certificate that verifies the nodes; the gateway then uses TLS")                         \
     X(GATEWAY_CERT, "gateway-cert", OWN, PATH, 1, 0, OPTION_AT(gateway.cert), NULL, "FILE",        \

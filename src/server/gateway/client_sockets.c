@@ -191,7 +191,8 @@ void client_sockets_accept(struct loop *l, struct listener *from)
     list_push_back(&l->conns, &cs->all);
     cs->shell->socket_count++;
     socket_open(&cs->socket, &l->uv, &l->allocator, &events);
-    if (socket_accept(&cs->socket, &from->stream, CLIENT_SOCKET_KEEPALIVE_S) != 0) {
+    if (socket_accept(&cs->socket, &from->stream, CLIENT_SOCKET_KEEPALIVE_S) != 0 ||
+        (from == &cs->shell->bridge.listener && !bridge_port_admits(cs->shell, &cs->socket))) {
         client_socket_close(cs);
         return;
     }
@@ -238,6 +239,8 @@ void client_sockets_tick(struct shell *s, struct moment now)
         if (s->loop.listeners[i].accept_waits)
             client_sockets_accept(&s->loop, &s->loop.listeners[i]);
     }
+    if (s->bridge.listener.accept_waits)
+        client_sockets_accept(&s->loop, &s->bridge.listener);
     list_for_each (item, &s->loop.conns) {
         client_socket_tick(container_of(item, struct client_socket, all), now);
     }

@@ -80,6 +80,7 @@ static void shell_on_signal(uv_signal_t *handle, int number)
     l->stopping = true;
     p->stop_mono_ms = uv_now(&l->uv) + l->options->shutdown_timeout_ms;
     listeners_close(l);
+    bridge_port_close(&p->shell);
     client_sockets_stop(&p->shell);
 }
 
@@ -117,6 +118,7 @@ static void shell_on_tick(uv_timer_t *tick)
     if (gateway_is_healthy(s->core, now, text))
         s->served_mono_ms = now.mono_ms;
     resume_report_tick(&p->report, &s->core->counts.resumes, &s->core->notices, now.mono_ms);
+    bridge_port_tick(s, now);
     client_sockets_tick(s, now);
     node_names_tick(s, now);
     node_sockets_tick(s, now);
@@ -135,7 +137,7 @@ static bool shell_make_core(struct shell *s)
                                     .has_ended = client_sockets_has_ended,
                                     .is_abandoned = client_sockets_is_abandoned,
                                     .has_token = token_is_login(bytes_text(o->gateway.user)),
-                                    .needs_logins = shell_is_exposed(o)};
+                                    .needs_logins = shell_is_exposed(o) || o->gateway.containers};
     if (getrandom(config.secret, sizeof config.secret, 0) == sizeof config.secret)
         s->core = gateway_new(&config, &s->loop.allocator, loop_now(&s->loop));
     OPENSSL_cleanse(config.secret, sizeof config.secret);
@@ -184,6 +186,8 @@ static bool shell_start(struct shell_process *p)
         return false;
     }
     shell_start_handles(p);
+    if (l->options->gateway.containers)
+        bridge_port_open(&p->shell, port);
     credentials_write_gateway_contact(l, port);
     address_text(l->options->bind, port, text);
     log_write(&l->log, LOG_LEVEL_INFO,

@@ -6,6 +6,7 @@
 #include "../web/http.h"
 #include "kv/client/users.h"
 #include "kv/gateway/gateway.h"
+#include "kv/server/docker_bridge.h"
 #include "kv/server/loop.h"
 
 #define SHELL_READ_BYTES (64u << 10)
@@ -46,11 +47,21 @@ struct node_name {
     char problem[GATEWAY_TEXT_BYTES]; /* why there is no address */
 };
 
+struct bridge_port {
+    struct listener listener;
+    bool has_handle; /* the listener is open, or still closes */
+    char ip[INET_ADDRSTRLEN];
+    uint16_t port; /* 0 = no --gateway-containers */
+    int last_result; /* of listeners_listen() */
+    uint64_t checked_mono_ms;
+};
+
 struct shell {
     struct loop loop; /* without a node; its lists `conns` and `dials` have the gateway's */
     struct gateway *core; /* owned */
     struct shell_secrets secrets;
     struct node_name names[NODE_NAMES_MAX];
+    struct bridge_port bridge;
     uint32_t socket_count; /* in loop.conns */
     uint64_t served_mono_ms; /* when a leader last served the gateway; 0 = never */
     char input[SHELL_READ_BYTES]; /* for the next read of any connection */
@@ -76,6 +87,16 @@ void client_sockets_tick(struct shell *s, struct moment now);
 /* Reads no more commands. Each connection closes after its replies. */
 void client_sockets_stop(struct shell *s);
 void client_sockets_close(struct shell *s);
+
+/* --- bridge_port.c: the port for this machine's containers --- */
+
+/* If the bridge is missing or its port is taken, the ticks try again. */
+void bridge_port_open(struct shell *s, uint16_t port);
+void bridge_port_tick(struct shell *s, struct moment now);
+void bridge_port_close(struct shell *s);
+
+/* Judges a new connection of bridge.listener. Warns and returns false if the caller must close it. */
+bool bridge_port_admits(struct shell *s, const struct socket *client);
 
 /* --- node_sockets.c: the sockets to the nodes --- */
 

@@ -62,15 +62,13 @@ static struct listener *add_listener(struct loop *l, bool is_leader_port)
 
 /* --- TCP ----------------------------------------------------------------------------------- */
 
-/* Returns the port, or a libuv error. */
-static int listen_on(struct loop *l, const char *ip, uint16_t port, bool is_leader_port)
+int listeners_listen(struct loop *l, struct listener *added, const char *ip, uint16_t port)
 {
-    struct listener *added = add_listener(l, is_leader_port);
     struct sockaddr_storage address;
     int size = sizeof address;
     /* Otherwise :: would also take the addresses of IPv4 that are not in the list. */
     bool only_v6 = l->options->more_bind_count > 0 && strchr(ip, ':') != NULL;
-    added->is_plain = port != 0 && port == l->options->plain_port;
+    added->stream.data = l;
     CHECK(uv_tcp_init(&l->uv, &added->tcp) == 0);
     int error = socket_address(ip, port, &address);
     if (error == 0)
@@ -82,6 +80,14 @@ static int listen_on(struct loop *l, const char *ip, uint16_t port, bool is_lead
         error = uv_tcp_getsockname(&added->tcp, (struct sockaddr *)&address, &size);
     /* sockaddr_in and sockaddr_in6 have the port at the same offset. */
     return error != 0 ? error : ntohs(((struct sockaddr_in *)&address)->sin_port);
+}
+
+/* Returns the port, or a libuv error. */
+static int listen_on(struct loop *l, const char *ip, uint16_t port, bool is_leader_port)
+{
+    struct listener *added = add_listener(l, is_leader_port);
+    added->is_plain = port != 0 && port == l->options->plain_port;
+    return listeners_listen(l, added, ip, port);
 }
 
 static void log_refusal(struct loop *l, const char *ip, uint16_t port, bool is_leader_port,

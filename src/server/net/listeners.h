@@ -14,6 +14,9 @@ void listeners_make_room(const struct loop *l);
  * leader_port  returns the leader port; 0 = none, also if it is `auto` and taken */
 uint16_t listeners_open(struct loop *l, uint16_t *leader_port);
 
+/* Opens a listener that the caller owns, and must close also after an error. Returns the port, or a libuv error. */
+int listeners_listen(struct loop *l, struct listener *added, const char *ip, uint16_t port);
+
 /* Takes no more connections. May be called again. */
 void listeners_close(struct loop *l);
 
