@@ -38,20 +38,27 @@ copy_files() {
     for file in "${files[@]}"; do mv -f "$file.new" "$file"; done
 }
 
+restart_service() { # NAME
+    if systemctl --quiet is-enabled "$1"; then systemctl restart "$1"; else systemctl try-restart "$1"; fi
+}
+
 install_all() {
-    local is_upgrade=false
+    local is_upgrade=false service services=(simple-kv) failed=()
     [ ! -e "$unit" ] || is_upgrade=true
     copy_files
     [ -e /etc/simple-kv/simple-kv.conf ] || install -D -m 644 -t /etc/simple-kv usr/share/simple-kv/simple-kv.conf
     systemd-sysusers simple-kv.conf
     systemctl daemon-reload
-    $is_upgrade || systemctl enable simple-kv
-    if systemctl --quiet is-enabled simple-kv; then systemctl restart simple-kv; else systemctl try-restart simple-kv; fi
+    [ ! -e /etc/simple-kv/gateway/simple-kv.conf ] || services=(simple-kv-gateway simple-kv)
+    $is_upgrade || systemctl enable "${services[@]}"
+    for service in "${services[@]}"; do restart_service "$service" || failed+=("$service"); done
+    [ ${#failed[@]} = 0 ] || fail "the files are installed, but these services do not start: ${failed[*]}"
     echo "Installed. To see the node, run: sudo simple-kv status"
 }
 
 remove_all() {
     local file
+    [ ! -e "${unit%.service}-gateway.service" ] || systemctl disable --now simple-kv-gateway.service
     [ ! -e "$unit" ] || systemctl disable --now simple-kv-offsite.timer simple-kv-offsite.service simple-kv.service
     for file in usr/**; do [ -d "$file" ] || rm -f "/$file"; done
     rm -rf /usr/lib/simple-kv /usr/share/simple-kv /usr/share/doc/simple-kv
