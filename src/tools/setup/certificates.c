@@ -27,9 +27,9 @@ int setup_choose_authority(struct setup *s)
 {
     const char **fields = s->token.fields, *trusted, *own, *ca_key, *shared_key;
     const bool has_tls = s->old.tls_cert[0] != '\0', is_shared = node_uses(s, SETUP_TRUSTED_FILE);
-    fields[JOIN_SCHEME] = has_tls || s->wants_tls ? "rediss" : "redis";
+    fields[JOIN_SCHEME] = has_tls || s->request.wants_tls ? "rediss" : "redis";
     /* The key of the operator's own certificate stays on its machine. */
-    if (has_tls ? !is_shared && !node_uses(s, MACHINE_FILE) : !s->wants_tls)
+    if (has_tls ? !is_shared && !node_uses(s, MACHINE_FILE) : !s->request.wants_tls)
         return 0;
     if (setup_read_file(s, setup_path(s, SETUP_TRUSTED_FILE), &trusted) != 0 ||
         setup_read_file(s, setup_path(s, MACHINE_FILE), &own) != 0 ||
@@ -107,7 +107,7 @@ int setup_plan_tls(struct setup *s)
 {
     const bool has_tls = s->old.tls_cert[0] != '\0';
     const bool is_replaced =
-        s->is_correction && (node_uses(s, MACHINE_FILE) || node_uses(s, SETUP_TRUSTED_FILE));
+        s->role == SETUP_DRAFT && (node_uses(s, MACHINE_FILE) || node_uses(s, SETUP_TRUSTED_FILE));
     if (has_tls && !is_replaced)
         return node_uses(s, MACHINE_FILE) && join_token_has(&s->token, JOIN_CA_KEY)
                    ? plan_machine_certificate(s, true)

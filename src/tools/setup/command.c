@@ -32,8 +32,9 @@ static const char JOIN_USAGE[] =
     "Reads a token of `simple-kv init` from stdin, and checks it with the members.\n"
     "Then it adds the cluster's settings to this machine's configuration, keeps your\n"
     "own, and restarts the service. With a gateway token, it turns the service into\n"
-    "a gateway, and prints the application's URL.\n"
+    "a gateway, or adds one beside a member, and prints the application's URL.\n"
     "\n"
+    "  --containers    open the gateway also to this machine's Docker containers\n"
     "  --replace HOST  take the place of the dead machine that had this address\n"
     "  --add           become a further member\n" SETUP_COMMON_USAGE;
 
@@ -42,10 +43,13 @@ static bool *find_switch(struct setup *s, const char *word, bool is_init)
     const struct {
         const char *word;
         bool *field, is_known;
-    } switches[] = {
-        {"--try", &s->is_trial, true},           {"--tls", &s->wants_tls, is_init},
-        {"--token", &s->wants_token, is_init},   {"--gateway", &s->wants_gateway, is_init},
-        {"--update", &s->wants_update, is_init}, {"--add", &s->is_added, !is_init}};
+    } switches[] = {{"--try", &s->request.is_trial, true},
+                    {"--tls", &s->request.wants_tls, is_init},
+                    {"--token", &s->request.wants_token, is_init},
+                    {"--gateway", &s->request.wants_gateway, is_init},
+                    {"--update", &s->request.wants_update, is_init},
+                    {"--add", &s->request.is_added, !is_init},
+                    {"--containers", &s->request.wants_containers, !is_init}};
     for (size_t i = 0; i < sizeof switches / sizeof switches[0]; i++) {
         if (switches[i].is_known && strcmp(switches[i].word, word) == 0)
             return switches[i].field;
@@ -64,11 +68,11 @@ static int read_setup_options(struct setup *s, bool is_init)
         if (is_on != NULL)
             *is_on = true;
         else if ((value = tool_option_value(&at, "--dir")) != NULL)
-            s->dir = value;
+            s->request.dir = value;
         else if ((value = tool_option_value(&at, "--address")) != NULL)
             s->address = value;
         else if (!is_init && (value = tool_option_value(&at, "--replace")) != NULL)
-            s->replaced = value;
+            s->request.replaced = value;
         else if (word[0] == '-')
             return tool_unknown_word(t, word);
         else
@@ -77,59 +81,48 @@ static int read_setup_options(struct setup *s, bool is_init)
             return tool_misused(t, "%s needs a value", word);
     }
     *kept = NULL;
+    s->request.is_init = is_init;
+    s->request.has_hosts = kept != t->words;
     return 0;
 }
 
-static int refuse_init_form(const struct tool *t)
+static int check_setup_rights(const struct setup *s)
 {
-    return tool_misused(t, "init takes either the addresses of all machines, as in `init 10.0.0.1 "
-                           "10.0.0.2 10.0.0.3`, or on a member one of --token, --update and --tls");
+    if (s->request.dir != NULL || geteuid() == 0)
+        return 0;
+    return tool_fail(s->tool, STATUS_FAILED,
+                     "only root can set up the service; use sudo, or write the files elsewhere "
+                     "with --dir DIR");
 }
 
-static int check_setup_options(const struct setup *s, bool is_init)
+static int decide_task(struct setup *s)
 {
-    const struct tool *t = s->tool;
-    if (!is_init && t->words[0] != NULL)
-        return tool_misused(t,
-                            "join takes only options, and reads the token from the standard input");
-    if (s->wants_gateway && !s->wants_token)
-        return tool_misused(t, "--gateway needs --token");
-    if (is_init && (t->words[0] != NULL || s->wants_tls) + s->wants_token + s->wants_update != 1)
-        return refuse_init_form(t);
-    if (s->replaced != NULL && s->is_added)
-        return tool_misused(t, "join takes either --replace or --add");
-    if (s->dir == NULL && geteuid() != 0)
-        return tool_fail(t, STATUS_FAILED,
-                         "only root can set up the service; use sudo, or write the files elsewhere "
-                         "with --dir DIR");
-    return 0;
+    const struct setup_host host = setup_describe_host(s);
+    enum setup_token_kind token = SETUP_NO_TOKEN;
+    if (!s->request.is_init)
+        token = join_token_has(&s->token, JOIN_LOGIN) ? SETUP_GATEWAY_TOKEN : SETUP_MEMBER_TOKEN;
+    s->task = setup_choose_task(&s->request, &host, token);
+    return setup_refuse(s, setup_judge_task(s->task, &s->request, &host));
 }
 
 static int set_up_machine(struct setup *s, bool is_init)
 {
+    static int (*const TASKS[])(struct setup *) = {[SETUP_BEGIN] = setup_init,
+                                                   [SETUP_PRINT_TOKEN] = setup_print_token,
+                                                   [SETUP_PRINT_GATEWAY_TOKEN] =
+                                                       setup_print_gateway_token,
+                                                   [SETUP_UPDATE] = setup_update,
+                                                   [SETUP_RENEW] = setup_renew,
+                                                   [SETUP_JOIN] = setup_join,
+                                                   [SETUP_BE_GATEWAY] = setup_join_as_gateway,
+                                                   [SETUP_ADD_GATEWAY] = setup_join_as_gateway};
     int status = read_setup_options(s, is_init);
-    status = status != 0 ? status : check_setup_options(s, is_init);
+    status = status != 0 ? status : setup_refuse(s, setup_judge_request(&s->request));
+    status = status != 0 ? status : check_setup_rights(s);
     status = status != 0 ? status : setup_load(s);
     status = status != 0 || is_init ? status : join_token_read(s);
-    if (status != 0)
-        return status;
-    if (join_token_has(&s->token, JOIN_LOGIN))
-        return setup_join_as_gateway(s);
-    if (options_are_for_gateway(&s->old))
-        return tool_fail(s->tool, STATUS_FAILED,
-                         "%s is for a gateway. Run init on a member, and give join here only the "
-                         "token of `init --token --gateway`.\nTo make this machine a node instead, "
-                         "stop the gateway, and empty that file",
-                         s->config);
-    if (!is_init)
-        return setup_join(s);
-    if (s->wants_token)
-        return s->wants_gateway ? setup_print_gateway_token(s) : setup_print_token(s);
-    if (s->wants_update)
-        return setup_update(s);
-    if (s->tool->words[0] != NULL)
-        return setup_init(s);
-    return s->old.peer_count > 0 ? setup_renew(s) : refuse_init_form(s->tool);
+    status = status != 0 ? status : decide_task(s);
+    return status != 0 ? status : TASKS[s->task](s);
 }
 
 static int run_setup(struct tool *t)

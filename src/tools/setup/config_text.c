@@ -94,7 +94,7 @@ bool config_inherit(struct setup *s, const char *name, const char *value)
         append_setting(s, CONFIG_MARK, name, value);
     if (old == NULL)
         return true;
-    const bool is_replaced = s->is_correction && (size_t)(old - s->text) >= mark_bytes &&
+    const bool is_replaced = s->role == SETUP_DRAFT && (size_t)(old - s->text) >= mark_bytes &&
                              memcmp(old - mark_bytes, CONFIG_MARK, mark_bytes) == 0;
     if (is_replaced)
         config_set(s, name, value);

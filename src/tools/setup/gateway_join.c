@@ -1,12 +1,12 @@
-/* `join` with a gateway token: turns this machine's service into a gateway, and prints the application's URL. */
+/* `join` with a gateway token: turns this machine's service into a gateway, or adds a second service, and prints the application's URL. */
 #include "setup.h"
 
 #include "kv/client/token_logins.h"
 #include "kv/options/traits.h"
 
-#define GATEWAY_HOST       "127.0.0.1"
-#define GATEWAY_ANSWER_MS  20000u
-#define GATEWAY_PORT_TRIES 100
+#define GATEWAY_HOST      "127.0.0.1"
+#define GATEWAY_ANSWER_MS 20000u
+#define CONTAINERS_HOST   "host.docker.internal"
 
 static const char *login_name(struct setup *s, enum join_field password)
 {
@@ -47,30 +47,38 @@ static int try_leader_ports(struct setup *s)
     return 0;
 }
 
-/* A member on this machine needs its port, even if it is stopped now. */
-static bool is_port_of_others(struct setup *s, uint16_t port)
+static int plan_gateway_port(struct setup *s)
 {
-    for (const struct machine *m = s->machines; m < s->machines + s->machine_count; m++) {
-        if (m->address.port == port && !options_is_loopback(m->address.host) &&
-            address_is_local(m->address.host))
-            return true;
-    }
-    return setup_port_is_taken(GATEWAY_HOST, port);
+    const uint16_t port =
+        setup_find_gateway_port(s, s->request.wants_containers ? "0.0.0.0" : GATEWAY_HOST);
+    if (port == 0)
+        return tool_fail(s->tool, STATUS_FAILED,
+                         "the ports %d to %d are taken; set a free `port` in %s", SETUP_REDIS_PORT,
+                         SETUP_REDIS_PORT + SETUP_GATEWAY_PORTS - 1, s->config);
+    if (port != SETUP_REDIS_PORT)
+        tool_say("Port %d is taken on this machine, so the gateway gets port %u.", SETUP_REDIS_PORT,
+                 port);
+    config_set(s, "port", setup_text(s, "%u", port));
+    return 0;
 }
 
-static void turn_into_gateway(struct setup *s)
+static int turn_into_gateway(struct setup *s)
 {
     struct option_traits option;
-    uint16_t port = SETUP_REDIS_PORT;
     for (size_t i = 0; options_traits(&s->old, i, &option); i++) {
         if (!option.suits_gateway)
             config_set(s, option.name, NULL);
     }
-    while (s->dir != NULL && port < SETUP_REDIS_PORT + GATEWAY_PORT_TRIES &&
-           is_port_of_others(s, port))
-        port++;
     config_set(s, "bind", GATEWAY_HOST);
-    config_add(s, "port", setup_text(s, "%u", port));
+    return config_value(s, "port") == NULL ? plan_gateway_port(s) : 0;
+}
+
+/* In the unit's StateDirectory. Each token has its own file, because an earlier one may have been for another cluster. */
+static const char *choose_members_file(struct setup *s)
+{
+    const char *name = setup_text(s, "%s.members", s->token.fields[JOIN_LOGIN]);
+    return s->request.dir != NULL ? setup_path(s, name)
+                                  : setup_text(s, "/var/lib/%s/%s", s->service, name);
 }
 
 /* Each login has its own file: a running gateway reloads its password, but keeps its user. */
@@ -80,12 +88,14 @@ static int plan_gateway(struct setup *s)
     const char *secret = setup_path(s, setup_text(s, "%s.secret", fields[JOIN_LOGIN])),
                *trusted = setup_path(s, SETUP_TRUSTED_FILE);
     const bool has_tls = join_token_has_tls(&s->token);
-    s->is_correction = options_are_for_gateway(&s->old);
-    if (!s->is_correction)
-        turn_into_gateway(s);
+    if (s->role != SETUP_GATEWAY && turn_into_gateway(s) != 0)
+        return STATUS_FAILED;
+    if (s->request.wants_containers)
+        config_set(s, "gateway-containers", "yes");
     config_set(s, "gateway", setup_list(s, ",\n          "));
     config_set(s, "gateway-user", login_name(s, JOIN_GATEWAY_PASSWORD));
     config_set(s, "gateway-password-file", secret);
+    config_set(s, "gateway-members-file", choose_members_file(s));
     config_set(s, "gateway-ca", has_tls ? trusted : NULL);
     if (has_tls && setup_plan_new_file(s, trusted, fields[JOIN_CERTIFICATE], 0644) != 0)
         return STATUS_FAILED;
@@ -93,11 +103,13 @@ static int plan_gateway(struct setup *s)
                                0640);
 }
 
+/* Not "localhost": some clients try only one of its two addresses. */
 static const char *gateway_host(const struct setup *s)
 {
     const char *bind = s->planned.bind;
-    return strcmp(bind, GATEWAY_HOST) == 0 || bind[strspn(bind, "0.:")] == '\0' ? "localhost"
-                                                                                : bind;
+    if (bind[strspn(bind, "0.:")] != '\0')
+        return bind;
+    return strchr(bind, ':') != NULL ? "::1" : GATEWAY_HOST;
 }
 
 /* The leader answers the login, so that is a request through the gateway which no ACL rule can forbid. */
@@ -121,27 +133,40 @@ static int try_gateway(struct setup *s)
                      s, setup_text(s, "a request through the gateway failed: %s", r->io.reason));
 }
 
+static void print_gateway_url(struct setup *s, const char *title, const char *host)
+{
+    tool_say("%s", title);
+    printf("redis://%s:%s@%s\n", login_name(s, JOIN_APP_PASSWORD),
+           s->token.fields[JOIN_APP_PASSWORD], setup_address_text(s, host, s->planned.port));
+    fflush(stdout);
+}
+
+static void report_gateway(struct setup *s)
+{
+    if (s->role == SETUP_GATEWAY && strcmp(s->old.gateway.user, s->planned.gateway.user) != 0)
+        tool_say("An earlier URL works until you revoke its login.");
+    print_gateway_url(s, "The application's URL:", gateway_host(s));
+    if (s->request.wants_containers)
+        print_gateway_url(
+            s, "The URL in a container, which needs `--add-host " CONTAINERS_HOST ":host-gateway`:",
+            CONTAINERS_HOST);
+}
+
 int setup_join_as_gateway(struct setup *s)
 {
-    if (s->replaced != NULL || s->is_added)
-        return tool_misused(
-            s->tool,
-            "this is a token for a gateway; --add and --replace need that of `init --token`");
-    int status = setup_check_gateway(s);
+    const bool is_second = s->task == SETUP_ADD_GATEWAY;
+    int status = setup_check_data(s);
+    status = status != 0 || !is_second ? status : setup_load_second_service(s);
     status = status != 0 ? status : setup_add_machines(s, s->token.fields[JOIN_PEERS]);
     status = status != 0 ? status : try_leader_ports(s);
     status = status != 0 ? status : plan_gateway(s);
     status = status != 0 ? status : setup_save(s);
     status = status != 0 ? status : setup_restart(s);
-    if (status != 0 || s->is_trial)
+    if (status != 0 || s->request.is_trial)
         return status;
-    if (s->dir == NULL && try_gateway(s) != 0)
-        return STATUS_FAILED;
-    if (s->is_correction && strcmp(s->old.gateway.user, s->planned.gateway.user) != 0)
-        tool_say("An earlier URL works until you revoke its login.");
-    tool_say("The application's URL:");
-    printf("redis://%s:%s@%s\n", login_name(s, JOIN_APP_PASSWORD),
-           s->token.fields[JOIN_APP_PASSWORD],
-           setup_address_text(s, gateway_host(s), s->planned.port));
-    return 0;
+    status = s->request.dir == NULL ? try_gateway(s) : 0;
+    status = status != 0 || !is_second ? status : setup_enable(s);
+    if (status == 0)
+        report_gateway(s);
+    return status;
 }

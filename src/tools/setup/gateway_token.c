@@ -147,7 +147,7 @@ int setup_print_gateway_token(struct setup *s)
     status = status != 0 ? status : setup_ask_own_node(s);
     status = status != 0 ? status : await_leader(s);
     status = status != 0 ? status : list_leader_ports(s, &token);
-    if (status == 0 && s->is_trial) {
+    if (status == 0 && s->request.is_trial) {
         tool_say("Would create two users, and print a token for %s.", token.fields[JOIN_PEERS]);
         return 0;
     }

@@ -11,8 +11,8 @@ void setup_print_url(struct setup *s, const char *password)
     tool_say("Once all machines have joined, `%s --token --gateway` leads to a URL that outlives "
              "any of them.\n"
              "The URL of this machine alone, with the password from %s:",
-             s->dir == NULL ? "sudo simple-kv init"
-                            : setup_text(s, "simple-kv init --dir %s", s->home),
+             s->request.dir == NULL ? "sudo simple-kv init"
+                                    : setup_text(s, "simple-kv init --dir %s", s->home),
              o->password_file);
     printf("%s://default:", o->tls_cert[0] != '\0' ? "rediss" : "redis");
     for (const char *at = password; *at != '\0'; at++)
@@ -67,6 +67,27 @@ int setup_print_token(struct setup *s)
     return status != 0 ? status : join_token_print(s->tool, &s->token);
 }
 
+static bool answers_as_cluster(struct setup *s, struct machine *m)
+{
+    setup_ask(s, m);
+    return m->answer == MACHINE_READY ? remote_number(&m->remote, "members") > 0
+                                      : m->answer != MACHINE_SILENT;
+}
+
+static int check_cluster_is_new(struct setup *s)
+{
+    for (struct machine *m = s->machines; m < s->machines + s->machine_count; m++) {
+        if (m != s->self && answers_as_cluster(s, m))
+            return tool_fail(
+                s->tool, STATUS_FAILED,
+                "a cluster already runs at %s; nothing was changed.\nTo return into it, run "
+                "`simple-kv init --token` there, and `simple-kv join` here. To begin a new one, "
+                "first stop that node",
+                m->remote.name);
+    }
+    return 0;
+}
+
 int setup_init(struct setup *s)
 {
     int status = 0;
@@ -76,14 +97,15 @@ int setup_init(struct setup *s)
         status = recall_machines(s);
     status = status != 0 ? status : fill_token(s);
     status = status != 0 ? status : setup_find_self(s);
-    status = status != 0 ? status : setup_check_init(s);
+    status = status != 0 ? status : setup_check_data(s);
+    status = status != 0 || setup_has_same_list(s) ? status : check_cluster_is_new(s);
     status = status != 0 ? status : setup_plan_member(s);
     status = status != 0 ? status : setup_pack_settings(s);
     status = status != 0 ? status : setup_save(s);
     if (status == 0 && s->machine_count < 3)
         tool_warn(s->tool, "with fewer than three machines, the leader port survives no failure");
     status = status != 0 ? status : setup_restart(s);
-    if (status != 0 || s->is_trial)
+    if (status != 0 || s->request.is_trial)
         return status;
     tool_say(
         "Run `sudo simple-kv join` on the other machines, and paste this token. Keep it secret.");
@@ -96,7 +118,7 @@ int setup_init(struct setup *s)
 int setup_ask_own_node(struct setup *s)
 {
     setup_ask(s, s->self);
-    if (s->self->answer == MACHINE_READY && s->wants_update)
+    if (s->self->answer == MACHINE_READY && s->request.wants_update)
         setup_await_settled(s, &s->self->remote);
     if (s->self->answer == MACHINE_READY)
         setup_learn_members(s, s->self);
@@ -129,7 +151,7 @@ int setup_update(struct setup *s)
     setup_plan_peers(s);
     status = setup_plan_tls(s);
     status = status != 0 ? status : setup_save(s);
-    if (status != 0 || s->is_trial)
+    if (status != 0 || s->request.is_trial)
         return status;
     tool_say("The members are %s. The node needs no restart.", setup_list(s, ", "));
     return forget_left_addresses(s);

@@ -14,7 +14,7 @@ static int go_on_without_names(struct setup *s, const struct remote *member)
                    "cannot ask %s which names are taken: %s. Set KV_CA to the CA of the members' "
                    "certificates, and KV_CERT if they demand one of clients",
                    member->name, member->io.reason);
-    if (s->is_added && s->old.name[0] == '\0')
+    if (s->request.is_added && s->old.name[0] == '\0')
         return tool_fail(s->tool, STATUS_FAILED, "%s", text);
     tool_warn(s->tool, "%s", text);
     return 0;
@@ -125,16 +125,16 @@ static void report_outcome(struct setup *s)
             "this machine has not joined yet, because no member answers:%s\nStart them, and open "
             "TCP port %u between all machines. Then repeat this command to check the result",
             silent, s->machines->address.port);
-    else if (s->informant != NULL && !s->is_trial &&
-             (s->dir == NULL || (s->node_runs && s->file_count == 0)))
+    else if (s->informant != NULL && !s->request.is_trial &&
+             (s->request.dir == NULL || (s->node_runs && s->file_count == 0)))
         report_links(s);
-    else if (s->informant != NULL && !s->is_trial)
+    else if (s->informant != NULL && !s->request.is_trial)
         tool_say("Once the node runs, repeat this command to check its links and settings%s.",
-                 s->is_added ? ". Only then add another machine" : "");
-    if (s->replaced != NULL || s->is_added)
+                 s->request.is_added ? ". Only then add another machine" : "");
+    if (s->request.replaced != NULL || s->request.is_added)
         tool_say("Finally, run on each other member: %s",
-                 s->dir == NULL ? "sudo simple-kv init --update"
-                                : "simple-kv init --update --dir DIR");
+                 s->request.dir == NULL ? "sudo simple-kv init --update"
+                                        : "simple-kv init --update --dir DIR");
 }
 
 int setup_join(struct setup *s)
@@ -151,7 +151,7 @@ int setup_join(struct setup *s)
     setup_ask_all(s);
     status = check_answers(s);
     status = status != 0 ? status : setup_find_self(s);
-    status = status != 0 ? status : setup_check_join(s);
+    status = status != 0 ? status : setup_check_data(s);
     status = status != 0 ? status : setup_unpack_settings(s);
     if (status != 0)
         return status;
@@ -161,7 +161,7 @@ int setup_join(struct setup *s)
     status = status != 0 ? status : setup_restart(s);
     if (status != 0)
         return status;
-    if (!s->is_trial)
+    if (!s->request.is_trial)
         setup_print_url(s, "PASSWORD"); /* so that the output can be logged */
     report_outcome(s);
     return 0;

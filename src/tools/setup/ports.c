@@ -25,11 +25,34 @@ bool setup_port_is_taken(const char *host, uint16_t port)
 static bool is_freed_by_restart(const struct setup *s, uint16_t port)
 {
     const struct local_node *n = &s->tool->local;
-    if (!s->node_runs && !options_are_for_gateway(&s->old))
+    if (!s->node_runs && s->role != SETUP_GATEWAY)
         return false;
     if (n->has_read_service_file)
         return port == n->port || port == n->leader_port || port == s->old.http_port;
     return port == s->old.port || port == s->old.leader_port || port == s->old.http_port;
+}
+
+/* A member on this machine needs its ports, even if it is stopped now. */
+static bool is_port_of_member(const struct setup *s, uint16_t port)
+{
+    const struct options *o = &s->neighbor;
+    for (const struct machine *m = s->machines; m < s->machines + s->machine_count; m++) {
+        if (m->address.port == port && !options_is_loopback(m->address.host) &&
+            address_is_local(m->address.host))
+            return true;
+    }
+    return port == o->port || port == o->leader_port || port == o->tls_port || port == o->http_port;
+}
+
+uint16_t setup_find_gateway_port(const struct setup *s, const char *host)
+{
+    bool is_taken[SETUP_GATEWAY_PORTS];
+    for (unsigned i = 0; i < SETUP_GATEWAY_PORTS; i++) {
+        const uint16_t port = (uint16_t)(SETUP_REDIS_PORT + i);
+        is_taken[i] = is_port_of_member(s, port) || port == s->old.http_port ||
+                      (!is_freed_by_restart(s, port) && setup_port_is_taken(host, port));
+    }
+    return setup_choose_gateway_port(is_taken);
 }
 
 int setup_check_ports(struct setup *s)
@@ -41,7 +64,7 @@ int setup_check_ports(struct setup *s)
     } ports[] = {{"port", o->bind, o->port},
                  {"leader-port", o->bind, o->leader_port},
                  {"http-port", o->http_bind, o->http_port}};
-    if (s->dir != NULL && s->self != NULL && !address_is_local(s->self->address.host))
+    if (s->request.dir != NULL && s->self != NULL && !address_is_local(s->self->address.host))
         return 0; /* the files are for another machine, or for a container */
     for (size_t i = 0; i < sizeof ports / sizeof ports[0]; i++) {
         if (!is_freed_by_restart(s, ports[i].number) &&

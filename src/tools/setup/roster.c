@@ -44,7 +44,7 @@ struct remote *setup_prepare(struct setup *s, struct machine *m, uint16_t port)
     a->password = s->token.fields[JOIN_PASSWORD];
     /* Behind NAT, a machine may not reach its own address. */
     const char *bind = s->planned.bind[0] != '\0' ? s->planned.bind : s->old.bind;
-    if (m == s->self && s->dir == NULL && bind[strspn(bind, "0.:")] == '\0')
+    if (m == s->self && s->request.dir == NULL && bind[strspn(bind, "0.:")] == '\0')
         a->ip = strchr(bind, ':') != NULL ? "::1" : "127.0.0.1";
     if (join_token_has_tls(&s->token))
         choose_trust(s, a);
@@ -90,8 +90,8 @@ static enum machine_answer log_in_at_member(struct setup *s, struct machine *m)
     if (needs_tls)
         remote_check(r, pong);
     if (needs_tls || (r->io.is_distrusted && s->trusted != NULL))
-        return s->old.tls_cert[0] == '\0' || s->is_correction ? MACHINE_OUTDATES_TOKEN
-                                                              : MACHINE_PROVED;
+        return s->old.tls_cert[0] == '\0' || s->role == SETUP_DRAFT ? MACHINE_OUTDATES_TOKEN
+                                                                    : MACHINE_PROVED;
     r->address.password = s->token.fields[JOIN_PASSWORD];
     remote_log_in(r);
     remote_query(r, "INFO everything");
@@ -203,7 +203,7 @@ void setup_learn_members(struct setup *s, struct machine *informant)
 void setup_ask_all(struct setup *s)
 {
     const struct machine *own =
-        s->has_met_members ? NULL : setup_find_machine(s, &s->old.advertise);
+        s->role == SETUP_MEMBER ? NULL : setup_find_machine(s, &s->old.advertise);
     const size_t listed = s->machine_count;
     struct machine *best = NULL;
     for (struct machine *m = s->machines; m < s->machines + listed; m++) {

@@ -21,7 +21,8 @@ static int detect_self(struct setup *s)
     return tool_fail(
         s->tool, STATUS_USAGE,
         "this machine has %s of the addresses %s. Say which one leads to it: --address HOST.\n"
-        "A machine with a new address needs `join --replace OLD` or `join --add`",
+        "An application's machine needs another token, that of `init --token --gateway`.\n"
+        "A member with a new address needs `join --replace OLD` or `join --add`",
         count == 0 ? "none" : "several", setup_list(s, ","));
 }
 
@@ -49,13 +50,13 @@ static int choose_new_address(struct setup *s)
 {
     if (s->old.advertise.host[0] != '\0')
         s->address = setup_address_text(s, s->old.advertise.host, s->old.advertise.port);
-    else if (s->dir == NULL)
+    else if (s->request.dir == NULL)
         s->address = find_source_address(s);
     return s->address != NULL ? 0
                               : tool_misused(s->tool,
                                              "%s needs this machine's --address if you use --dir, "
                                              "or if it has no route to the members",
-                                             s->is_added ? "--add" : "--replace");
+                                             s->request.is_added ? "--add" : "--replace");
 }
 
 /* A forgotten member may return, but an address that its node has left means nothing any more. */
@@ -75,11 +76,12 @@ static int refuse_unlisted(struct setup *s, const char *address)
 static int take_over_seat(struct setup *s, struct options_address own)
 {
     struct options_address old = {0};
-    if (setup_read_address(s, bytes_text(s->replaced), &old) != 0)
+    if (setup_read_address(s, bytes_text(s->request.replaced), &old) != 0)
         return STATUS_USAGE;
     struct machine *dead = setup_find_machine(s, &old);
     if (!is_seat(dead)) /* unless the command is repeated */
-        return is_seat(s->self) && s->self->name != NULL ? 0 : refuse_unlisted(s, s->replaced);
+        return is_seat(s->self) && s->self->name != NULL ? 0
+                                                         : refuse_unlisted(s, s->request.replaced);
     own.port = own.port != 0 ? own.port : dead->address.port;
     const struct machine *owner = setup_find_machine(s, &own);
     if (owner != NULL && owner != dead && !owner->is_gone)
@@ -88,7 +90,7 @@ static int take_over_seat(struct setup *s, struct options_address own)
     if (owner != dead && dead->runs)
         return tool_fail(s->tool, STATUS_FAILED,
                          "%s still runs; nothing was changed. Stop it first, or use --add",
-                         s->replaced);
+                         s->request.replaced);
     s->self = dead;
     dead->address = own;
     return 0;
@@ -109,21 +111,22 @@ static int find_given_self(struct setup *s)
     if (setup_read_address(s, bytes_text(s->address), &own) != 0)
         return STATUS_USAGE;
     s->self = setup_find_machine(s, &own);
-    if (s->replaced != NULL)
+    if (s->request.replaced != NULL)
         return take_over_seat(s, own);
     if (s->self != NULL)
         return 0;
-    return s->is_added ? add_seat(s, &own) : refuse_unlisted(s, s->address);
+    return s->request.is_added ? add_seat(s, &own) : refuse_unlisted(s, s->address);
 }
 
 int setup_find_self(struct setup *s)
 {
-    if (s->address == NULL && (s->is_added || s->replaced != NULL) && choose_new_address(s) != 0)
+    if (s->address == NULL && (s->request.is_added || s->request.replaced != NULL) &&
+        choose_new_address(s) != 0)
         return STATUS_USAGE;
     const int status = s->address != NULL ? find_given_self(s) : detect_self(s);
     if (status != 0)
         return status;
-    if (!is_seat(s->self) && !s->is_added)
+    if (!is_seat(s->self) && !s->request.is_added)
         return refuse_unlisted(s, s->self->address.host);
     s->self->is_gone = false;
     return 0;

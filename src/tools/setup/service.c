@@ -1,4 +1,4 @@
-/* Restarts the package's service, and never leaves it down. */
+/* Restarts a service of the package, and never leaves it down. */
 #define _GNU_SOURCE /* environ */
 #include "setup.h"
 
@@ -17,7 +17,7 @@ static bool needs_restart(const struct setup *s)
         setup_planned_file(s, s->old.tls_cert) != NULL; /* the node reloads it */
     if (s->file_count > (size_t)is_renewed)
         return true;
-    if (options_are_for_gateway(&s->old))
+    if (s->role == SETUP_GATEWAY)
         return !setup_port_is_taken(s->old.bind, s->old.port);
     return !n->is_found || n->leader_port != s->old.leader_port ||
            strcmp(n->password, s->old_password) != 0 ||
@@ -46,15 +46,33 @@ static bool await_restart(const struct setup *s, pid_t systemctl)
 
 static bool run_systemctl(const struct setup *s, char *verb)
 {
-    char *argv[] = {(char[]){"systemctl"}, verb, (char[]){"simple-kv"}, NULL};
+    char unit[NAME_MAX];
+    char *argv[] = {(char[]){"systemctl"}, verb, unit, NULL};
     pid_t child;
-    return posix_spawnp(&child, argv[0], NULL, NULL, argv, environ) == 0 && await_restart(s, child);
+    int result;
+    snprintf(unit, sizeof unit, "%s", s->service);
+    if (posix_spawnp(&child, argv[0], NULL, NULL, argv, environ) != 0)
+        return false;
+    if (strcmp(verb, "restart") == 0 && s->task != SETUP_ADD_GATEWAY)
+        return await_restart(s, child);
+    return waitpid(child, &result, 0) == child && result == 0;
+}
+
+int setup_enable(struct setup *s)
+{
+    if (run_systemctl(s, (char[]){"enable"}))
+        return 0;
+    return setup_roll_back(s, setup_text(s, "`systemctl enable %s` failed", s->service));
 }
 
 int setup_roll_back(struct setup *s, const char *reason)
 {
     const char *state = "Nothing was changed";
-    if (s->file_count > 0) {
+    if (s->task == SETUP_ADD_GATEWAY && s->role != SETUP_GATEWAY) {
+        run_systemctl(s, (char[]){"stop"});
+        if (setup_undo(s) != 0)
+            state = "Some of the gateway's files remain";
+    } else if (s->file_count > 0) {
         /* Otherwise, systemd refuses to start a service that has failed several times. */
         const bool is_back = setup_undo(s) == 0 && run_systemctl(s, (char[]){"reset-failed"}) &&
                              run_systemctl(s, (char[]){"restart"});
@@ -62,25 +80,26 @@ int setup_roll_back(struct setup *s, const char *reason)
                         : "The service does not start with its old configuration either";
     }
     return tool_fail(s->tool, STATUS_FAILED,
-                     "%s. %s; read `sudo journalctl -u simple-kv`, and repeat this command", reason,
-                     state);
+                     "%s. %s; read `sudo journalctl -u %s`, and repeat this command", reason, state,
+                     s->service);
 }
 
 int setup_restart(struct setup *s)
 {
-    if (s->dir != NULL && !s->is_trial && (s->file_count > 0 || !s->node_runs))
+    if (s->request.dir != NULL && !s->request.is_trial && (s->file_count > 0 || !s->node_runs))
         tool_say("%s the %s with: simple-kv --config %s",
-                 s->node_runs || options_are_for_gateway(&s->old) ? "Restart" : "Start",
+                 s->node_runs || s->role == SETUP_GATEWAY ? "Restart" : "Start",
                  options_are_for_gateway(&s->planned) ? "gateway" : "node", s->config);
-    if (s->dir != NULL || !needs_restart(s))
+    if (s->request.dir != NULL || !needs_restart(s))
         return 0;
-    tool_say("%s the service simple-kv.", s->is_trial ? "Would restart" : "Restarting");
-    if (s->is_trial || run_systemctl(s, (char[]){"restart"}))
+    tool_say("%s the service %s.", s->request.is_trial ? "Would restart" : "Restarting",
+             s->service);
+    if (s->request.is_trial || run_systemctl(s, (char[]){"restart"}))
         return 0;
     if (access("/run/systemd/system", F_OK) != 0 && !s->node_runs)
         return tool_fail(s->tool, STATUS_FAILED,
                          "the files are written, but systemd does not run; start `simple-kv "
                          "--config %s` yourself",
                          s->config);
-    return setup_roll_back(s, "`systemctl restart simple-kv` failed");
+    return setup_roll_back(s, setup_text(s, "`systemctl restart %s` failed", s->service));
 }

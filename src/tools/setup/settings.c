@@ -13,7 +13,7 @@ static void generate_setting(struct setup *s, const char *name, const char *valu
                              const char *earlier)
 {
     const char *old = config_value(s, name);
-    if (old == NULL || (s->is_correction && strcmp(old, earlier) == 0))
+    if (old == NULL || (s->role == SETUP_DRAFT && strcmp(old, earlier) == 0))
         config_set(s, name, value);
 }
 
@@ -46,7 +46,7 @@ static int plan_name(struct setup *s)
         strncmp(old, "node", 4) == 0 && old[4 + strspn(old + 4, "0123456789")] == '\0';
     const bool is_outdated = owner != NULL || s->self->name != NULL || !setup_has_same_list(s) ||
                              setup_find_machine(s, &s->old.advertise) != s->self;
-    if (old[0] == '\0' || (s->is_correction && is_numbered && is_outdated))
+    if (old[0] == '\0' || (s->role == SETUP_DRAFT && is_numbered && is_outdated))
         config_set(s, "name", setup_choose_name(s));
     else if (owner != NULL && owner != s->self && owner->runs)
         return tool_fail(s->tool, STATUS_FAILED,
@@ -83,11 +83,11 @@ static void plan_storage(struct setup *s)
 static bool limit_could_harm(struct setup *s, uint64_t mib)
 {
     const char *policy = config_value(s, "max-memory-policy");
-    if (s->dir != NULL || (policy != NULL && strstr(policy, "noeviction") == NULL) ||
+    if (s->request.dir != NULL || (policy != NULL && strstr(policy, "noeviction") == NULL) ||
         setup_has_writes(s))
         return true;
     if (s->informant == NULL)
-        return s->replaced != NULL || s->is_added;
+        return s->request.replaced != NULL || s->request.is_added;
     const struct remote *r = &s->informant->remote;
     return !remote_field_is(r, "maxmemory_policy", "noeviction") ||
            (remote_number(r, "maxmemory") == 0 && remote_number(r, "keys") > 0) ||
@@ -132,10 +132,10 @@ static const char *find_obstacle(struct setup *s)
     const char *leader_port = config_value(s, "leader-port");
     if (config_value(s, "bind") != NULL && options_is_loopback(o->bind) &&
         !options_is_loopback(self->host) &&
-        !(s->is_correction && strcmp(o->bind, o->advertise.host) == 0))
+        !(s->role == SETUP_DRAFT && strcmp(o->bind, o->advertise.host) == 0))
         return "bind";
     if (config_value(s, "port") != NULL && o->port != self->port &&
-        !(s->is_correction && o->port == o->advertise.port))
+        !(s->role == SETUP_DRAFT && o->port == o->advertise.port))
         return "port";
     if (leader_port != NULL && leader_port[strspn(leader_port, "0\"'")] == '\0')
         return "leader-port";
@@ -166,7 +166,7 @@ int setup_plan_member(struct setup *s)
     const char *obstacle = find_obstacle(s), *cluster = s->token.fields[JOIN_CLUSTER];
     const char *leader_port = s->token.fields[JOIN_LEADER_PORT];
     const struct machine *advertised = setup_find_machine(s, &s->old.advertise);
-    if (advertised != NULL && advertised != s->self && !s->is_correction)
+    if (advertised != NULL && advertised != s->self && s->role != SETUP_DRAFT)
         return tool_fail(
             s->tool, STATUS_FAILED,
             "this machine was set up as %s; to correct that, change `advertise` and `name` in %s",
@@ -181,7 +181,8 @@ int setup_plan_member(struct setup *s)
                          "with another port, or set leader-port in %s",
                          leader_port, s->config);
     /* A member keeps even its default name. */
-    if (s->old.peer_count > 0 && (s->has_met_members || (advertised != NULL && !s->is_correction)))
+    if (s->old.peer_count > 0 &&
+        (s->role == SETUP_MEMBER || (advertised != NULL && s->role != SETUP_DRAFT)))
         config_add(s, "bootstrap-expect", setup_text(s, "%zu", setup_member_count(s)));
     else if (plan_network(s) != 0)
         return STATUS_FAILED;

@@ -1,13 +1,13 @@
-/* `init` and `join` load this machine's configuration, ask the members, plan all files, and only then write them.
+/* `init` and `join` survey this machine, ask the members, decide (decide.h), plan all files, and only then write them.
  * Functions return the exit status, unless noted. Texts live until the command ends. */
 #ifndef KV_TOOLS_SETUP_SETUP_H
 #define KV_TOOLS_SETUP_SETUP_H
 
+#include "decide.h"
 #include "kv/options/options.h"
 #include "token.h"
 
 #define SETUP_FILES_MAX    16u
-#define SETUP_REDIS_PORT   6379 /* for the leader port, and for a gateway */
 #define SETUP_POLL_MS      100u
 #define SETUP_SECRET_FILE  "kv.secret"
 #define SETUP_TRUSTED_FILE "cluster.crt"
@@ -40,16 +40,17 @@ struct setup {
     struct tool *tool;
     struct setup_block *blocks; /* of the texts */
 
-    /* The options; NULL = not given: */
-    const char *dir, *address, *replaced;
-    bool is_trial, wants_tls, wants_token, wants_gateway, wants_update, is_added;
+    struct setup_request request;
+    enum setup_task task;
+    const char *address; /* of this machine, from --address or a route; NULL = unknown */
 
     /* This machine before the command: */
     const char *home, *config, *data_dir; /* absolute paths */
+    const char *service; /* the unit of systemd that reads `config` */
     struct options old;
+    struct options neighbor; /* of the node beside a second service; otherwise zeroed */
     char old_password[UPSTREAM_PASSWORD_BYTES];
-    bool has_met_members;
-    bool is_correction; /* an earlier command has set it up, but it has met no member */
+    enum setup_role role;
     bool node_runs;
 
     /* The cluster: */
@@ -109,14 +110,17 @@ void config_set(struct setup *s, const char *name, const char *value);
 /* The same, but only if the setting is missing. */
 void config_add(struct setup *s, const char *name, const char *value);
 
-/* Adds a setting with the mark of a token. In a correction, also replaces or removes one that has the mark.
+/* Adds a setting with the mark of a token. In a draft, also replaces or removes one that has the mark.
  * Returns false if the machine keeps a value of its own. */
 bool config_inherit(struct setup *s, const char *name, const char *value);
 
 /* --- files.c --- */
 
-/* Sets the fields about this machine, and s->text. */
-int setup_load(struct setup *s);
+/* Says "cannot VERB PATH", with errno. */
+int setup_fail_at_path(const struct setup *s, const char *verb, const char *path);
+
+/* path: NULL = the defaults. Returns NULL, or what is wrong. */
+const char *setup_parse_config(struct setup *s, const char *path, struct options *o);
 
 /* Returns the path of a file beside the configuration. */
 const char *setup_path(struct setup *s, const char *name);
@@ -127,7 +131,7 @@ int setup_read_file(struct setup *s, const char *path, const char **text);
 /* Plans to write the file, unless it has this text. */
 int setup_plan_file(struct setup *s, const char *path, const char *text, mode_t mode);
 
-/* The same, but only a correction may replace an existing file. */
+/* The same, but fails at an existing file unless setup_may_replace_files(). */
 int setup_plan_new_file(struct setup *s, const char *path, const char *text, mode_t mode);
 
 /* NULL if the file is to stay as it is. */
@@ -143,10 +147,16 @@ int setup_undo(struct setup *s);
 bool setup_port_is_taken(const char *host, uint16_t port);
 int setup_check_ports(struct setup *s);
 
+/* Returns 0 if none is free. */
+uint16_t setup_find_gateway_port(const struct setup *s, const char *host);
+
 /* --- service.c --- */
 
 /* If the service needs a restart and does not start, the old configuration returns. */
 int setup_restart(struct setup *s);
+
+/* Lets the service start at each boot. */
+int setup_enable(struct setup *s);
 
 /* Brings the old configuration back, and fails with this reason. */
 int setup_roll_back(struct setup *s, const char *reason);
@@ -248,14 +258,25 @@ int setup_plan_member(struct setup *s);
 /* Sets `peers` and `bootstrap-expect`. */
 void setup_plan_peers(struct setup *s);
 
-/* --- guards.c --- */
+/* --- survey.c --- */
+
+/* Sets the fields about this machine, and s->text. */
+int setup_load(struct setup *s);
+
+/* Turns those from the node to the gateway beside it, which may not exist yet. */
+int setup_load_second_service(struct setup *s);
+
+struct setup_host setup_describe_host(struct setup *s);
 
 /* True if the data directory has writes, or cannot be read. */
 bool setup_has_writes(const struct setup *s);
 
-/* These refuse what would merge two clusters, or abandon data. */
-int setup_check_init(struct setup *s);
-int setup_check_join(struct setup *s);
-int setup_check_gateway(struct setup *s);
+/* Applies setup_judge_data(). For a member, s->self must be set. */
+int setup_check_data(struct setup *s);
+
+/* --- refusals.c --- */
+
+/* Prints the reason. Returns 0 for SETUP_ALLOWED. */
+int setup_refuse(const struct setup *s, enum setup_refusal refusal);
 
 #endif

@@ -127,7 +127,8 @@ static int refuse_token(const struct tool *t, const char *reason)
 {
     return tool_fail(t, STATUS_USAGE,
                      "%s. Copy all from " JOIN_BEGIN " to " JOIN_END
-                     "; `sudo simple-kv init --token` prints it on any member",
+                     "; `sudo simple-kv init --token` prints it on any member, with --gateway for "
+                     "an application's machine",
                      reason);
 }
 

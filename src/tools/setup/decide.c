@@ -1,0 +1,121 @@
+#include "decide.h"
+
+#include <stddef.h>
+
+enum setup_refusal setup_judge_request(const struct setup_request *r)
+{
+    if (!r->is_init && r->has_hosts)
+        return REFUSE_JOIN_WORDS;
+    if (r->wants_gateway && !r->wants_token)
+        return REFUSE_GATEWAY_WITHOUT_TOKEN;
+    if (r->is_init && (r->has_hosts || r->wants_tls) + r->wants_token + r->wants_update != 1)
+        return REFUSE_INIT_FORM;
+    return r->replaced != NULL && r->is_added ? REFUSE_REPLACE_AND_ADD : SETUP_ALLOWED;
+}
+
+static bool knows_members(const struct setup_host *h)
+{
+    return h->role != SETUP_LONE && h->role != SETUP_GATEWAY;
+}
+
+/* The application keeps its gateway and its port, even after the node has left the cluster. */
+static bool needs_second_service(const struct setup_request *r, const struct setup_host *h)
+{
+    return r->dir == NULL && h->role != SETUP_GATEWAY &&
+           (knows_members(h) || h->has_second_service);
+}
+
+enum setup_task setup_choose_task(const struct setup_request *r, const struct setup_host *h,
+                                  enum setup_token_kind token)
+{
+    if (token == SETUP_GATEWAY_TOKEN)
+        return needs_second_service(r, h) ? SETUP_ADD_GATEWAY : SETUP_BE_GATEWAY;
+    if (token == SETUP_MEMBER_TOKEN)
+        return SETUP_JOIN;
+    if (r->wants_token)
+        return r->wants_gateway ? SETUP_PRINT_GATEWAY_TOKEN : SETUP_PRINT_TOKEN;
+    if (r->wants_update)
+        return SETUP_UPDATE;
+    return r->has_hosts ? SETUP_BEGIN : SETUP_RENEW;
+}
+
+/* In a container, KV_DATA_DIR may be that of a member beside the gateway. */
+static bool replaces_node(enum setup_task task, const struct setup_request *r,
+                          const struct setup_host *h)
+{
+    return task == SETUP_BE_GATEWAY && h->role != SETUP_GATEWAY && (r->dir == NULL || !h->is_blank);
+}
+
+enum setup_refusal setup_judge_task(enum setup_task task, const struct setup_request *r,
+                                    const struct setup_host *h)
+{
+    if (task == SETUP_BE_GATEWAY || task == SETUP_ADD_GATEWAY) {
+        if (r->replaced != NULL || r->is_added)
+            return REFUSE_SEAT_FOR_GATEWAY;
+        return replaces_node(task, r, h) && knows_members(h) ? REFUSE_IS_MEMBER : SETUP_ALLOWED;
+    }
+    if (r->wants_containers)
+        return REFUSE_CONTAINERS_FOR_MEMBER;
+    if (h->role == SETUP_GATEWAY)
+        return REFUSE_IS_GATEWAY;
+    return task == SETUP_RENEW && !h->has_peers ? REFUSE_INIT_FORM : SETUP_ALLOWED;
+}
+
+static enum setup_refusal judge_beginning(const struct setup_host *h, const struct setup_match *m)
+{
+    if (knows_members(h) && !m->has_list && h->role != SETUP_DRAFT)
+        return REFUSE_OTHER_LIST;
+    if (knows_members(h) && !h->has_password)
+        return REFUSE_NO_PASSWORD;
+    /* Otherwise the same command on each machine would make three passwords. */
+    return m->has_list || m->is_first ? SETUP_ALLOWED : REFUSE_NOT_FIRST;
+}
+
+/* Nodes that meet merge their writes, so a stranger's flush would delete keys. */
+static enum setup_refusal judge_joining(const struct setup_host *h, const struct setup_match *m)
+{
+    const bool is_repeated = m->has_password && m->has_cluster && m->has_address;
+    const bool may_lose_password = h->role == SETUP_DRAFT && h->has_generated_password;
+    if (h->role == SETUP_MEMBER && h->has_password && !m->has_password && m->has_cluster &&
+        m->is_known)
+        return REFUSE_OUTDATED_PASSWORD;
+    if ((knows_members(h) || h->has_password) && !m->has_password && !may_lose_password)
+        return REFUSE_OTHER_PASSWORD;
+    if (knows_members(h) && !m->has_cluster && h->role != SETUP_DRAFT)
+        return REFUSE_OTHER_CLUSTER;
+    if (h->role == SETUP_MEMBER || is_repeated)
+        return SETUP_ALLOWED;
+    if (h->has_writes)
+        return REFUSE_MERGING_WRITES;
+    return m->is_heard ? REFUSE_SEAT_IN_USE : SETUP_ALLOWED;
+}
+
+enum setup_refusal setup_judge_data(enum setup_task task, const struct setup_request *r,
+                                    const struct setup_host *h, const struct setup_match *m)
+{
+    enum setup_refusal refusal;
+    if (task == SETUP_BEGIN)
+        refusal = judge_beginning(h, m);
+    else if (task == SETUP_JOIN)
+        refusal = judge_joining(h, m);
+    else if (replaces_node(task, r, h))
+        refusal = h->has_writes ? REFUSE_ABANDONING_WRITES : SETUP_ALLOWED;
+    else
+        return SETUP_ALLOWED;
+    return refusal == SETUP_ALLOWED && r->dir == NULL && h->runs_without_disk ? REFUSE_LOSING_MEMORY
+                                                                              : refusal;
+}
+
+bool setup_may_replace_files(enum setup_role role)
+{
+    return role == SETUP_DRAFT || role == SETUP_GATEWAY;
+}
+
+uint16_t setup_choose_gateway_port(const bool is_taken[SETUP_GATEWAY_PORTS])
+{
+    for (unsigned i = 0; i < SETUP_GATEWAY_PORTS; i++) {
+        if (!is_taken[i])
+            return (uint16_t)(SETUP_REDIS_PORT + i);
+    }
+    return 0;
+}

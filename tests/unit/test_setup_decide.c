@@ -1,0 +1,153 @@
+/* What `init` and `join` do, as a table of machines, tokens and options. */
+#include "unit.h"
+
+#include "../../src/tools/setup/decide.h"
+
+#define SET_UP .has_peers = true, .has_password = true, .has_generated_password = true
+
+static const struct setup_host FRESH = {.role = SETUP_LONE};
+static const struct setup_host USED = {.has_writes = true};
+static const struct setup_host DISKLESS = {.runs_without_disk = true};
+static const struct setup_host LOCKED = {.has_password = true};
+static const struct setup_host RETIRED = {.has_second_service = true, .has_writes = true};
+static const struct setup_host DRAFT = {.role = SETUP_DRAFT, SET_UP};
+static const struct setup_host USED_DRAFT = {.role = SETUP_DRAFT, SET_UP, .has_writes = true};
+static const struct setup_host LOCKED_DRAFT = {.role = SETUP_DRAFT, .has_password = true};
+static const struct setup_host BY_HAND = {.role = SETUP_CONFIGURED, SET_UP};
+static const struct setup_host MEMBER = {.role = SETUP_MEMBER, SET_UP, .has_writes = true};
+static const struct setup_host OPEN_MEMBER = {.role = SETUP_MEMBER, .has_peers = true};
+static const struct setup_host NEW_DIR = {
+    .role = SETUP_MEMBER, .is_blank = true, .has_writes = true};
+static const struct setup_host GATEWAY = {.role = SETUP_GATEWAY, .has_writes = true};
+
+/* A token, or the hosts of `init`, as the machine sees them. */
+struct offer {
+    enum setup_token_kind kind;
+    struct setup_match match;
+};
+
+static const struct offer NOTHING = {SETUP_NO_TOKEN, {0}};
+static const struct offer AS_FIRST = {SETUP_NO_TOKEN, {.is_first = true}};
+static const struct offer SAME_LIST = {SETUP_NO_TOKEN, {.has_list = true}};
+static const struct offer FOR_APP = {SETUP_GATEWAY_TOKEN, {0}};
+static const struct offer STRANGE = {SETUP_MEMBER_TOKEN, {0}};
+static const struct offer OWN = {
+    SETUP_MEMBER_TOKEN,
+    {.has_password = true, .has_cluster = true, .has_address = true, .is_heard = true}};
+static const struct offer TWIN = {SETUP_MEMBER_TOKEN, {.has_password = true}};
+static const struct offer ROTATED = {SETUP_MEMBER_TOKEN, {.has_cluster = true, .is_known = true}};
+static const struct offer OCCUPIED = {SETUP_MEMBER_TOKEN, {.is_known = true, .is_heard = true}};
+
+static const struct {
+    const struct setup_host *host;
+    const struct offer *offer;
+    const char *command;
+    enum setup_task task;
+    enum setup_refusal refusal;
+} DECISIONS[] = {
+    {&FRESH, &AS_FIRST, "init HOSTS --tls", SETUP_BEGIN, SETUP_ALLOWED},
+    {&USED, &AS_FIRST, "init HOSTS", SETUP_BEGIN, SETUP_ALLOWED},
+    {&FRESH, &NOTHING, "init HOSTS", SETUP_BEGIN, REFUSE_NOT_FIRST},
+    {&DISKLESS, &AS_FIRST, "init HOSTS", SETUP_BEGIN, REFUSE_LOSING_MEMORY},
+    {&DISKLESS, &AS_FIRST, "init HOSTS --dir", SETUP_BEGIN, SETUP_ALLOWED},
+    {&DRAFT, &AS_FIRST, "init HOSTS", SETUP_BEGIN, SETUP_ALLOWED},
+    {&BY_HAND, &AS_FIRST, "init HOSTS", SETUP_BEGIN, REFUSE_OTHER_LIST},
+    {&MEMBER, &AS_FIRST, "init HOSTS", SETUP_BEGIN, REFUSE_OTHER_LIST},
+    {&MEMBER, &SAME_LIST, "init HOSTS", SETUP_BEGIN, SETUP_ALLOWED},
+    {&OPEN_MEMBER, &SAME_LIST, "init HOSTS", SETUP_BEGIN, REFUSE_NO_PASSWORD},
+    {&GATEWAY, &AS_FIRST, "init HOSTS", SETUP_BEGIN, REFUSE_IS_GATEWAY},
+    {&MEMBER, &NOTHING, "init --token", SETUP_PRINT_TOKEN, SETUP_ALLOWED},
+    {&GATEWAY, &NOTHING, "init --token", SETUP_PRINT_TOKEN, REFUSE_IS_GATEWAY},
+    {&MEMBER, &NOTHING, "init --token --update", SETUP_PRINT_TOKEN, REFUSE_INIT_FORM},
+    {&MEMBER, &NOTHING, "init --token --gateway", SETUP_PRINT_GATEWAY_TOKEN, SETUP_ALLOWED},
+    {&MEMBER, &NOTHING, "init --update --gateway", SETUP_UPDATE, REFUSE_GATEWAY_WITHOUT_TOKEN},
+    {&MEMBER, &NOTHING, "init --update", SETUP_UPDATE, SETUP_ALLOWED},
+    {&MEMBER, &NOTHING, "init --tls", SETUP_RENEW, SETUP_ALLOWED},
+    {&MEMBER, &NOTHING, "init", SETUP_RENEW, REFUSE_INIT_FORM},
+    {&FRESH, &NOTHING, "init --tls", SETUP_RENEW, REFUSE_INIT_FORM},
+    {&FRESH, &STRANGE, "join", SETUP_JOIN, SETUP_ALLOWED},
+    {&FRESH, &STRANGE, "join --add", SETUP_JOIN, SETUP_ALLOWED},
+    {&FRESH, &STRANGE, "join HOSTS", SETUP_JOIN, REFUSE_JOIN_WORDS},
+    {&FRESH, &STRANGE, "join --add --replace", SETUP_JOIN, REFUSE_REPLACE_AND_ADD},
+    {&FRESH, &STRANGE, "join --containers", SETUP_JOIN, REFUSE_CONTAINERS_FOR_MEMBER},
+    {&FRESH, &OCCUPIED, "join --replace", SETUP_JOIN, REFUSE_SEAT_IN_USE},
+    {&USED, &STRANGE, "join", SETUP_JOIN, REFUSE_MERGING_WRITES},
+    {&DISKLESS, &STRANGE, "join", SETUP_JOIN, REFUSE_LOSING_MEMORY},
+    {&LOCKED, &STRANGE, "join", SETUP_JOIN, REFUSE_OTHER_PASSWORD},
+    {&LOCKED, &TWIN, "join", SETUP_JOIN, SETUP_ALLOWED},
+    {&DRAFT, &STRANGE, "join", SETUP_JOIN, SETUP_ALLOWED},
+    {&LOCKED_DRAFT, &STRANGE, "join", SETUP_JOIN, REFUSE_OTHER_PASSWORD},
+    {&USED_DRAFT, &STRANGE, "join", SETUP_JOIN, REFUSE_MERGING_WRITES},
+    {&USED_DRAFT, &OWN, "join", SETUP_JOIN, SETUP_ALLOWED},
+    {&BY_HAND, &STRANGE, "join", SETUP_JOIN, REFUSE_OTHER_PASSWORD},
+    {&BY_HAND, &TWIN, "join", SETUP_JOIN, REFUSE_OTHER_CLUSTER},
+    {&MEMBER, &OWN, "join", SETUP_JOIN, SETUP_ALLOWED},
+    {&MEMBER, &STRANGE, "join", SETUP_JOIN, REFUSE_OTHER_PASSWORD},
+    {&MEMBER, &TWIN, "join", SETUP_JOIN, REFUSE_OTHER_CLUSTER},
+    {&MEMBER, &ROTATED, "join", SETUP_JOIN, REFUSE_OUTDATED_PASSWORD},
+    {&GATEWAY, &STRANGE, "join", SETUP_JOIN, REFUSE_IS_GATEWAY},
+    {&FRESH, &FOR_APP, "join", SETUP_BE_GATEWAY, SETUP_ALLOWED},
+    {&FRESH, &FOR_APP, "join --containers", SETUP_BE_GATEWAY, SETUP_ALLOWED},
+    {&FRESH, &FOR_APP, "join --add", SETUP_BE_GATEWAY, REFUSE_SEAT_FOR_GATEWAY},
+    {&USED, &FOR_APP, "join", SETUP_BE_GATEWAY, REFUSE_ABANDONING_WRITES},
+    {&DISKLESS, &FOR_APP, "join", SETUP_BE_GATEWAY, REFUSE_LOSING_MEMORY},
+    {&GATEWAY, &FOR_APP, "join", SETUP_BE_GATEWAY, SETUP_ALLOWED},
+    {&MEMBER, &FOR_APP, "join --dir", SETUP_BE_GATEWAY, REFUSE_IS_MEMBER},
+    {&NEW_DIR, &FOR_APP, "join --dir", SETUP_BE_GATEWAY, SETUP_ALLOWED},
+    {&MEMBER, &FOR_APP, "join", SETUP_ADD_GATEWAY, SETUP_ALLOWED},
+    {&MEMBER, &FOR_APP, "join --containers", SETUP_ADD_GATEWAY, SETUP_ALLOWED},
+    {&MEMBER, &FOR_APP, "join --replace", SETUP_ADD_GATEWAY, REFUSE_SEAT_FOR_GATEWAY},
+    {&DRAFT, &FOR_APP, "join", SETUP_ADD_GATEWAY, SETUP_ALLOWED},
+    {&BY_HAND, &FOR_APP, "join", SETUP_ADD_GATEWAY, SETUP_ALLOWED},
+    {&RETIRED, &FOR_APP, "join", SETUP_ADD_GATEWAY, SETUP_ALLOWED},
+};
+
+static struct setup_request request_of(const char *command)
+{
+    return (struct setup_request){.dir = strstr(command, "--dir"),
+                                  .replaced = strstr(command, "--replace"),
+                                  .is_init = strstr(command, "init") != NULL,
+                                  .has_hosts = strstr(command, "HOSTS") != NULL,
+                                  .is_added = strstr(command, "--add") != NULL,
+                                  .wants_tls = strstr(command, "--tls") != NULL,
+                                  .wants_token = strstr(command, "--token") != NULL,
+                                  .wants_gateway = strstr(command, "--gateway") != NULL,
+                                  .wants_update = strstr(command, "--update") != NULL,
+                                  .wants_containers = strstr(command, "--containers") != NULL};
+}
+
+TEST(setup_decides_by_the_machine_the_token_and_the_options)
+{
+    for (size_t i = 0; i < sizeof DECISIONS / sizeof *DECISIONS; i++) {
+        const struct setup_request r = request_of(DECISIONS[i].command);
+        const struct setup_host *host = DECISIONS[i].host;
+        const enum setup_task task = setup_choose_task(&r, host, DECISIONS[i].offer->kind);
+        enum setup_refusal refusal = setup_judge_request(&r);
+        if (refusal == SETUP_ALLOWED)
+            refusal = setup_judge_task(task, &r, host);
+        if (refusal == SETUP_ALLOWED)
+            refusal = setup_judge_data(task, &r, host, &DECISIONS[i].offer->match);
+        if (task != DECISIONS[i].task || refusal != DECISIONS[i].refusal)
+            fail_msg("row %zu, `%s`: task %d, refusal %d", i, DECISIONS[i].command, (int)task,
+                     (int)refusal);
+    }
+}
+
+TEST(setup_replaces_only_the_files_of_a_draft_or_a_gateway)
+{
+    assert_true(setup_may_replace_files(SETUP_DRAFT));
+    assert_true(setup_may_replace_files(SETUP_GATEWAY));
+    assert_false(setup_may_replace_files(SETUP_LONE));
+    assert_false(setup_may_replace_files(SETUP_CONFIGURED));
+    assert_false(setup_may_replace_files(SETUP_MEMBER));
+}
+
+TEST(setup_gives_a_gateway_the_first_free_port)
+{
+    bool is_taken[SETUP_GATEWAY_PORTS] = {false};
+    for (unsigned i = 0; i < SETUP_GATEWAY_PORTS; i++) {
+        assert_int_equal(setup_choose_gateway_port(is_taken), 6379 + i);
+        is_taken[i] = true;
+    }
+    assert_int_equal(setup_choose_gateway_port(is_taken), 0);
+}
