@@ -120,9 +120,13 @@ def test_install_init_join_upgrade_and_remove(machines: list[Machine], tarball: 
     first.run("sudo simple-kv init --tls 172.22.9.11 172.22.9.12", timeout_s=SLOW_S)
     second.run(f"sudo simple-kv join <<<{shlex.quote(first.run('simple-kv init --token'))}", timeout_s=SLOW_S)
 
-    before = second.run("systemctl show -p MainPID simple-kv")
+    token = first.run("simple-kv init --token --gateway", timeout_s=SLOW_S)
+    assert second.run(f"sudo simple-kv join <<<{shlex.quote(token)}", timeout_s=SLOW_S).endswith("@127.0.0.1:6380\n")
+
+    processes = "systemctl show --value -p MainPID simple-kv simple-kv-gateway"
+    before = second.run(processes)
     second.run(f"/root/{folder}/install.sh", timeout_s=SLOW_S)
-    assert second.run("systemctl show -p MainPID simple-kv") != before
+    assert {"0", *before.split()}.isdisjoint(second.run(processes).split())
     kv.until("both nodes to be up", lambda: "2 of 2 up" in second.run("simple-kv status", None), SLOW_S)
     kv.until("the key to arrive", lambda: second.run("kv-cli get fruit", None) == "apple\n")
 
@@ -138,3 +142,5 @@ def test_install_init_join_upgrade_and_remove(machines: list[Machine], tarball: 
     second.run(f"/root/{folder}/install.sh --remove", timeout_s=SLOW_S)
     assert second.run("pidof simple-kv; find /usr /etc/systemd -name 'simple-kv*' -o -name 'kv-cli*'") == ""
     second.run("ls /etc/simple-kv/simple-kv.conf /var/lib/simple-kv/journal*")
+    second.run(f"/root/{folder}/install.sh", timeout_s=SLOW_S)
+    second.run("systemctl is-enabled simple-kv-gateway && systemctl is-active simple-kv-gateway")

@@ -16,7 +16,9 @@ NETWORK = "simple-kv-tour"
 DOCUMENTED, USED = "10.0.0.", "172.21.0."
 CONFIG = "/etc/simple-kv/simple-kv.conf"
 PROCESS = "systemctl show -p MainPID simple-kv"
+GATEWAY_PROCESS = f"{PROCESS}-gateway"
 SLOW_S = 180
+LIKE_REDIS = "[Service]\nType=notify\nExecStart=simple-kv --port 6379\n[Install]\nWantedBy=multi-user.target"
 
 
 def blocks(heading: str) -> list[str]:
@@ -38,6 +40,18 @@ class Host(Machine):
 
     def lead(self, name: str) -> None:
         kv.until(f"{name} to lead", lambda: "leads" in self.run(f"simple-kv failover {name}", None), SLOW_S)
+
+    def reboot(self) -> None:
+        self.run("systemctl poweroff", None)
+        kv.run("docker", "wait", self.name, timeout_s=SLOW_S)
+        kv.docker("start", self.name)
+        self.wait_up()
+
+    def wait_served(self, url: str) -> None:
+        user, password, host, port = re.split("[:@]", url.removeprefix("redis://"))
+        ask = f"KV_NODES={host}:{port} KV_USER={user} KV_PASSWORD_FILE=/root/app.secret kv-cli call GET fruit"
+        self.run(f"echo {password} >/root/app.secret")
+        kv.until(f"an answer at {host}:{port}", lambda: "apple" in self.run(ask, None), SLOW_S)
 
     def die(self) -> None:
         """Without a last packet."""
@@ -103,7 +117,7 @@ def deploy(members: list[Host], app: Host) -> Counter:
         member.type(join, token)
     members[1].run("rm -f /usr/local/bin/simple-kv")
     url = app.type(join_app, members[1].type(make_token)).split()[-1]
-    assert url.endswith("@localhost:6379")
+    assert url.endswith("@127.0.0.1:6379")
     app.wait_status("1 more may fail\n3 of 3 up")
     return Counter(app, url)
 
@@ -146,9 +160,7 @@ def test_one_connection_outlives_every_machine(site: Site) -> None:
     app.wait_status("fsync is everysec here, but always|fsync is always here, but everysec on node2")
     counter.goes_on()
 
-    # After a restart, the gateway would know only dead machines.
-    kv.until("a warning", lambda: "new token" in app.run("journalctl -u simple-kv"), SLOW_S)
-    app.type("simple-kv join", members[0].type("simple-kv init --token --gateway"))
+    app.type("systemctl restart simple-kv")  # its configuration lists only dead machines
     app.wait_status("5 of 5 up")
 
 
@@ -160,6 +172,54 @@ def test_one_connection_outlives_every_machine_that_0_8_0_has_set_up(site: Site)
     for member in members:
         member.run("rm -f /usr/local/bin/simple-kv; test -e /etc/simple-kv/cluster.key")
     replace_each(site, members, counter)
+
+
+def add_gateway_beside(member: Host, token: str) -> str:
+    """Returns the URL. Neither a preview nor a failure leaves anything, and the node runs on."""
+    node = f"cat {CONFIG}; {PROCESS}"
+    before = member.run(node)
+    member.type("simple-kv join --try; test ! -e /etc/simple-kv/gateway", token)
+    assert "Nothing was changed" in member.type("systemctl mask simple-kv-gateway; simple-kv join", token, expect=1)
+    assert member.run("systemctl -q unmask simple-kv-gateway; ls -A /etc/simple-kv/gateway") == ""
+    url = member.type("umask 077; simple-kv join", token).split()[-1]
+    gateway = member.run(GATEWAY_PROCESS)
+    assert member.type("simple-kv join", token).split()[-1] == url and member.run(GATEWAY_PROCESS) == gateway
+    assert member.run(node) == before
+    return url
+
+
+def upgrade_and_remove(member: Host, url: str) -> None:
+    before = member.run(GATEWAY_PROCESS)
+    member.type("dpkg -i simple-kv_*.deb")
+    assert member.run(GATEWAY_PROCESS) not in (before, "MainPID=0\n")
+    member.type("dpkg --remove simple-kv; ! pidof simple-kv")
+    member.type("dpkg -i simple-kv_*.deb")
+    member.wait_served(url)
+    member.type("dpkg --purge simple-kv")
+    assert member.run("pidof simple-kv; find /etc /var/lib -name 'simple-kv*'") == ""
+
+
+def test_a_gateway_beside_a_member_or_beside_redis_outlives_a_reboot(site: Site) -> None:
+    first, second, member, app = site.hosts(1, 2, 3, 9)
+    init, join, make_token, _ = blocks("On several machines")[0].splitlines()
+    token = first.type(f"kv-cli set fruit apple; {init}")
+    for host in second, member:
+        host.type(join, token)
+    token = first.type(make_token)
+    url = add_gateway_beside(member, token)
+    app.type("cat >/etc/systemd/system/other.service; systemctl enable --now other", LIKE_REDIS)
+    said = app.type(join, token)
+    assert "Port 6379 is taken" in said and said.split()[-1] == url and url.endswith("@127.0.0.1:6380")
+    for host, service in (member, "simple-kv-gateway"), (app, "simple-kv"):
+        host.reboot()
+        host.wait_served(url)
+        host.wait_status("1 more may fail.*3 of 3 up")
+        kv.until("the file of members", lambda: host.run(f"ls /var/lib/{service}/*.members", None))
+    assert "name:node3" in member.type("simple-kv healthcheck; simple-kv backup all.backup; kv-cli call INFO")
+    member.type("systemctl stop simple-kv")
+    member.type("simple-kv healthcheck", expect=1)
+    member.wait_served(url)
+    upgrade_and_remove(member, url)
 
 
 def healthy_targets(host: Host) -> int:

@@ -3,10 +3,11 @@
 
 #include "kv/client/token_logins.h"
 #include "kv/options/traits.h"
+#include "kv/server/docker_bridge.h"
 
 #define GATEWAY_HOST      "127.0.0.1"
 #define GATEWAY_ANSWER_MS 20000u
-#define CONTAINERS_HOST   "host.docker.internal"
+#define USUAL_BRIDGE_IP   "172.17.0.1"
 
 static const char *login_name(struct setup *s, enum join_field password)
 {
@@ -141,15 +142,25 @@ static void print_gateway_url(struct setup *s, const char *title, const char *ho
     fflush(stdout);
 }
 
+static void print_containers_url(struct setup *s)
+{
+    char ip[INET_ADDRSTRLEN];
+    const bool has_bridge = docker_bridge_address(ip);
+    if (!has_bridge)
+        tool_warn(s->tool, "this machine has no " DOCKER_BRIDGE
+                           " yet, so the next URL has Docker's usual address; once Docker runs, "
+                           "repeat this command to check it");
+    print_gateway_url(s,
+                      "The URL in this machine's containers:", has_bridge ? ip : USUAL_BRIDGE_IP);
+}
+
 static void report_gateway(struct setup *s)
 {
     if (s->role == SETUP_GATEWAY && strcmp(s->old.gateway.user, s->planned.gateway.user) != 0)
         tool_say("An earlier URL works until you revoke its login.");
     print_gateway_url(s, "The application's URL:", gateway_host(s));
-    if (s->request.wants_containers)
-        print_gateway_url(
-            s, "The URL in a container, which needs `--add-host " CONTAINERS_HOST ":host-gateway`:",
-            CONTAINERS_HOST);
+    if (s->planned.gateway.containers)
+        print_containers_url(s);
 }
 
 int setup_join_as_gateway(struct setup *s)

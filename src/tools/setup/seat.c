@@ -69,7 +69,8 @@ static int refuse_unlisted(struct setup *s, const char *address)
 {
     return tool_misused(
         s->tool,
-        "%s is not in the cluster; expected one of %s. A further machine needs `join --add`",
+        "%s is not in the cluster; expected one of %s. A further machine needs `join --add`, and "
+        "an application's machine the token of `init --token --gateway`",
         address, setup_list(s, ","));
 }
 

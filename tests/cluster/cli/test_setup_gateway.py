@@ -36,6 +36,7 @@ def test_a_token_leads_to_a_url_until_it_is_revoked(site: Site, tls: list[str]) 
     assert b"KEY" not in content and first.files()["kv.secret"].strip().encode() not in content
     app = application_machine(site)
     url = app.run("join", token=made.stdout).stdout
+    assert url.endswith(f"@127.0.0.1:{app.setting('port')}\n")
     app.start()
     eventually(lambda: counts(url), 20, "the URL works")
     assert "needs no change" in app.join(made.stdout)
@@ -71,3 +72,21 @@ def test_neither_a_member_nor_a_node_with_data_becomes_a_gateway(kv: Any, site: 
     first.kill()
     second.kill()
     assert "open these TCP ports" in app.refusal("join", token=token)
+
+
+def test_join_leads_to_the_right_token_a_free_port_and_a_url_for_containers(site: Site) -> None:
+    machines = site.machines()
+    for_members = begin(machines)
+    token = machines[0].token("--gateway")
+    app = site.machine(9)
+    assert "--gateway" in app.refusal("join", token=token[:-20], status=2)
+    assert "--gateway" in app.refusal("join", token=for_members, status=2)
+    assert "--containers needs" in app.refusal("join", "--containers", token=for_members, status=2)
+
+    joined = app.run("join", "--containers", token=token)  # the members have 6379 on some of this machine's addresses
+    port = app.setting("port")
+    assert port != "6379" and f"the gateway gets port {port}" in joined.stderr
+    local, bridged = joined.stdout.split()
+    assert local.endswith(f"@127.0.0.1:{port}") and bridged.endswith(f":{port}") and "@127." not in bridged
+    repeated = app.run("join", token=token)
+    assert "needs no change" in repeated.stderr and len(repeated.stdout.split()) == 2

@@ -52,7 +52,9 @@ class Machine:
         return message
 
     def files(self) -> dict[str, str]:
-        return {path.name: path.read_text() for path in self.home.glob("*") if path.is_file()}
+        """Without the one that a running gateway writes."""
+        return {path.name: path.read_text() for path in self.home.glob("*")
+                if path.is_file() and ".members" not in path.name}
 
     def add(self, text: str, name: str = "simple-kv.conf") -> None:
         self.home.mkdir(exist_ok=True)
