@@ -1,4 +1,4 @@
-/* Recognizes the logins of gateway tokens, and keeps their roll. */
+/* Keeps the roll of the logins of gateway tokens. */
 #include "kv/client/token_logins.h"
 
 #include "kv/client/stored_lines.h"
@@ -6,20 +6,6 @@
 #include "kv/data/cluster_records.h"
 
 #include <inttypes.h>
-
-bool token_is_login(struct bytes name)
-{
-    const struct bytes prefix = bytes_text(TOKEN_LOGIN_PREFIX);
-    const size_t id_end = prefix.size + TOKEN_ID_DIGITS;
-    if (name.size < id_end || !bytes_equal(bytes_of(name.data, prefix.size), prefix))
-        return false;
-    for (const uint8_t *c = name.data + prefix.size; c < name.data + id_end; c++) {
-        if ((*c < '0' || *c > '9') && (*c < 'a' || *c > 'f'))
-            return false;
-    }
-    return bytes_equal(bytes_after(name, id_end), bytes_text(TOKEN_GATEWAY_SUFFIX)) ||
-           bytes_equal(bytes_after(name, id_end), bytes_text(TOKEN_APP_SUFFIX));
-}
 
 struct bytes token_roll_get(const struct store *s)
 {

@@ -12,24 +12,19 @@
 #define KV_CLIENT_TOKEN_LOGINS_H
 
 #include "kv/base/buffer.h"
-
-#define TOKEN_LOGIN_PREFIX   "token-"
-#define TOKEN_ID_DIGITS      8u /* hexadecimal, in lower case */
-#define TOKEN_GATEWAY_SUFFIX "-gateway"
-#define TOKEN_APP_SUFFIX     "-app"
+#include "kv/client/token_names.h"
 
 #define TOKEN_GATEWAY_RULES "+gateway +info"
 
 /* No rule can allow CONFIG SET without allowing it for requirepass. */
 #define TOKEN_APP_RULES                                                                            \
-    "~* &* +@all -@admin +config|get +client|list +client|unblock +role +lastsave"
+    "~* &* +@all -@admin +config|get +client|list +client|unblock +role +lastsave "                \
+    "+slowlog|get +slowlog|len +latency -latency|reset +module|list"
 
 #define TOKEN_ROLL_RECORD    "token-logins"
 #define TOKEN_ROLL_BYTES_MAX (16u << 10) /* about 390 tokens; a longer roll lapses */
 
 struct store;
-
-bool token_is_login(struct bytes name);
 
 /* Returns the roll, borrowed as from cluster_records_find(). Empty if there is none, or if it has lapsed. */
 struct bytes token_roll_get(const struct store *s);

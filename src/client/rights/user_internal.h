@@ -35,6 +35,9 @@ uint32_t user_find_digest(const struct user *u, const uint8_t digest[USER_DIGEST
 /* Reads 64 hexadecimal digits in any case. */
 bool user_read_digest(struct bytes word, uint8_t digest[USER_DIGEST_BYTES]);
 
+/* Walks over the users token-ID-app, at a cost that does not grow with the other users. after: NULL = the first. NULL at the end. */
+const struct user *user_table_next_token_app(const struct user_table *t, const struct user *after);
+
 /* Finds the user who has this name and password, also if it is off. "default" may be the cluster's user. A user with
  * "nopass" has no password. found: out, the index of the password. */
 const struct user *users_find_by_digest(const struct users *u, struct bytes name,

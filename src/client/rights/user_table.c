@@ -2,13 +2,19 @@
 #include "kv/client/users.h"
 
 #include "kv/base/hash.h"
+#include "kv/client/token_names.h"
+#include "user_internal.h"
 
 #define BUCKETS_MIN 8u
+
+/* The application users of all tokens share this bucket, so they can be listed without a walk over the table. */
+#define TOKEN_APPS_BUCKET 0u
 
 /* Only administrators choose the names, so the hash needs no secret. */
 static struct user **bucket_of(const struct user_table *t, struct bytes name)
 {
-    return &t->buckets[hash_key(name) & (t->bucket_count - 1)];
+    return &t->buckets[token_is_app(name) ? TOKEN_APPS_BUCKET
+                                          : hash_key(name) & (t->bucket_count - 1)];
 }
 
 static void put_into_bucket(struct user_table *t, struct user *u)
@@ -46,6 +52,16 @@ struct user *user_table_find(const struct user_table *t, struct bytes name)
 {
     struct user *u = t->count == 0 ? NULL : *bucket_of(t, name);
     while (u != NULL && !bytes_equal(u->name, name))
+        u = u->next;
+    return u;
+}
+
+const struct user *user_table_next_token_app(const struct user_table *t, const struct user *after)
+{
+    if (t->count == 0)
+        return NULL;
+    const struct user *u = after == NULL ? t->buckets[TOKEN_APPS_BUCKET] : after->next;
+    while (u != NULL && !token_is_app(u->name))
         u = u->next;
     return u;
 }

@@ -102,6 +102,19 @@ const struct user *users_find_by_digest(const struct users *u, struct bytes name
     return *found == USER_NO_PASSWORD ? NULL : user;
 }
 
+/* Many libraries cannot send a user name. A token's password is random, so it identifies its user. */
+static const struct user *find_token_app(const struct users *u,
+                                         const uint8_t digest[USER_DIGEST_BYTES], uint32_t *found)
+{
+    for (const struct user *app = NULL;
+         (app = user_table_next_token_app(&u->stored, app)) != NULL;) {
+        /* A user of the files may hide the stored one, and then decides. */
+        if (app->is_on && user_find_digest(app, digest) != USER_NO_PASSWORD)
+            return users_find_by_digest(u, app->name, digest, found);
+    }
+    return NULL;
+}
+
 const struct user *users_check(const struct users *u, struct bytes name, struct bytes password,
                                uint32_t *found)
 {
@@ -112,6 +125,8 @@ const struct user *users_check(const struct users *u, struct bytes name, struct 
     const struct user *user = users_find_by_digest(u, name, digest, &index);
     if (user == NULL && named != NULL && named->nopass)
         user = named;
+    if (user == NULL && bytes_equal(name, bytes_text(USER_DEFAULT)))
+        user = find_token_app(u, digest, &index);
     if (found != NULL)
         *found = index;
     return user != NULL && user->is_on ? user : NULL;

@@ -92,8 +92,12 @@ static bool is_call_of(const struct command_call *call, const char *name)
  * passwords. A refused CONFIG SET may have a misspelled name, and an accepted one may name one of SECRETS. */
 static bool has_secret_values(const struct command_call *call)
 {
-    static const char *const SECRETS[] = {"masterauth", "primaryauth", "requirepass",
-                                          "tls-client-key-file-pass"};
+    static const char *const SECRETS[] = {"masterauth",
+                                          "primaryauth",
+                                          "requirepass",
+                                          "tls-client-key-file-pass",
+                                          "search-oss-global-password",
+                                          "ts-global-password"};
     if (call->word_count > 3 && is_call_of(call, "ACL"))
         return command_word_is(call, 1, "DRYRUN");
     if (call->word_count > 3 && is_call_of(call, "TRANSFER"))
@@ -117,6 +121,8 @@ static void keep_words(struct slow_command *slow, const struct command_call *cal
     size_t shown = has_secret_values(call) ? 3 : count;
     if (count > 2 && is_call_of(call, "ACL") && command_word_is(call, 1, "SETUSER"))
         shown = 2; /* a client may have left out the name */
+    if (is_call_of(call, "RESHARD"))
+        shown = 2; /* a planned map has a secret token */
     for (size_t i = 0; i < count; i++)
         keep_word(slow, &at, i < shown ? call->words[i] : bytes_text("(redacted)"));
     if (all)

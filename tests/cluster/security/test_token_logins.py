@@ -3,6 +3,7 @@
 import re
 import shutil
 from collections.abc import Iterator
+from contextlib import ExitStack
 from hashlib import sha256
 from pathlib import Path
 
@@ -14,11 +15,13 @@ from gateway import start_gateway
 from kvtest import BINARY, REPOSITORY, Lab, Node, free_ports
 from leadertest import ask, connect, followers, start_cluster, wait_leader, wait_voters
 from released import released_program
+from resp import Resp, encode
 from rewindcli import Rewinder
 from securitytest import PASSWORD, SafeLab
 
 HEADER = (REPOSITORY / "include/kv/client/token_logins.h").read_text()
-RULES = {role.lower(): rules.split() for role, rules in re.findall(r'#define TOKEN_(\w+)_RULES[\s\\]+"(.*)"', HEADER)}
+RULES = {role.lower(): re.findall(r'[^\s\\"]+', rules)
+         for role, rules in re.findall(r'#define TOKEN_(\w+)_RULES((?:[\s\\]+".*")+)', HEADER)}
 SECRET = "the-password-of-the-token"
 LOGIN = ("on", "#" + sha256(SECRET.encode()).hexdigest())
 
@@ -71,12 +74,76 @@ def test_the_logins_serve_an_application_and_change_no_users(safe: Lab, tmp_path
             conn.value("AUTH", name, SECRET)
             for command in ("ACL SETUSER x on", f"ACL DELUSER {app}", "ACL LOAD", "ACL LIST", "ACL STORED", "SYNC",
                             "CONFIG SET requirepass x", "CONFIG REWRITE", "TRANSFER USERS 0 x", "RESHARD", "MONITOR",
-                            "REPLICAOF NO ONE", "FORGET x", "SHUTDOWN"):
+                            "REPLICAOF NO ONE", "FORGET x", "SHUTDOWN", "SLOWLOG RESET", "LATENCY RESET"):
                 assert conn.ask(*command.split()).raw.startswith(b"-NOPERM"), command
                 assert conn.ask("EVAL", "return redis.call(unpack(ARGV))", 0, *command.split()).is_error, command
         for command in "BACKUP", "RESTORE":
             with node.connect() as line:
                 assert line.cmd("AUTH", name, SECRET) == "OK" and "no permissions" in line.cmd(command)
+
+
+def test_only_the_password_of_an_application_logs_in_alone(safe: Lab) -> None:
+    node, (app, of_gateway), (off, _) = single(safe, "node"), sorted(logins(1)), sorted(logins(2))
+    others = [of_gateway, off, "bob", "token-0000000G-app", "token-00000001-apps"]
+    with ExitStack() as stack:
+        admin, conn = stack.enter_context(connect(node)), stack.enter_context(connect(node))
+        admin.value("AUTH", PASSWORD)
+        for name in app, *others, *logins(3), *(f"user{i}" for i in range(40)):  # the table grows meanwhile
+            admin.value("ACL", "SETUSER", name, "off" if name == off else "on", f">of-{name}", *RULES["app"])
+        admin.value("ACL", "SETUSER", min(logins(4)), "on", "nopass")
+        for name in app, min(logins(3)):
+            for form in "AUTH", "AUTH default", "HELLO 2 AUTH default":
+                conn.value("RESET")
+                conn.value(*form.split(), f"of-{name}")
+                assert conn.value("ACL", "WHOAMI") == name.encode()
+        attempts = [*([f"of-{name}"] for name in others), ["wrong"], ["bob", f"of-{app}"], [of_gateway, f"of-{app}"]]
+        strangers = [stack.enter_context(connect(node)) for _ in attempts]
+        for stranger, words in zip(strangers, attempts):  # all at once, because each refusal takes a second
+            stranger.send(encode(["AUTH", *words]))
+        for stranger, words in zip(strangers, attempts):
+            assert stranger.reply().raw.startswith(b"-WRONGPASS"), words
+
+
+def test_a_password_alone_outlives_the_leader_but_not_its_token(safe: Lab, tmp_path: Path) -> None:
+    (tmp_path / "secret").write_text(SECRET)
+    nodes, (app, of_gateway) = start_cluster(safe), sorted(logins(1))
+    leader = wait_voters(nodes)
+    add_tokens(leader, 1, password=PASSWORD)
+    gateway = start_gateway(safe, nodes, gateway_user=of_gateway, gateway_password_file=tmp_path / "secret")
+    with gateway.client(timeout_s=60) as conn, gateway.client(timeout_s=60) as admin:
+        conn.value("AUTH", SECRET)
+        admin.value("AUTH", PASSWORD)
+        wait_leader(nodes).kill()
+        assert conn.value("INCR", "n") == 1 and conn.value("ACL", "WHOAMI") == app.encode()
+        assert conn.ask("ACL", "USERS").raw.startswith(b"-NOPERM")
+        admin.value("ACL", "DELUSER", app)
+        with pytest.raises(ConnectionError):
+            conn.ask("INCR", "n")
+        assert admin.ask("AUTH", SECRET).raw.startswith(b"-WRONGPASS")
+
+
+def test_the_slow_log_shows_an_application_no_secret(safe: Lab) -> None:
+    node = single(safe, "node")
+    add_tokens(node, 1, password=PASSWORD)
+    table = (REPOSITORY / "src/options/redis_table.c").read_text()
+    settings = " ".join(re.findall(r'{"([^"]+)"[^{}]*is_secret = true', table)).split()
+    assert "masterauth" in settings
+    with connect(node) as conn:
+        conn.value("AUTH", PASSWORD)
+        conn.value("CONFIG", "SET", "slowlog-log-slower-than", 0, "latency-monitor-threshold", 1)
+        for command in ("ACL SETUSER bob on >hush ~* +@all", "ACL SETUSER >hush", "ACL SETUSR bob >hush",
+                        "AUTH bob hush", "HELLO 2 AUTH bob hush", "ACL DRYRUN bob AUTH hush", "AUTHH hush",
+                        *(f"CONFIG SET {name} hush" for name in (*settings, "requirepass", "requirepas")),
+                        "CONFIG SET timeout 0 requirepass hush", "CONFIG SET requirepass=hush",
+                        f"MIGRATE {node.host} {node.port} key 0 1 AUTH hush", "SENTINEL SET simple-kv auth-pass hush",
+                        "TRANSFER USERS 0 hush", "RESHARD PLAN hush", "MULTI", "CONFIG SET masterauth hush", "EXEC"):
+            conn.ask(*command.split())
+        conn.value("AUTH", SECRET)
+        entries = [b" ".join(entry[3]).decode() for entry in conn.value("SLOWLOG", "GET", -1)]
+        assert "CONFIG SET requirepass (redacted)" in entries
+        assert [entry for entry in entries if re.search(f"hush|{SECRET}", entry)] == []
+        for command in "SLOWLOG LEN", "LATENCY LATEST", "LATENCY HISTORY command", "LATENCY DOCTOR", "MODULE LIST":
+            assert "hush" not in str(conn.value(*command.split()))
 
 
 class Saved:
@@ -181,6 +248,10 @@ def test_the_logins_in_the_files_of_0_9_0_work(kv: Lab, source: str) -> None:
     node = kv.node(data_dir=data)
     for name in logins(1, 2):
         assert node.cmd("AUTH", name, "cherries" if name.endswith("app") else "plums") == "OK"
+    with Resp(node.host, node.port) as conn:
+        conn.value("CONFIG", "SET", "requirepass", "another")
+        conn.value("AUTH", "cherries")
+        assert conn.value("ACL", "WHOAMI").endswith(b"-app")
 
 
 def test_a_token_that_0_9_0_has_revoked_stays_revoked(kv: Lab) -> None:
