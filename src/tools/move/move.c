@@ -7,6 +7,8 @@
 #include "move_ways.h"
 #include "redis_replicas.h"
 
+#include "kv/base/fields.h"
+#include "kv/options/escape.h"
 #include "kv/peer/members.h"
 #include "kv/tools/move.h"
 
@@ -250,10 +252,36 @@ static void copy_all(struct follower *f)
 
 /* --- the three tasks -------------------------------------------------------------------------- */
 
+/* "node1" can mean the node that a package has started on this machine, and not the user's cluster. */
+static void name_target(struct move *m)
+{
+    if (!m->request.is_inward) {
+        move_say(m, "The target is %s.", m->redis->name);
+        return;
+    }
+    char name[TOOL_NAME_BYTES];
+    const struct bytes info = remote_try(m->node, "INFO everything").text;
+    const struct bytes raw = fields_text(info, "cluster");
+    const uint64_t peers = fields_number(info, "peers_expected");
+    escape_text(name, sizeof name, (const char *)raw.data, raw.size, ESCAPE_TEXT);
+    if (raw.size == 0)
+        move_say(m, "The target is %s.", m->node->name);
+    else if (peers > 0)
+        move_say(m, "The target is the cluster \"%s\" of %" PRIu64 " nodes, at %s.", name,
+                 peers + 1, m->node->name);
+    else
+        move_say(m,
+                 "The target is a lone node, at %s: no other node gets the data.\n"
+                 "If you meant a cluster, press Ctrl-C, and repeat this command with --cancel. "
+                 "Then give the cluster's address in KV_NODES.",
+                 m->node->name);
+}
+
 /* A lost connection does not start the copy over: if the source has restarted empty, the target has the only copy. */
 static void copy_and_switch(struct follower *f)
 {
     struct move *m = f->move;
+    name_target(m);
     if (m->has_sentinels) {
         f->earliest_ms = upstream_clock_ms() + SENTINEL_WAIT_MS;
         move_say(m,

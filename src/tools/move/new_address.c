@@ -2,6 +2,7 @@
 
 #include <ctype.h>
 #include <inttypes.h>
+#include <stdlib.h>
 
 /* The port may be that of the old Redis, so it gets no password. Only simple-kv answers this line with a number or "ERROR". */
 static bool is_node_port(const struct remote *node, uint64_t port)
@@ -30,13 +31,25 @@ static uint64_t find_reachable_port(const struct remote *node)
     return is_node_port(node, other) ? other : 0;
 }
 
+/* True behind a gateway or a follower's leader port. INFO then has the ports of the leader, which may be on another host. */
+static bool is_forwarded(struct remote *r)
+{
+    for (struct bytes rest = remote_try(r, "CLIENT INFO").text; rest.size > 0;) {
+        if (bytes_equal(bytes_take_until(&rest, ' '), bytes_text("fd=-1")))
+            return true;
+    }
+    return false;
+}
+
 void new_address_find(struct tool *t, const struct tool_node *node, struct bytes host,
                       char words[NEW_ADDRESS_BYTES])
 {
     struct remote r;
     tool_connect(t, node, &r);
     remote_query(&r, "INFO all");
-    uint64_t own = remote_number(&r, "leader_port"), port = own != 0 ? find_reachable_port(&r) : 0;
+    uint64_t own = remote_number(&r, "leader_port"), port = 0;
+    if (own != 0)
+        port = is_forwarded(&r) ? strtoull(r.address.port, NULL, 10) : find_reachable_port(&r);
     const char *scheme = r.address.ca != NULL ? "rediss" : "redis";
     if (r.status != 0)
         snprintf(words, NEW_ADDRESS_BYTES, "a leader port (%s status lists them)", t->cli);

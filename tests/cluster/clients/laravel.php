@@ -1,6 +1,6 @@
 <?php
 // A site in Laravel, set up as new ones are: sessions in database 0 and the cache in database 1, through phpredis.
-// php laravel.php PORT STEP... takes these steps, and prints what each gives as a line of JSON.
+// php laravel.php URL STEP... takes these steps, and prints what each gives as a line of JSON.
 require 'Illuminate/autoload.php';
 
 use Illuminate\Cache\RateLimiter;
@@ -11,7 +11,7 @@ use Illuminate\Redis\RedisManager;
 use Illuminate\Session\CacheBasedSessionHandler;
 use Illuminate\Session\Store;
 
-$server = ['host' => '127.0.0.1', 'port' => (int) $argv[1]];
+$server = ['url' => $argv[1]];
 $redis = new RedisManager(new Container(), 'phpredis', [
     'options' => ['prefix' => 'laravel_database_'],
     'default' => $server + ['database' => 0],

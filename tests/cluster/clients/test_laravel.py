@@ -16,8 +16,8 @@ SITE = Path(__file__).with_name("laravel.php")
 
 def visit(node, *steps):
     """What each of these steps of laravel.php gives, with this node as the site's Redis."""
-    done = subprocess.run(["php", "-d", "display_errors=stderr", SITE, str(node.port), *steps], capture_output=True,
-                          text=True, timeout=30 * SLOWNESS, check=False)
+    done = subprocess.run(["php", "-d", "display_errors=stderr", SITE, f"redis://{node.address}", *steps],
+                          capture_output=True, text=True, timeout=30 * SLOWNESS, check=False)
     assert (done.returncode, done.stderr) == (0, "")
     return [json.loads(line) for line in done.stdout.splitlines()]
 

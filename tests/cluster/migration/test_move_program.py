@@ -75,6 +75,7 @@ def test_then_is_checked_first_and_runs_once_after_the_switch_without_the_passwo
 def test_without_then_the_move_reads_its_request_and_prints_the_address(world, node, cli):
     done = cli("move", url(world.redis()), "node1", "--watch", "0", stdin=b"switch\n")
     assert done.returncode == 0 and done.stdout.count(b"Redirect the applications now") == 1, done
+    assert f"The target is a lone node, at {node.address}:".encode() in done.stdout.partition(b"Keys copied")[0]
 
 
 def test_an_interrupt_of_then_names_the_way_on(world, cli):

@@ -275,7 +275,7 @@ def test_the_move_prints_the_address_for_the_applications(kv, world, ports):
         node = world.tripwire(kv.node("node1", leader_port=leader, leader_publish=f"127.0.0.1:{published}"), "never")
         expected = f"redis://127.0.0.1:{published}\n" if ports == "published" else f"the address .* {leader} of node1"
     move = world.move(source, node, *AT_ONCE).ends().says(f"Redirect the applications now, to {expected}")
-    assert ports == "no leader port" or f":{node.port}" not in move.path.read_text()
+    assert ports == "no leader port" or f":{node.port}" not in move.path.read_text().partition("Keys copied")[2]
 
 
 def test_the_address_has_tls_if_the_node_has(world, tmp_path):

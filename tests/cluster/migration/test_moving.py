@@ -109,7 +109,8 @@ def test_the_guide_moves_all_data_and_a_queue_to_three_nodes_and_back(tree, star
     assert "3 of 3 up" in guide.run(START_NODES)
     assert all(tree.ask(name, "COUNT").startswith("ERROR log in first") for name in tree.ports)
     typed, *shown = guide.next("text").splitlines()
-    moved = guide.run(f"echo switch | {typed[2:]} --watch 0.01")
+    guide.next("sh")  # test_token_url.py moves through a gateway
+    moved = guide.run(f"echo switch | {typed[2:]} --watch 0.01").replace(f":{tree.ports['node1']}.", ":8081.")
     assert all(re.sub(r".* ms", "", line) in moved for line in shown if not line.startswith("To switch")), moved
     assert guide.run(f"redis-cli -p {leader} LLEN celery") == "(integer) 3\n"
     guide.run(f"{typed[2:]} --cancel; ./kv-cli.sh call FLUSHALL")
@@ -134,7 +135,8 @@ def test_the_guide_moves_all_data_and_a_queue_to_three_nodes_and_back(tree, star
     assert not guide.blocks
     assert celery(app, WORKER) == "ran 0\nran 1\nran 2\n"
     guide.run(f"redis-cli -p {leader} SET latest write")
-    assert "Switched in" in guide.run(f"echo switch | {move_back}")
+    moved = guide.run(f"echo switch | {move_back}")
+    assert f"The target is redis://localhost:{source.port}." in moved and "Switched in" in moved
     assert contents(source.port, "swordfish")[0, b"latest"][0] == b"write"
 
 
