@@ -28,6 +28,7 @@ initContainers:
   - name: gateway
     image: {{ include "simple-kv.image" . }}
     restartPolicy: Always
+    resources: {requests: {cpu: 50m, memory: 32Mi}}
     env:
       - {name: KV_GATEWAY, value: {{ join "," $nodes | quote }}}
       - {name: KV_BIND, value: 127.0.0.1}

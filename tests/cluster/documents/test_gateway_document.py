@@ -33,6 +33,7 @@ def test_the_sidecar_of_compose(kv):
 
 def test_the_sidecar_of_kubernetes(tmp_path):
     container, = POD["initContainers"]
+    assert container["resources"]["requests"].keys() == {"cpu", "memory"}, "an autoscaler needs them"
     variables = {entry["name"]: entry["value"] for entry in container["env"]}
     nodes, = (one for one in yaml.safe_load_all((REPOSITORY / "docker/kubernetes.yml").read_text())
               if one and one["kind"] == "StatefulSet")

@@ -50,6 +50,7 @@ def test_in_an_old_release_a_connection_outlives_the_password_and_all_pods(netwo
         pods.apply(objects)
         pods.wait_voters()
         sidecar = pods.start_sidecar(release.notes, objects)
+        assert sidecar.container["resources"]["requests"].keys() == {"cpu", "memory"}, "an autoscaler needs them"
         assert b"NOPERM" in pods.ask(FIRST, "GET", "n", login=("gateway-sidecar", OLD))
         assert b"NOAUTH" in pods.ask(FIRST, "GET", "n", login=())
         with connect(pods, "bob", password_of("bob")) as app:
