@@ -629,3 +629,25 @@ tests:
               runbook: docs/guide/runbook.md#a-node-is-slow
       - eval_time: 20m
         alertname: SimpleKvNodeSlow
+
+  - name: a gateway cannot reach a node, across a failover; it misses another only briefly
+    interval: 1m
+    input_series:
+      - series: simplekv_leader_port_blocked_gateways{job="simple-kv", instance="node1", member="node3", gateway="10.0.0.9"}
+        values: 1x3 stale
+      - series: simplekv_leader_port_blocked_gateways{job="simple-kv", instance="node2", member="node3", gateway="10.0.0.9"}
+        values: _x5 1x4 stale
+      - series: simplekv_leader_port_blocked_gateways{job="simple-kv", instance="node1", member="node2", gateway="10.0.0.9"}
+        values: _ 1 1 stale
+    alert_rule_test:
+      - eval_time: 4m
+        alertname: SimpleKvGatewayBlocked
+      - eval_time: 6m
+        alertname: SimpleKvGatewayBlocked
+        exp_alerts:
+          - exp_labels: {severity: warning, job: simple-kv, member: node3, gateway: 10.0.0.9}
+            exp_annotations:
+              summary: The gateway at 10.0.0.9 cannot reach node3
+              runbook: docs/guide/runbook.md#a-gateway-cannot-reach-a-node
+      - eval_time: 12m
+        alertname: SimpleKvGatewayBlocked

@@ -140,6 +140,16 @@ groups:
           summary: "{{ $labels.member }} is slow; likely cause: {{ $labels.cause }}"
           runbook: docs/guide/runbook.md#a-node-is-slow
 
+      # Only the leader reports this, and a new one needs some seconds. It leaves out nodes that are down.
+      - alert: SimpleKvGatewayBlocked
+        expr: max by (job, member, gateway) (max_over_time(simplekv_leader_port_blocked_gateways[2m])) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The gateway at {{ $labels.gateway }} cannot reach {{ $labels.member }}"
+          runbook: docs/guide/runbook.md#a-gateway-cannot-reach-a-node
+
       # The node stays linked to the peers that it knows.
       - alert: SimpleKvLookUpFails
         expr: simplekv_look_ups_failing > 0

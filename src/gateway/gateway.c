@@ -13,6 +13,7 @@ struct gateway *gateway_new(const struct gateway_config *config, struct allocato
         return NULL;
     g->config = *config;
     g->allocator = allocator;
+    buffer_init(&g->memory, allocator);
     list_init(&g->clients);
     list_init(&g->ready);
     list_init(&g->waiting);
@@ -33,6 +34,7 @@ void gateway_free(struct gateway *g)
         buffer_close(&g->carriers[i].in);
         buffer_close(&g->carriers[i].out);
     }
+    buffer_close(&g->memory);
     allocator_free(g->allocator, g);
 }
 
@@ -45,7 +47,8 @@ static void warn_of_no_leader(struct gateway *g, struct moment now)
     carriers_describe(g, now, true, reason);
     notice_add(&g->notices, NOTICE_WARN, "no leader: %s. The gateway refuses clients", reason);
     if (g->config.has_token && g->cluster[0] == 0 && worst != NULL &&
-        worst->trouble == GATEWAY_UNREACHED)
+        (worst->trouble == GATEWAY_UNREACHED ||
+         (worst->trouble == GATEWAY_MISFIT && !worst->is_given)))
         notice_add(&g->notices, NOTICE_WARN,
                    "if the machines in --gateway have been replaced, " GATEWAY_NEW_TOKEN);
     g->has_warned = true;

@@ -23,6 +23,19 @@ static inline bool carrier_has_tunnels(const struct gateway_carrier *c)
     return c->state == GATEWAY_CARRIER_SERVES || c->state == GATEWAY_CARRIER_DRAINS;
 }
 
+static inline bool carrier_is_at(const struct gateway_carrier *c, struct bytes host, uint16_t port)
+{
+    return c->port == port && bytes_equal(bytes_text(c->host), host);
+}
+
+/* A second carrier to the address of the leader. */
+static inline bool carrier_is_twin(const struct gateway_carrier *c)
+{
+    const struct gateway_carrier *leader = c->gateway->leader;
+    return leader != NULL && c != leader &&
+           carrier_is_at(c, bytes_text(leader->host), leader->port);
+}
+
 /* carriers.c */
 /* Returns the carrier to this address that has no tunnels. Adds one if there is none. NULL if there is no room. */
 struct gateway_carrier *carriers_find(struct gateway *g, struct bytes host, uint16_t port);
@@ -77,6 +90,17 @@ bool ways_offer_holds(const struct gateway *g, struct moment now);
 /* outdated.c */
 /* Warns if most given addresses are no members any more. news: from the leader. */
 void outdated_check(struct gateway *g, const struct greeting *news);
+
+/* memory.c. news: from the leader. */
+void memory_note(struct gateway *g, const struct greeting *news);
+
+/* reach.c */
+/* Returns when to try an idle carrier again. There must be a leader. */
+uint64_t reach_dial_due(const struct gateway_carrier *c);
+/* The carrier is about to be finished, because its node does not answer. */
+void reach_note_miss(struct gateway_carrier *c, const char *reason);
+/* Answers a greeting of the leader, if there is something to report. */
+void reach_report(struct gateway *g, const struct greeting *news);
 
 /* clients.c */
 void gateway_clients_tick(struct gateway *g, struct moment now);

@@ -1,4 +1,4 @@
-/* Notices that the machines at the given addresses have been replaced. After a restart, the gateway knows no others.
+/* Notices that the machines at the given addresses have been replaced. Without its file, a restarted gateway knows no others.
  *
  * A given address can also be an alias of a member, such as a DNS name or a forwarded port. So it is outdated only if the
  * leader names addresses like it, but not this one, and if no member answers there. */
@@ -54,7 +54,7 @@ void outdated_check(struct gateway *g, const struct greeting *news)
             outdated++;
         }
     }
-    if (2 * outdated > given && outdated > g->outdated_count)
+    if (2 * outdated > given && outdated > g->outdated_count && !g->config.keeps_members)
         notice_add(&g->notices, NOTICE_WARN,
                    "%u of %u addresses in --gateway are no longer members, such as %.80s. After a "
                    "restart, the gateway may not find the cluster; %s",

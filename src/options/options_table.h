@@ -119,7 +119,7 @@ enum option_scope {
       "file with the password of --gateway-user (default: no login)")                              \
     X(GATEWAY_MEMBERS_FILE, "gateway-members-file", OWN, PATH, 1, 0,                               \
       OPTION_AT(gateway.members_file), NULL, "FILE",                                               \
-      "file in which the gateway keeps the members' addresses for its next start")                 \
+      "file that keeps the members' addresses for the next start")                                 \
     X(GATEWAY_CONTAINERS, "gateway-containers", OWN, CHOICE, 0, 0, OPTION_AT(gateway.containers),  \
       "no", "no|yes", "also serve this machine's Docker containers, which must log in")            \
     X(GATEWAY_CA, "gateway-ca", OWN, PATH, 1, 0, OPTION_AT(gateway.ca), NULL, "FILE",              \

@@ -59,8 +59,10 @@ LOBBY_TEST(gateway_dials_a_place_only_while_the_leader_names_it)
     lobby_greet(l, l->a);
     struct gateway_carrier *named = last_carrier(l);
     assert_int_equal(l->gateway->carrier_count, 4);
+    assert_true(dials(l, named));
+    lobby_hint(l, named);
     lobby_pass(l, 10000);
-    assert_false(dials(l, named)); /* there is a leader */
+    assert_false(dials(l, named)); /* it has answered, and there is a leader */
 
     l->news.place_count = 3;
     name_place(l, 3, "10.0.0.4", 0);
@@ -155,7 +157,7 @@ LOBBY_TEST(gateway_gives_up_a_node_that_does_not_answer_or_does_not_finish_its_t
     assert_int_equal(ms_until_idle(l, l->a), LOBBY_TIMEOUT_MS);
 }
 
-LOBBY_TEST(gateway_with_a_leader_probes_only_the_given_addresses_that_it_is_unsure_of)
+LOBBY_TEST(gateway_with_a_leader_probes_only_the_addresses_that_it_is_unsure_of)
 {
     l->news.place_count = 2; /* c may be an alias */
     lobby_lead(l, l->a);
@@ -171,6 +173,9 @@ LOBBY_TEST(gateway_with_a_leader_probes_only_the_given_addresses_that_it_is_unsu
     lobby_break(l, l->b);
     l->news.place_count = 2;
     lobby_greet(l, l->a);
+    lobby_pass(l, 10000);
+    assert_true(dials(l, l->b)); /* a member that has not answered */
+    lobby_hint(l, l->b);
     lobby_pass(l, 10000);
     assert_false(dials(l, l->b));
 }

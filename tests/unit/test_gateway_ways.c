@@ -152,9 +152,10 @@ static uint32_t fail_due_dials(struct lobby *l)
 
 LOBBY_TEST(gateway_dials_all_addresses_only_while_its_return_is_due)
 {
+    relay_for(l, 0);
     lobby_hint(l, l->a);
     lobby_hint(l, l->c);
-    relay_for(l, SOON_MS - NODE_TICK_MS);
+    lobby_pass(l, SOON_MS - NODE_TICK_MS);
     assert_int_equal(fail_due_dials(l), 0);
     for (int round = 0; round < 2; round++) {
         lobby_pass(l, SOON_MS);
@@ -162,6 +163,9 @@ LOBBY_TEST(gateway_dials_all_addresses_only_while_its_return_is_due)
     }
     assert_true(takes(l, l->a));
     lobby_pass(l, 2 * QUIET_MS);
+    for (struct gateway_carrier *c; (c = gateway_next_dial(l->gateway, l->now)) != NULL;)
+        lobby_hint(l, c); /* the gateway checks that it reaches the followers */
+    lobby_pass(l, 2 * SOON_MS);
     assert_int_equal(fail_due_dials(l), 0);
 }
 

@@ -103,6 +103,16 @@
       "--bootstrap-expect is {limit}, but the cluster has shrunk: lower it to {n}",                \
       "If this node loses its disk, an election can wait for {limit} nodes. Set "                  \
       "`--bootstrap-expect {n}`, the present number of nodes, and restart the node.")              \
+    X(OLD_MEMBERS, WARNING, BOTH, "other-warnings", "The members have changed",                    \
+      "the members have changed: on this node's machine, run {detail}",                            \
+      "The configuration still has the old list. Run `simple-kv init --update` on this node's "    \
+      "machine.")                                                                                  \
+    X(UNREACHED, WARNING, BOTH, "a-gateway-cannot-reach-a-node", "A gateway cannot reach {node}",  \
+      "the gateway at {address} cannot reach {node}: open its port {limit} to that machine "       \
+      "(gateways affected: {n})",                                                                  \
+      "The gateway is at {address} (gateways affected: {n}). While that node leads, requests "     \
+      "take an extra hop through a follower. Open its leader port to the gateway's machine, or "   \
+      "see the gateway's log for another cause.")                                                  \
     X(TIMED_OUT, WARNING, BOTH, "remove-a-node-for-good", "Nodes have timed out",                  \
       "timed out, but not removed:{detail}. If they are gone for good, forget them",               \
       "These nodes can still count for a majority:{detail}. The nodes have been away for longer "  \

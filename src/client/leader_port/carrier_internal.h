@@ -1,4 +1,4 @@
-/* What the leader keeps of a gateway's connection. Only carriers.c changes it. */
+/* What the leader keeps of a gateway's connection. Only carriers.c and unreached.c change it. */
 #ifndef KV_CLIENT_CARRIER_INTERNAL_H
 #define KV_CLIENT_CARRIER_INTERNAL_H
 
@@ -6,17 +6,28 @@
 #include "kv/client/carriers.h"
 #include "kv/peer/greeting.h"
 
+/* The members that are up, and that the gateway cannot reach. */
+struct unreached {
+    const struct member *members[GREETING_PLACES_MAX];
+    uint64_t since_mono_ms[GREETING_PLACES_MAX];
+    size_t count;
+    uint64_t told_mono_ms;
+};
+
 struct carrier {
     struct job job;
     struct list all; /* in clients.carriers */
     struct tunnels tunnels;
     carrier_greet_fn *greet;
+    carrier_find_fn *find;
+    struct unreached unreached;
     uint64_t began; /* election.began of the leader that has accepted it */
     uint64_t tick_mono_ms;
     uint64_t silent_ms; /* without the time in which this node stood still */
     uint64_t greeted_mono_ms;
     uint64_t yielded_mono_ms; /* when the gateway was told that the term is over */
     bool has_yielded, has_secret;
+    bool may_report; /* once after each greeting, which bounds the work */
     uint8_t secret[GREETING_SECRET_BYTES];
     char theirs[TUNNEL_ADDRESS_BYTES], ours[TUNNEL_ADDRESS_BYTES];
 };
@@ -25,5 +36,8 @@ static inline struct carrier *carrier_of_item(struct list *item)
 {
     return container_of(item, struct carrier, all);
 }
+
+/* Reads the payload of a gateway's HEARTBEAT. Ignores all that names no member. */
+void unreached_read(struct carrier *c, struct moment now, struct frame_reader *payload);
 
 #endif

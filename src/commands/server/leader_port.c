@@ -3,6 +3,7 @@
 
 #include "facts.h"
 #include "kv/base/majority.h"
+#include "kv/client/carriers.h"
 #include "kv/client/clients.h"
 #include "kv/client/command.h"
 #include "kv/client/entrance_name.h"
@@ -130,6 +131,25 @@ static void tell_resumes(const struct facts *f)
     buffer_printf(f->out, "not_resumed_reasons:%s\n", reasons);
 }
 
+static void print_unreached(const struct facts *f)
+{
+    const struct mesh *mesh = f->clients->mesh;
+    char gateway[TUNNEL_ADDRESS_BYTES];
+    metric_begin(
+        f->out, NULL, "leader_port_blocked_gateways",
+        "On the leader: gateways that cannot reach a running member, with the address of one",
+        NULL);
+    for (uint32_t i = 0; i <= mesh->members.count; i++) {
+        const struct member *m = i == 0 ? &mesh->election.self : mesh->members.list[i - 1];
+        const uint32_t count = unreached_count(f->clients, m, f->now, gateway);
+        if (i > 0 && count == 0)
+            continue;
+        buffer_append_text(f->out, "simplekv_leader_port_blocked_gateways");
+        metric_labels(f->out, "member", m->name, "gateway", gateway);
+        buffer_printf(f->out, " %" PRIu32 "\n", count);
+    }
+}
+
 void leader_port_tell(const struct facts *f)
 {
     const struct election *e = &f->clients->mesh->election;
@@ -148,6 +168,8 @@ void leader_port_tell(const struct facts *f)
     if (e->self.leader_port != 0) {
         tell_own_port(f);
         tell_resumes(f);
+        if (f->metrics)
+            print_unreached(f);
     }
     if (mesh_has_leader_ports(f->clients->mesh)) {
         tell_voters(f);

@@ -122,6 +122,7 @@ static void shell_on_tick(uv_timer_t *tick)
     client_sockets_tick(s, now);
     node_names_tick(s, now);
     node_sockets_tick(s, now);
+    members_file_tick(s, now);
     shell_secrets_tick(s, false);
 }
 
@@ -134,6 +135,7 @@ static bool shell_make_core(struct shell *s)
                                     .password =
                                         s->secrets.password[0] == '\0' ? NULL : s->secrets.password,
                                     .max_clients = o->max_clients,
+                                    .keeps_members = o->gateway.members_file[0] != '\0',
                                     .has_ended = client_sockets_has_ended,
                                     .is_abandoned = client_sockets_is_abandoned,
                                     .has_token = token_is_login(bytes_text(o->gateway.user)),
@@ -227,7 +229,7 @@ int gateway_run(const struct options *options)
         uv_run(&l->uv, UV_RUN_NOWAIT);
     if (has_started)
         log_write(&l->log, LOG_LEVEL_INFO, "stopped");
-    if (!list_is_empty(&l->dials) || node_names_are_busy(&p->shell))
+    if (!list_is_empty(&l->dials) || node_names_are_busy(&p->shell) || p->shell.members.is_busy)
         _exit(0); /* a thread still uses the memory */
     if (p->shell.core != NULL)
         gateway_free(p->shell.core);

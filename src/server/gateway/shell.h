@@ -56,10 +56,21 @@ struct bridge_port {
     uint64_t checked_mono_ms;
 };
 
+struct members_file {
+    uv_work_t work;
+    uint64_t retry_mono_ms; /* 0 = the last write has not failed */
+    bool is_busy; /* a thread uses the fields below */
+    const char *path; /* NULL until the first tick */
+    uint8_t content[GATEWAY_MEMORY_BYTES];
+    size_t size;
+    int error;
+};
+
 struct shell {
     struct loop loop; /* without a node; its lists `conns` and `dials` have the gateway's */
     struct gateway *core; /* owned */
     struct shell_secrets secrets;
+    struct members_file members;
     struct node_name names[NODE_NAMES_MAX];
     struct bridge_port bridge;
     uint32_t socket_count; /* in loop.conns */
@@ -123,6 +134,11 @@ void node_names_tick(struct shell *s, struct moment now);
 
 /* True while a thread uses the table. */
 bool node_names_are_busy(const struct shell *s);
+
+/* --- members_file.c: the members for the next start --- */
+
+/* The first call reads the file. Later ones write it if the members have changed. */
+void members_file_tick(struct shell *s, struct moment now);
 
 /* --- shell_secrets.c: the password and the certificates --- */
 

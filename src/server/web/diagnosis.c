@@ -4,6 +4,7 @@
 #include "../credentials/credentials.h"
 #include "../os/ignored.h"
 #include "kv/base/fields.h"
+#include "kv/client/carriers.h"
 #include "kv/client/shard_map.h"
 #include "kv/client/user_reports.h"
 #include "kv/commands/leader_port.h"
@@ -17,6 +18,7 @@
 #include "kv/peer/versions.h"
 #include "kv/server/given_file.h"
 #include "kv/server/view.h"
+#include "listed_members.h"
 
 #include <stdlib.h>
 #include <unistd.h>
@@ -106,6 +108,18 @@ static void check_timed_out(struct diagnosis *g, const struct members *members)
     char names[PROBLEM_TEXT_BYTES / 2];
     if (membership_name_timed_out(members, names, sizeof names))
         report(g, PROBLEM_TIMED_OUT, &(struct problem_details){.detail = names});
+}
+
+static void check_gateways(struct diagnosis *g, const struct node *n)
+{
+    char gateway[TUNNEL_ADDRESS_BYTES];
+    for (uint32_t i = 0; i <= n->mesh.members.count; i++) {
+        const struct member *m = i == 0 ? &n->mesh.election.self : n->mesh.members.list[i - 1];
+        struct problem_details d = {.node = m->name, .address = gateway, .limit = m->leader_port};
+        d.n = unreached_count(&n->clients, m, g->view.now, gateway);
+        if (d.n > 0)
+            report(g, PROBLEM_UNREACHED, &d);
+    }
 }
 
 /* check_leader() reports this node's own shard. */
@@ -284,6 +298,13 @@ static void check_expect(struct diagnosis *g, const struct mesh *mesh)
         report(g, PROBLEM_EXPECTS_MORE, &d);
 }
 
+static void check_listed_members(struct diagnosis *g)
+{
+    char command[PROBLEM_TEXT_BYTES / 2];
+    if (listed_members_are_outdated(g->loop, command, sizeof command))
+        report(g, PROBLEM_OLD_MEMBERS, &(struct problem_details){.detail = command});
+}
+
 static void check_aside(struct diagnosis *g, const struct loop_aside *a)
 {
     struct problem_details d = {.detail = a->failure, .path = a->path};
@@ -416,6 +437,7 @@ void diagnosis_run(struct loop *l, enum problem_places place, problem_fn *take, 
     for (uint32_t i = 0; i < g.view.count; i++)
         check_node(&g, &g.view.nodes[i]);
     check_slow_nodes(&g, n);
+    check_gateways(&g, n);
     check_timed_out(&g, &n->mesh.members);
     if (n->clients.shards != NULL)
         check_shard_map(&g, n->clients.shards);
@@ -424,6 +446,7 @@ void diagnosis_run(struct loop *l, enum problem_places place, problem_fn *take, 
     check_regions(&g, &n->mesh);
     check_seat(&g, &n->mesh);
     check_expect(&g, &n->mesh);
+    check_listed_members(&g);
     check_hazards(&g, &n->mesh);
     check_limits(&g, n);
     check_data(&g, &n->replica);

@@ -1,5 +1,6 @@
 """init and join beside running members."""
 
+import re
 import shutil
 import subprocess
 from typing import Any
@@ -99,6 +100,42 @@ def test_the_first_token_works_after_machines_were_retired_replaced_and_added(si
         assert member.setting("bootstrap-expect") == "5"
     second.wait_whole(5)
     eventually(lambda: second.tool("status").count(" 4/4 ") == 5, 20, "no node looks for an old address")
+
+
+def test_the_status_names_a_forgotten_update(site: Site) -> None:
+    def wait_reminded(*members: Machine) -> None:
+        homes = [str(member.home) for member in members]
+        eventually(lambda: re.findall(r"simple-kv init --update --dir (\S+)", first.tool("status")) == homes, 30,
+                   f"the status asks for an update of {homes}")
+
+    first, second, dead = machines = site.machines()
+    begin(machines)
+    dead.kill()
+    eventually(lambda: "1 down" in first.tool("status"), 20, "the loss is noticed")
+    wait_reminded()
+    new = site.machine(4)
+    new.join(first.token(), "--replace", dead.host)
+    new.start()
+    new.wait_whole(3)
+    wait_reminded(first, second)
+    first.run("init", "--update")
+    second.kill()
+    second.start()
+    wait_reminded(second)
+    second.run("init", "--update")
+    wait_reminded()
+    first.wait_whole(3)
+    assert "has forgotten" in first.tool("forget", "node3")
+    new.kill()
+    wait_reminded(first, second)
+    first.run("init", "--update")
+    second.kill()
+    second.start()
+    wait_reminded(second)
+    eventually(lambda: f"run simple-kv forget {new.host}:8080, and then" in second.tool("status"), 30, "the first step")
+    second.tool("forget", f"{new.host}:8080")
+    second.run("init", "--update")
+    wait_reminded()
 
 
 def test_two_machines_that_were_added_at_once_get_different_names_from_a_repeated_join(site: Site) -> None:

@@ -1,5 +1,7 @@
 """A gateway while the machines of its cluster are replaced, and after its token is revoked."""
 
+import os
+import re
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -10,6 +12,7 @@ from gateway import Gateway, start_gateway
 from kvtest import Lab, Node, eventually, free_ports
 from leadertest import connect, leader_port, start_cluster, wait_leader, wait_voters
 from securitytest import PASSWORD, Authority, SafeLab
+from webtest import Web
 
 OUTDATED = "addresses in --gateway are no longer members"
 NEW_TOKEN = "a new token: run `simple-kv init --token --gateway` on a member, and `simple-kv join` here"
@@ -62,14 +65,20 @@ def test_one_connection_outlives_all_machines(machines: netns.Network, safe: Saf
                          peers=addresses(peers, 8080), data_dir=safe.directory / host,
                          **authority.sign_machine(machines[host].address))
 
-    def open_gateway(name: str) -> Gateway:
+    def open_gateway(name: str, **options: object) -> Gateway:
         return start_gateway(safe, [], name, net=machines["app"], gateway=addresses("123", 6379),
-                             gateway_ca=authority.certificate, **token)
+                             gateway_ca=authority.certificate, **token, **options)
 
     authority = Authority(safe.directory, "ca")
     nodes = [start(f"node{host}", host, "123") for host in "123"]
     token = make_token(safe, wait_voters([node.wait_ready() for node in nodes], 60))
     gateway, counts = open_gateway("gateway"), iter(range(1, 100))
+    file = safe.directory / "members"
+    file.write_text("damaged" * 1000)
+    keeper = open_gateway("keeper", gateway_members_file=file)
+    for _ in range(10):  # a follower's hang-up must arrive together with its answer
+        keeper.stop().start().wait_ready()
+    assert "cannot reach 10." not in keeper.log()
     with gateway.client(timeout_s=30) as conn:
         conn.value("AUTH", APP_USER, SECRET)
         for i, peers in enumerate(["423", "453", "456"]):
@@ -92,6 +101,53 @@ def test_one_connection_outlives_all_machines(machines: netns.Network, safe: Saf
     assert gateway.not_resumed() == {}
     eventually(lambda: all(OUTDATED in one.log() and NEW_TOKEN in one.log() for one in (gateway, restarted)), 30,
                "the warnings")
+    eventually(lambda: machines["8"].address.encode() in file.read_bytes(), 30, "the file has the last member")
+    with keeper.kill().start().wait_ready().client() as conn:
+        conn.value("AUTH", APP_USER, SECRET)
+        assert conn.value("INCR", "n") == next(counts)
+    assert OUTDATED not in keeper.log()
+
+
+def test_it_serves_while_its_members_file_fails_or_hangs(kv: Lab) -> None:
+    node = kv.node(leader_port=free_ports(1)[0])
+    homeless, hanging = kv.directory / "missing/members", kv.directory / "fifo"
+    os.mkfifo(hanging)
+    gateways = [start_gateway(kv, [node], file.name, gateway_members_file=file) for file in (hanging, homeless)]
+    eventually(lambda: "cannot write" in gateways[1].log(), 30, "the warning")
+    homeless.parent.mkdir()
+    eventually(homeless.exists, 30, "the next attempt")
+    for count, gateway in enumerate(gateways, 1):
+        with gateway.client() as conn:
+            assert conn.value("INCR", "n") == count
+        assert "stopped" in gateway.stop().log()
+
+
+def test_a_closed_leader_port_is_named_but_a_dead_node_is_not(machines: netns.Network, kv: Lab) -> None:
+    def status() -> list[tuple[str, str]]:
+        with nodes[1].inside():
+            text = kv.run("status", env={"KV_NODES": nodes[1].address}, deadline_s=60).stdout
+        assert "voters:" in text
+        return re.findall(r"the gateway at (\S+) cannot reach (\w+): open its port 6379", text)
+
+    def alerts(leader: Node) -> list[list[str]]:
+        with leader.inside():
+            return [re.findall('"(.*?)"', name) for name, value in Web(leader).metrics().items()
+                    if name.startswith("simplekv_leader_port_blocked_gateways") and value]
+
+    app, peers = machines["app"].address, ",".join(f"{machines[host].address}:8080" for host in "1234")
+    nodes = [kv.node(f"node{host}", net=machines[host], bind="0.0.0.0", port=8080, leader_port=6379, http_port=8090,
+                     peers=peers) for host in "1234"]
+    wait_voters(nodes, 60)
+    let_lead(nodes[0], nodes)
+    nodes.pop().kill()
+    machines.deafen("3", "app")
+    start_gateway(kv, [], net=machines["app"], gateway=f"{machines['1'].address}:6379")
+    for leader in nodes[0], nodes[2]:
+        let_lead(leader, nodes)
+        assert eventually(lambda one=leader: alerts(one), 60, "the alert") == [["node3", app]]
+        eventually(lambda: status() == [(app, "node3")], 30, "the status names both machines")
+    machines.undo_deafen("3", "app")
+    eventually(lambda: not alerts(nodes[2]) and not status(), 60, "the report ends")
 
 
 def test_aliases_and_dead_members_are_not_outdated(kv: Lab) -> None:

@@ -1,0 +1,63 @@
+/* Keeps what the gateways report about members that they cannot reach. */
+#include "carrier_internal.h"
+
+#include "kv/client/clients.h"
+#include "kv/peer/mesh.h"
+
+#include <stdio.h>
+
+/* A gateway repeats its report after each greeting. */
+#define UNREACHED_EXPIRY_MS 4000u
+
+/* By then, a gateway has tried a member again that was only down. */
+#define UNREACHED_PATIENCE_MS 10000u
+
+static uint64_t unreached_since(const struct unreached *u, const struct member *m,
+                                struct moment now)
+{
+    for (size_t i = 0; i < u->count && now.mono_ms < u->told_mono_ms + UNREACHED_EXPIRY_MS; i++) {
+        if (u->members[i] == m)
+            return u->since_mono_ms[i];
+    }
+    return now.mono_ms;
+}
+
+void unreached_read(struct carrier *c, struct moment now, struct frame_reader *payload)
+{
+    const struct session *s = c->job.session;
+    if (payload->rest.size == 0 || !c->may_report)
+        return;
+    c->may_report = false;
+    struct unreached next = {.told_mono_ms = now.mono_ms};
+    const size_t count = frame_read_u16(payload);
+    for (size_t i = 0; i < count && i < GREETING_PLACES_MAX; i++) {
+        const struct bytes host = frame_read_text(payload);
+        const uint16_t port = frame_read_u16(payload);
+        const struct member *m = payload->failed ? NULL : c->find(s, host, port);
+        if (m == NULL || (m != &s->clients->mesh->election.self && !mesh_is_linked(m)))
+            continue;
+        next.members[next.count] = m;
+        next.since_mono_ms[next.count++] = unreached_since(&c->unreached, m, now);
+    }
+    c->unreached = next;
+}
+
+uint32_t unreached_count(const struct clients *clients, const struct member *m, struct moment now,
+                         char gateway[TUNNEL_ADDRESS_BYTES])
+{
+    const char *first = "-";
+    uint32_t count = 0;
+    list_for_each (item, &clients->carriers) {
+        const struct carrier *c = carrier_of_item(item);
+        if (c->unreached.told_mono_ms <
+            unreached_since(&c->unreached, m, now) + UNREACHED_PATIENCE_MS)
+            continue;
+        if (count++ == 0 || strcmp(c->theirs, first) < 0)
+            first = c->theirs;
+    }
+    snprintf(gateway, TUNNEL_ADDRESS_BYTES, "%s", first);
+    char *port = strrchr(gateway, ':');
+    if (port != NULL)
+        *port = '\0';
+    return count;
+}

@@ -1,0 +1,79 @@
+/* Reads and writes --gateway-members-file. A thread does that, so no client waits for the disk. */
+#include "shell.h"
+
+#include "../files/notes.h"
+#include "kv/base/check.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <unistd.h>
+
+#define MEMBERS_FILE_RETRY_MS 5000u
+
+static void members_file_read(uv_work_t *work)
+{
+    struct members_file *f = container_of(work, struct members_file, work);
+    const int fd = open(f->path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+    const ssize_t size = fd < 0 ? -1 : read(fd, f->content, sizeof f->content);
+    f->error = size < 0 ? -errno : 0;
+    f->size = size < 0 ? 0 : (size_t)size;
+    if (fd >= 0)
+        close(fd);
+}
+
+static void members_file_on_read(uv_work_t *work, int status)
+{
+    struct shell *s = container_of(work, struct shell, members.work);
+    struct members_file *f = &s->members;
+    (void)status;
+    f->is_busy = false;
+    if (f->error != 0 && f->error != -ENOENT)
+        log_write(&s->loop.log, LOG_LEVEL_WARN,
+                  "cannot read %s (--gateway-members-file): %s; using only --gateway", f->path,
+                  uv_strerror(f->error));
+    if (f->size > 0 && !gateway_recall(s->core, loop_now(&s->loop), bytes_of(f->content, f->size)))
+        log_write(&s->loop.log, LOG_LEVEL_INFO,
+                  "ignoring %s: it is damaged, or --gateway or --gateway-user has changed",
+                  f->path);
+}
+
+static void members_file_write(uv_work_t *work)
+{
+    struct members_file *f = container_of(work, struct members_file, work);
+    f->error = notes_write(AT_FDCWD, f->path, f->content, f->size);
+}
+
+static void members_file_on_written(uv_work_t *work, int status)
+{
+    struct shell *s = container_of(work, struct shell, members.work);
+    struct members_file *f = &s->members;
+    (void)status;
+    f->is_busy = false;
+    if (f->error != 0 && f->retry_mono_ms == 0)
+        log_write(&s->loop.log, LOG_LEVEL_WARN,
+                  "cannot write %s (--gateway-members-file): %s. After a restart, the gateway may "
+                  "know only the addresses in --gateway",
+                  f->path, uv_strerror(f->error));
+    f->retry_mono_ms = f->error == 0 ? 0 : uv_now(&s->loop.uv) + MEMBERS_FILE_RETRY_MS;
+}
+
+void members_file_tick(struct shell *s, struct moment now)
+{
+    struct members_file *f = &s->members;
+    const struct bytes memory = buffer_bytes(&s->core->memory);
+    if (!s->core->config.keeps_members || f->is_busy || now.mono_ms < f->retry_mono_ms)
+        return;
+    if (f->path == NULL) {
+        f->path = s->loop.options->gateway.members_file;
+        f->is_busy =
+            uv_queue_work(&s->loop.uv, &f->work, members_file_read, members_file_on_read) == 0;
+        return;
+    }
+    if (memory.size == 0 || (f->error == 0 && bytes_equal(memory, bytes_of(f->content, f->size))))
+        return;
+    CHECK(memory.size <= sizeof f->content);
+    memcpy(f->content, memory.data, memory.size);
+    f->size = memory.size;
+    f->is_busy =
+        uv_queue_work(&s->loop.uv, &f->work, members_file_write, members_file_on_written) == 0;
+}
