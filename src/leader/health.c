@@ -2,11 +2,24 @@
 #include "kv/leader/health.h"
 
 #include "kv/base/majority.h"
+#include "kv/leader/lateness.h"
 #include "kv/leader/voting.h"
 
 static bool is_sound(unsigned flags)
 {
     return (flags & (VOTE_KEEPS | VOTE_STALLED)) == VOTE_KEEPS;
+}
+
+/* A quorum with this voter would commit nothing until it has caught up, which can take minutes. Lateness alone does not
+ * count, or an overloaded cluster could never be restarted. */
+static bool has_fallen_behind(const struct mesh *mesh, const struct member *m, struct moment now)
+{
+    const struct election *e = &mesh->election;
+    if (m == e->leader || lateness_of(mesh, m, now).late == LATE_NOT)
+        return false;
+    if (e->leader_link != NULL) /* only the leader sees the lag, and then counts a voter less */
+        return e->leader_link->candidacy.request.healthy_voters + 1U < e->voters;
+    return mesh_lag_ms(mesh, m, now) > 2 * mesh->replica->config.leader_timeout_ms;
 }
 
 /* A node without a leader port gets no votes, and has only heartbeats to go by. */
@@ -16,7 +29,8 @@ static bool is_healthy(const struct election *e, const struct member *m, struct 
         return is_sound(e->own.answer.flags);
     if (e->self.leader_port == 0)
         return mesh_is_linked(m) && (m->refusals & (REPLICA_DISK_FAILS | MEMBER_IS_NEW)) == 0;
-    return candidate_reaches(m, now) && is_sound(m->sender->vote.answer.flags);
+    return candidate_reaches(m, now) && is_sound(m->sender->vote.answer.flags) &&
+           !has_fallen_behind(m->sender->mesh, m, now);
 }
 
 bool health_is_voter(const struct mesh *mesh, const struct member *m)

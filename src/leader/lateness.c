@@ -18,7 +18,7 @@ struct tick_span {
     uint64_t counted_ms; /* of passed_ms: one standstill must not fill a debt */
     uint64_t timeout_ms;
     struct time_spent spent;
-    bool misses_sync, misses_quorum;
+    bool misses_sync, misses_quorum, blames_links;
 };
 
 /* A debt grows while over a quarter of the time is missed. It is full at --leader-timeout. */
@@ -27,6 +27,12 @@ static void update_debt(uint64_t *debt_ms, bool is_missed, const struct tick_spa
     uint64_t owed_ms = *debt_ms + (is_missed ? t->counted_ms : 0);
     owed_ms -= owed_ms < t->counted_ms / 4 ? owed_ms : t->counted_ms / 4;
     *debt_ms = owed_ms < t->timeout_ms ? owed_ms : t->timeout_ms;
+}
+
+static struct lateness_report report_in(unsigned flags)
+{
+    return (struct lateness_report){.late = flags >> VOTE_LATE_SHIFT & VOTE_CAUSE_MASK,
+                                    .rests = flags >> VOTE_RESTS_SHIFT & VOTE_CAUSE_MASK};
 }
 
 /* --- one tick -------------------------------------------------------------------------------- */
@@ -40,14 +46,22 @@ static bool answers_promptly(const struct link *l)
            l->vote.answer.round >= own->rounds[(own->ticks - ago) % LATENESS_ROUNDS];
 }
 
-static bool misses_quorum(const struct mesh *mesh, struct moment now)
+/* A voter's slow disk or CPU says nothing about this node's network. */
+static bool has_sound_link(const struct link *l)
+{
+    enum late_cause cause = report_in(l->vote.answer.flags).late;
+    return answers_promptly(l) || cause == LATE_DISK || cause == LATE_CPU;
+}
+
+static bool lacks_quorum_of(const struct mesh *mesh, struct moment now,
+                            bool (*counts)(const struct link *l))
 {
     const struct election *e = &mesh->election;
     struct vote_count prompt = quorum_empty_count(e);
     quorum_add_vote(&prompt, &e->own);
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct link *l = mesh->members.list[i]->sender;
-        if (election_hears(l, now) && answers_promptly(l))
+        if (election_hears(l, now) && counts(l))
             quorum_add_vote(&prompt, &l->vote);
     }
     return e->self.leader_port != 0 && e->leader != NULL && !quorum_is_reached(e, &prompt);
@@ -64,7 +78,8 @@ static struct tick_span measure_tick(const struct mesh *mesh, struct moment now,
         .spent = {spent.cpu_ms - own->spent.cpu_ms, spent.writing_ms - own->spent.writing_ms},
         .misses_sync =
             r->waits_for_sync && r->sync_mono_ms != 0 && r->sync_mono_ms <= own->tick_mono_ms,
-        .misses_quorum = misses_quorum(mesh, now)};
+        .misses_quorum = lacks_quorum_of(mesh, now, answers_promptly),
+        .blames_links = lacks_quorum_of(mesh, now, has_sound_link)};
     t.counted_ms = t.passed_ms < t.timeout_ms / 2 ? t.passed_ms : t.timeout_ms / 2;
     return t;
 }
@@ -84,7 +99,9 @@ static enum late_cause cause_of_miss(const struct tick_span *t)
         return t->passed_ms > WORK_STRETCH_MAX * t->spent.cpu_ms ? LATE_CPU : LATE_NOT;
     if (works)
         return LATE_NOT;
-    return t->misses_sync ? LATE_DISK : LATE_NETWORK;
+    if (t->misses_sync)
+        return LATE_DISK;
+    return t->blames_links ? LATE_NETWORK : LATE_NOT;
 }
 
 /* --- the verdicts ---------------------------------------------------------------------------- */
@@ -131,17 +148,11 @@ static void judge_follower(struct link *l, struct moment now, const struct tick_
     struct vote *v = &l->vote;
     bool can_judge = election_is_leader(e) && !e->lateness.is_slow && !is_missed_tick(t) &&
                      election_hears(l, now);
-    /* These followers know the cause themselves. */
-    bool is_explained = (v->answer.flags & (VOTE_SLOW | VOTE_FETCHES)) != 0;
+    /* A slow follower knows the cause itself, and one that joins fills its link. */
+    bool is_explained = (v->answer.flags & (VOTE_SLOW | VOTE_COUNTS)) != VOTE_COUNTS;
     update_debt(&v->slow_ms, can_judge && !answers_promptly(l), t);
     v->has_late_link =
         !is_explained && (v->has_late_link ? v->slow_ms > 0 : v->slow_ms == t->timeout_ms);
-}
-
-static struct lateness_report report_in(unsigned flags)
-{
-    return (struct lateness_report){.late = flags >> VOTE_LATE_SHIFT & VOTE_CAUSE_MASK,
-                                    .rests = flags >> VOTE_RESTS_SHIFT & VOTE_CAUSE_MASK};
 }
 
 unsigned lateness_flags(const struct lateness *own)

@@ -1,6 +1,7 @@
 /* A leader that alone is late gives way, and rests. */
 #include "scene.h"
 
+#include "kv/leader/health.h"
 #include "kv/leader/lateness.h"
 
 #define TIMEOUT_MS 2000U
@@ -228,6 +229,29 @@ PAIR_TEST(3, lateness_blames_no_follower_that_works_or_has_died)
     pair_run(p, 5 * TIMEOUT_MS);
     SUFFER(p, 4500, [C] = {4500, .of_links = true});
     assert_int_equal(seen_by(p, A, C).late, LATE_NOT);
+}
+
+PAIR_TEST(3, lateness_of_the_only_other_voter_is_no_fault_of_the_network)
+{
+    struct pair *p = cluster_of(state);
+    pair_stop(p, C);
+    SUFFER(p, 3 * NOTICE_MS, SLOW_WRITES);
+    assert_int_equal(seen_by(p, A, A).late, LATE_DISK);
+    assert_int_equal(seen_by(p, A, B).late, LATE_NOT);
+}
+
+PAIR_TEST(3, lateness_makes_a_voter_unreliable_only_if_it_falls_behind)
+{
+    struct pair *p = cluster_of(state);
+    SUFFER(p, NOTICE_MS, [C] = SLOW_WRITES);
+    assert_true(health_of(mesh_of(p, B), p->now).is_safe_to_stop);
+    p->nodes[C].node->replica.request.paused = true; /* so it takes no entries */
+    visitor_ask(visitor_new(p, A), "SET k v\n");
+    SUFFER(p, NOTICE_MS, [C] = SLOW_WRITES);
+    p->nodes[C].node->replica.request.paused = false;
+    assert_false(health_of(mesh_of(p, A), p->now).is_safe_to_stop);
+    assert_false(health_of(mesh_of(p, B), p->now).is_safe_to_stop);
+    assert_true(health_of(mesh_of(p, C), p->now).is_safe_to_stop);
 }
 
 /* --- giving way ------------------------------------------------------------------------------ */

@@ -72,6 +72,14 @@ static bool peer_age_is_below(struct bytes line, const char *field, uint64_t lim
     return bytes_parse_u64(info_text_word(line, field), &age_ms) && age_ms < limit_ms;
 }
 
+/* A late node can take minutes to serve a delta. The other voters do not need it, and the lag shows its own writes. */
+static bool is_streaming(const struct node_view *v, struct bytes line)
+{
+    bool is_late =
+        remote_field(&v->remote, "late").size > 0 && !remote_field_is(&v->remote, "late", "none");
+    return peer_word_is(line, "state", "live") || (is_late && peer_word_is(line, "state", "delta"));
+}
+
 /* A node that has just frozen still counts for a verdict. So each connected peer but `name` must have answered during the
  * wait, and have the writes from before it. Returns what is missing, or NULL. */
 static const char *doubt_about_peers(const struct node_view *v, const char *name,
@@ -86,7 +94,7 @@ static const char *doubt_about_peers(const struct node_view *v, const char *name
         struct bytes line = bytes_take_until(&rest, '\n');
         if (peer_word_is(line, "name", name))
             continue;
-        bool is_live = peer_word_is(line, "state", "live");
+        bool is_live = is_streaming(v, line);
         bool is_behind =
             is_live ? !peer_age_is_below(line, "lag_ms", waited_ms)
                     : peer_word_is(line, "state", "delta") || peer_word_is(line, "state", "hold");
