@@ -121,7 +121,7 @@ static void keep_words(struct slow_command *slow, const struct command_call *cal
     size_t shown = has_secret_values(call) ? 3 : count;
     if (count > 2 && is_call_of(call, "ACL") && command_word_is(call, 1, "SETUSER"))
         shown = 2; /* a client may have left out the name */
-    if (is_call_of(call, "RESHARD"))
+    if (count > 2 && is_call_of(call, "RESHARD"))
         shown = 2; /* a planned map has a secret token */
     for (size_t i = 0; i < count; i++)
         keep_word(slow, &at, i < shown ? call->words[i] : bytes_text("(redacted)"));
