@@ -10,8 +10,10 @@ import pytest
 import netns
 from gateway import Gateway, start_gateway
 from kvtest import Lab, Node, eventually, free_ports
-from leadertest import connect, leader_port, start_cluster, wait_leader, wait_voters
+from leadertest import connect, followers, leader_port, start_cluster, wait_leader, wait_voters
+from released import released_program
 from securitytest import PASSWORD, Authority, SafeLab
+from sentineltest import PATIENT
 from webtest import Web
 
 OUTDATED = "addresses in --gateway are no longer members"
@@ -148,6 +150,16 @@ def test_a_closed_leader_port_is_named_but_a_dead_node_is_not(machines: netns.Ne
         eventually(lambda: status() == [(app, "node3")], 30, "the status names both machines")
     machines.undo_deafen("3", "app")
     eventually(lambda: not alerts(nodes[2]) and not status(), 60, "the report ends")
+
+
+def test_an_older_leader_ignores_the_report(kv: Lab) -> None:
+    nodes = start_cluster(kv, binary=released_program("0.9.0"), **PATIENT)
+    wait_voters(nodes, 60)
+    followers(nodes)[0].kill()
+    gateway = start_gateway(kv, nodes)
+    with gateway.client(timeout_s=30) as conn:
+        assert conn.value("BLPOP", "nothing", 3) is None  # a report follows each second
+    assert gateway.metrics()["simplekv_gateway_leader_connections_total"] == 1
 
 
 def test_aliases_and_dead_members_are_not_outdated(kv: Lab) -> None:
