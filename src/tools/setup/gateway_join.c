@@ -74,10 +74,10 @@ static int turn_into_gateway(struct setup *s)
     return config_value(s, "port") == NULL ? plan_gateway_port(s) : 0;
 }
 
-/* In the unit's StateDirectory. Each token has its own file, because an earlier one may have been for another cluster. */
+/* A service may write only in the StateDirectory of its unit. */
 static const char *choose_members_file(struct setup *s)
 {
-    const char *name = setup_text(s, "%s.members", s->token.fields[JOIN_LOGIN]);
+    const char *name = "gateway.members";
     return s->request.dir != NULL ? setup_path(s, name)
                                   : setup_text(s, "/var/lib/%s/%s", s->service, name);
 }
