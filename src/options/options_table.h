@@ -202,7 +202,7 @@ enum option_scope {
     X(SCRIPT_TIMEOUT, "script-timeout", COMPARED, TIME, 1, OPTIONS_DAY_MS,                         \
       OPTION_AT(script_timeout_ms), "5s", "TIME",                                                  \
       "time after which other clients get BUSY while a Lua script runs")                           \
-    X(MAX_CLIENTS, "max-clients", SHARED, NUMBER, 1, 1000000, OPTION_AT(max_clients), "10000",     \
+    X(MAX_CLIENTS, "max-clients", COMPARED, NUMBER, 1, 1000000, OPTION_AT(max_clients), "10000",   \
       "N", "maximum number of client connections")                                                 \
     X(IO_THREADS, "io-threads", OWN, NUMBER, 0, OPTIONS_IO_THREADS_MAX, OPTION_AT(io_threads),     \
       "0", "N", "number of extra threads for client I/O and TLS, up to 15")                        \

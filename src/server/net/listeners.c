@@ -17,11 +17,24 @@
 /* File descriptors besides those of clients: two links per peer, event loops, standard streams. */
 #define OTHER_DESCRIPTORS (2 * MEMBERS_MAX + 64 + 8 * OPTIONS_IO_THREADS_MAX)
 
+static uint64_t reserved_descriptors(const struct options *o)
+{
+    return OTHER_DESCRIPTORS + (o->shards_file[0] != '\0' ? BUS_LINKS_MAX : 0);
+}
+
+uint64_t listeners_client_room(const struct options *o, uint32_t clients)
+{
+    const uint64_t reserved = reserved_descriptors(o);
+    struct rlimit limit;
+    if (getrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_cur >= clients + reserved)
+        return clients;
+    return limit.rlim_cur > reserved ? limit.rlim_cur - reserved : 0;
+}
+
 uint64_t listeners_raise_file_limit(const struct options *o, uint32_t clients, uint64_t *wanted)
 {
     struct rlimit limit;
-    *wanted =
-        (uint64_t)clients + OTHER_DESCRIPTORS + (o->shards_file[0] != '\0' ? BUS_LINKS_MAX : 0);
+    *wanted = clients + reserved_descriptors(o);
     if (getrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_cur >= *wanted)
         return *wanted;
     uint64_t before = limit.rlim_cur;

@@ -10,6 +10,9 @@ uint64_t listeners_raise_file_limit(const struct options *o, uint32_t clients, u
 /* The same for --max-clients. Warns if the limit stays too low. */
 void listeners_make_room(const struct loop *l);
 
+/* Returns for how many of these clients the present limit of open files has room. Does not raise the limit. */
+uint64_t listeners_client_room(const struct options *o, uint32_t clients);
+
 /* Returns the number that --port has got, or 0 after logging an error. Call listeners_close() even then.
  * leader_port  returns the leader port; 0 = none, also if it is `auto` and taken */
 uint16_t listeners_open(struct loop *l, uint16_t *leader_port);

@@ -3,6 +3,7 @@
 
 #include "kv/base/notice.h"
 #include "kv/client/events.h"
+#include "kv/options/value.h"
 #include "kv/options/variables.h"
 #include "kv/server/loop.h"
 
@@ -37,8 +38,23 @@ static void add_overridden(const struct loop *l, char *text, size_t size)
     }
 }
 
-static void add_tuned(const struct settings *settings, char *text, size_t size)
+/* `init` and `join` write this line by themselves, so the operator may not know of it. */
+static void add_memory_line(const struct loop *l, char *text, size_t size)
 {
+    const struct options *o = l->options;
+    const size_t used = strlen(text);
+    char limit[VALUE_TEXT_BYTES_MAX];
+    if (o->config_path[0] == '\0' || o->has_redis_conf)
+        return;
+    value_format_size(limit, l->node->replica.config.max_memory_bytes);
+    (void)snprintf(text + used, size - used,
+                   "; change max-memory to %s in %s, or wherever else it is set", limit,
+                   o->config_path);
+}
+
+static void add_tuned(const struct loop *l, char *text, size_t size)
+{
+    const struct settings *settings = &l->node->mesh.settings;
     char sentence[VARIABLES_TEXT_BYTES];
     for (enum setting_id id = 0; id < SETTING_IDS; id++) {
         if (!settings->all[id].overrides_option)
@@ -48,6 +64,8 @@ static void add_tuned(const struct settings *settings, char *text, size_t size)
                  "the whole cluster",
                  settings_name(id), settings->all[id].text);
         notice_join(text, size, sentence);
+        if (id == SETTING_MAX_MEMORY)
+            add_memory_line(l, text, size);
     }
 }
 
@@ -57,7 +75,7 @@ void ignored_settings(const struct loop *l, char *text, size_t size)
     text[0] = '\0';
     notice_join(text, size, l->options->ignored);
     add_overridden(l, text, size);
-    add_tuned(&l->node->mesh.settings, text, size);
+    add_tuned(l, text, size);
     if (l->options->leader_port != 0 && l->node->replica.config.leader_port == 0)
         notice_join(text, size,
                     "--leader-port auto has no effect: the node cannot listen on that port");

@@ -1,6 +1,7 @@
 /* Collects the settings that an application would notice after a failover, and finds the peers that have others. */
 #include "kv/server/comparison.h"
 
+#include "../net/listeners.h"
 #include "certified_hosts.h"
 #include "kv/base/check.h"
 #include "kv/base/fields.h"
@@ -15,6 +16,8 @@
 #define COMPARISON_PATIENCE_MS 2000U
 
 #define COMPARED_FIELD "setting_%s"
+
+#define COMPARED_PASSWORDS "password-file"
 
 /* The links carry these two by themselves, also those of older versions: kv/peer/settings.h. */
 #define COMPARED_POLICY "max-memory-policy"
@@ -55,6 +58,7 @@ static void collect_options(struct loop *l)
         {o->max_memory_policy, 0, eviction_policy_name(c->eviction_policy)},
         {&o->max_value_bytes, c->max_value_bytes, NULL},
         {&o->max_query_bytes, c->max_query_bytes, NULL},
+        {&o->max_clients, listeners_client_room(o, c->max_clients), NULL},
         {&o->script_timeout_ms, c->script_timeout_ms, NULL},
         {&o->events, events_setting(&n->clients), NULL},
         {0}};
@@ -76,6 +80,15 @@ static void collect_presence(struct loop *l)
                              : set_or_not((verification & SSL_VERIFY_FAIL_IF_NO_PEER_CERT) != 0));
 }
 
+/* Linked nodes have a password in common, so the number shows an unfinished rotation. A hash would help to guess them. */
+static const char *accepted_passwords(const struct loop *l)
+{
+    const size_t count = user_password_count(l->node->clients.users.cluster);
+    if (!l->peers_need_password)
+        return count == 0 ? "none" : "a password or none";
+    return count > 1 ? "two passwords" : "one password";
+}
+
 static void collect_settings(struct loop *l)
 {
     const struct node_config *c = &l->node->replica.config;
@@ -83,6 +96,7 @@ static void collect_settings(struct loop *l)
     l->comparison.count = 0;
     collect_options(l);
     collect_presence(l);
+    collect_text(l, COMPARED_PASSWORDS, accepted_passwords(l));
     collect_text(l, COMPARED_LOGINS, decimal_text(l->node->mesh.settings.users_digest, room));
     /* These settings of Redis have no option. */
     collect_text(l, settings_name(SETTING_MIN_REPLICAS), decimal_text(c->min_replicas, room));
@@ -101,17 +115,23 @@ static bool can_lead(const struct loop *l)
     return l->node->replica.config.leader_port != 0;
 }
 
+/* An old password opens the cluster also through a node that never leads. */
+static bool is_reported_setting(const struct loop *l, const struct compared_setting *s)
+{
+    return problem_of_setting(s) == PROBLEM_SETTINGS_DIFFER &&
+           (can_lead(l) || strcmp(s->name, COMPARED_PASSWORDS) == 0);
+}
+
 void comparison_print(struct loop *l, struct buffer *report)
 {
-    if (!can_lead(l))
-        return;
     collect_settings(l);
     for (size_t i = 0; i < l->comparison.count; i++) {
         const struct compared_setting *s = &l->comparison.settings[i];
-        if (problem_of_setting(s) == PROBLEM_SETTINGS_DIFFER)
+        if (is_reported_setting(l, s))
             buffer_printf(report, COMPARED_FIELD ":%s\n", s->name, s->value);
     }
-    certified_hosts_print(l, report);
+    if (can_lead(l))
+        certified_hosts_print(l, report);
 }
 
 /* --- the peers ------------------------------------------------------------------------------ */
@@ -146,7 +166,7 @@ static const char *value_of_peer(const struct loop *l, const struct member *m,
         return m->is_of_0_6 && from->state == LINK_LIVE ? decimal_text(from->users_digest, room)
                                                         : "";
     default:
-        return can_lead(l) ? reported_value(m, s->name, room) : "";
+        return is_reported_setting(l, s) ? reported_value(m, s->name, room) : "";
     }
 }
 

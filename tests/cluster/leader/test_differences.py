@@ -1,6 +1,7 @@
 """A status without problems means that any voter can lead: the nodes compare their settings and certificates."""
 
 import re
+import resource
 import shutil
 import signal
 import subprocess
@@ -17,7 +18,7 @@ from webtest import Web
 SECRET = "a-long-password-of-the-whole-cluster"
 OTHER_VALUES = {"fsync": "always", "notify-keyspace-events": "xE", "databases": "4", "max-value": "2MiB",
                 "max-query": "3MiB", "max-reply": "4MiB", "max-arguments": "99", "keys-limit": "7", "min-acks": "1",
-                "script-timeout": "1500ms", "min-replicas-to-write": "1", "timeout": "600"}
+                "script-timeout": "1500ms", "min-replicas-to-write": "1", "timeout": "600", "max-clients": "50"}
 
 
 def prepare(kv: Lab, count: int = 2, **options: Any) -> list[Node]:
@@ -71,7 +72,8 @@ def test_config_set_counts_but_raises_no_alarm_on_its_way(kv: Lab) -> None:
     one, two = nodes = prepare(kv)
     start(nodes)
     eventually(lambda: ask(one, "CONFIG", "SET", "appendfsync", "no", "notify-keyspace-events", "Ex",
-                           "maxmemory-policy", "allkeys-lru") == b"OK", 30, "a leader changes the settings")
+                           "maxclients", "70", "maxmemory-policy", "allkeys-lru") == b"OK",
+               30, "a leader changes the settings")
     assert differences(one) == differences(two) == []
     run(two, "CONFIG", "SET", "proto-max-bulk-len", "2mb")
     wait_differences(one, "the setting max-value is 16MiB here, but 2MiB on node2")
@@ -127,6 +129,50 @@ def test_persistence_tls_and_logins_are_named_without_a_secret(kv: Lab) -> None:
     wait_differences(one, *lines)
 
 
+def test_the_limit_of_open_files_lowers_that_of_clients(kv: Lab) -> None:
+    one, two = nodes = prepare(kv, max_clients=600)
+    start(nodes)
+    resource.prlimit(two.number("process_id"), resource.RLIMIT_NOFILE, (600, 600))
+    line, = eventually(lambda: differences(one), 20, "node1 sees the limit")
+    room, = re.findall(r"^the setting max-clients is 600 here, but (\d+) on node2$", line)
+    wait_differences(two, f"the setting max-clients is {room} here, but 600 on node1")
+    run(one, "CONFIG", "SET", "maxclients", room)
+    wait_differences(two)
+
+
+@pytest.mark.parametrize("old, shown, options", [("the-password-of-last-year", "two passwords", {}),
+                                                 ("none", "a password or none", {"leader_port": None})])
+def test_a_node_that_keeps_the_old_password_is_named(kv: Lab, old: str, shown: str, options: dict[str, Any]) -> None:
+    one, two = nodes = prepare(kv)
+    for node in nodes:
+        node.options.update(options, password_file=kv.directory / f"{node.name}.secret")
+        node.options["password_file"].write_text(f"{SECRET}\n{old}\n")
+    start(nodes)
+    assert differences(one) == []
+    for node, lines in (one, [f"the setting password-file is {shown} here, but one password on node1"]), (two, []):
+        node.options["password_file"].write_text(SECRET)
+        node.send_signal(signal.SIGHUP)
+        wait_differences(two, *lines)
+    wait_differences(one)
+
+
+def test_the_status_names_the_line_that_config_set_maxmemory_overrides(kv: Lab) -> None:
+    config = kv.directory / "simple-kv.conf"
+    config.write_text("max-memory = 1GiB\n")
+    one, _ = nodes = prepare(kv, config=config)
+    start(nodes)
+    eventually(lambda: ask(one, "CONFIG", "SET", "maxmemory", "90000001") == b"OK", 30, "a leader sets the limit")
+    eventually(lambda: all(node.number("maxmemory") == 90000001 for node in nodes), 20, "both have the limit")
+    one.kill()
+    start(nodes)
+    advice = rf"problem\d+:.*change max-memory to (\w+) in {re.escape(str(config))}"
+    limit, = eventually(lambda: re.findall(advice, run(one, "INFO")), 20, "the line is named")
+    config.write_text(f"max-memory = {limit}\n")
+    one.kill()
+    start(nodes)
+    assert one.info()["ignored_settings"] == "-" and one.number("maxmemory") == 90000001
+
+
 def start_on_two_hosts(kv: Lab, *pairs: Any) -> list[Node]:
     """They announce 127.0.0.3 and 127.0.0.4, and publish localhost as Compose does."""
     nodes = prepare(kv, bind="0.0.0.0", password_file="none")
@@ -166,3 +212,14 @@ def test_the_reference_lists_each_compared_option() -> None:
     names = re.findall(r'"([a-z-]+)",[\s\\]+COMPARED', (REPOSITORY / "src/options/options_table.h").read_text())
     section = (REPOSITORY / "docs/reference/options.md").read_text().split("# Settings that the nodes compare\n")[1]
     assert names and [name for name in names if f"`--{name}`" not in section.split("\n#")[0]] == []
+
+
+def test_an_upgrade_from_0_9_0_shows_no_difference(kv: Lab) -> None:
+    (kv.directory / "secret").write_text(SECRET)
+    one, old = nodes = prepare(kv, password_file=kv.directory / "secret", max_clients=50)
+    old.binary = released_program("0.9.0")
+    start(nodes)
+    assert differences(one) == differences(old) == []
+    old.kill().binary = BINARY
+    start(nodes)
+    assert differences(one) == differences(old) == [] and " here, but " not in one.log() + old.log()
