@@ -11,7 +11,7 @@
 
 static const char INIT_USAGE[] =
     "Usage: simple-kv init [OPTION]… HOST[:PORT]…\n"
-    "       simple-kv init --token [--gateway] | --update | --tls\n"
+    "       simple-kv init --token [--gateway [--again]] | --update | --tls\n"
     "\n"
     "Begins a cluster of these machines. Run it on the first one, which keeps its\n"
     "keys. It adds a password, a leader port, a memory limit and nightly backups to\n"
@@ -24,6 +24,10 @@ static const char INIT_USAGE[] =
     "  --token         print the token for members, with the present settings\n"
     "  --gateway       with --token: create two logins, and print a token for the\n"
     "                  machines of an application\n"
+    "  --again         with --gateway, after a restore: store the logins of the\n"
+    "                  gateway token on stdin again, and reprint it. It can revive\n"
+    "                  a revoked token, so keep it out of playbooks\n"
+    "  -y, --yes       with --again: do not ask\n"
     "  --update        write the present members into the configuration\n" SETUP_COMMON_USAGE;
 
 static const char JOIN_USAGE[] =
@@ -47,6 +51,9 @@ static bool *find_switch(struct setup *s, const char *word, bool is_init)
                     {"--tls", &s->request.wants_tls, is_init},
                     {"--token", &s->request.wants_token, is_init},
                     {"--gateway", &s->request.wants_gateway, is_init},
+                    {"--again", &s->request.is_again, is_init},
+                    {"--yes", &s->request.says_yes, is_init},
+                    {"-y", &s->request.says_yes, is_init},
                     {"--update", &s->request.wants_update, is_init},
                     {"--add", &s->request.is_added, !is_init},
                     {"--containers", &s->request.wants_containers, !is_init}};
@@ -83,7 +90,9 @@ static int read_setup_options(struct setup *s, bool is_init)
     *kept = NULL;
     s->request.is_init = is_init;
     s->request.has_hosts = kept != t->words;
-    return 0;
+    if (s->request.is_again && !s->request.wants_gateway)
+        return tool_misused(t, "--again needs --token --gateway");
+    return s->request.says_yes && !s->request.is_again ? tool_misused(t, "--yes needs --again") : 0;
 }
 
 static int check_setup_rights(const struct setup *s)
@@ -134,8 +143,10 @@ static int run_setup(struct tool *t)
             return 0;
         }
         if (join_token_is_in(*word))
-            return tool_misused(t, "other users can see arguments, so join reads the secret token "
-                                   "from the standard input");
+            return tool_misused(t,
+                                "other users can see arguments, so %s reads the secret token "
+                                "from the standard input",
+                                is_init ? "init --again" : "join");
     }
     struct setup *s = calloc(1, sizeof *s);
     if (s == NULL)

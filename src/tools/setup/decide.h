@@ -12,7 +12,7 @@
 /* The command line. A text that is not given is NULL. */
 struct setup_request {
     const char *dir, *replaced;
-    bool is_init, has_hosts, is_trial, is_added;
+    bool is_init, has_hosts, is_trial, is_added, is_again, says_yes;
     bool wants_tls, wants_token, wants_gateway, wants_update, wants_containers;
 };
 

@@ -36,7 +36,8 @@ static int try_leader_ports(struct setup *s)
         if (r->status != 0)
             failures = setup_text(s, "%s\n  %s: %s", failures, r->name, r->io.reason);
         if (remote_refused_with(r, "WRONGPASS") || r->io.is_distrusted)
-            advice = "`sudo simple-kv init --token --gateway` prints a new token on any member";
+            advice = "`sudo simple-kv init --token --gateway` prints a new token on any member. "
+                     "After the loss of all members, add --again to keep the URL";
     }
     if (!has_answer)
         return tool_fail(s->tool, STATUS_FAILED,
@@ -157,7 +158,8 @@ static void print_containers_url(struct setup *s)
 static void report_gateway(struct setup *s)
 {
     if (s->role == SETUP_GATEWAY && strcmp(s->old.gateway.user, s->planned.gateway.user) != 0)
-        tool_say("An earlier URL works until you revoke its login.");
+        tool_say("This token has other logins. An earlier URL is valid only if `ACL USERS` lists "
+                 "its user.");
     print_gateway_url(s, "The application's URL:", gateway_host(s));
     if (s->planned.gateway.containers)
         print_containers_url(s);

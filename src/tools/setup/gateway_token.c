@@ -1,10 +1,15 @@
-/* `init --token --gateway`: stores two logins in the running cluster, and prints a token for an application's machine. */
+/* `init --token --gateway`: stores two logins in the running cluster, and prints a token for an application's machine.
+ * With --again, the logins are those of an earlier token. */
 #include "setup.h"
 
+#include "../shared/node_users.h"
+
+#include "kv/client/stored_lines.h"
 #include "kv/client/token_logins.h"
 
 #include <openssl/sha.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 #define GATEWAY_LEADER_MS 20000u /* the last machine may have joined only just now */
 
@@ -86,39 +91,123 @@ static int list_leader_ports(struct setup *s, struct join_token *token)
     return 0;
 }
 
-/* Returns the new password. Only its hash leaves this process. */
-static const char *store_login(struct setup *s, struct remote *r, const char *name,
-                               const char *rules)
+/* Call it while s->token is empty. */
+static int choose_token_logins(struct setup *s, struct join_token *token)
 {
-    const char *password = setup_random_hex(s, JOIN_PASSWORD_DIGITS);
-    uint8_t hash[SHA256_DIGEST_LENGTH];
-    char hex[2 * sizeof hash + 1];
-    SHA256((const uint8_t *)password, JOIN_PASSWORD_DIGITS, hash);
-    for (size_t i = 0; i < sizeof hash; i++)
-        snprintf(hex + 2 * i, 3, "%02x", hash[i]);
-    remote_run(r, "ACL SETUSER %s on #%s %s", name, hex, rules);
-    return password;
+    join_token_init(token);
+    if (!s->request.is_again) {
+        token->fields[JOIN_LOGIN] =
+            setup_text(s, TOKEN_LOGIN_PREFIX "%s", setup_random_hex(s, TOKEN_ID_DIGITS));
+        token->fields[JOIN_GATEWAY_PASSWORD] = setup_random_hex(s, JOIN_PASSWORD_DIGITS);
+        token->fields[JOIN_APP_PASSWORD] = setup_random_hex(s, JOIN_PASSWORD_DIGITS);
+        return 0;
+    }
+    if (join_token_read(s) != 0)
+        return STATUS_USAGE;
+    *token = s->token;
+    token->fields[JOIN_CERTIFICATE] = "";
+    join_token_init(&s->token);
+    if (token_is_app(bytes_text(setup_text(s, "%s" TOKEN_APP_SUFFIX, token->fields[JOIN_LOGIN]))))
+        return 0;
+    return tool_misused(s->tool, "--again needs the gateway token, not the one for members");
 }
 
-static int store_logins(struct setup *s, struct join_token *token)
+struct token_login {
+    const char *name;
+    char hash[2 * SHA256_DIGEST_LENGTH + 1]; /* of the password, which no node gets */
+    bool is_stored; /* then it keeps its rules */
+};
+
+static struct token_login describe_token_login(struct setup *s, const struct join_token *token,
+                                               enum join_field field)
 {
-    const char *login =
-        setup_text(s, TOKEN_LOGIN_PREFIX "%s", setup_random_hex(s, TOKEN_ID_DIGITS));
-    const char *gateway = setup_text(s, "%s" TOKEN_GATEWAY_SUFFIX, login),
-               *app = setup_text(s, "%s" TOKEN_APP_SUFFIX, login);
+    const char *suffix = field == JOIN_APP_PASSWORD ? TOKEN_APP_SUFFIX : TOKEN_GATEWAY_SUFFIX;
+    struct token_login login = {.name = setup_text(s, "%s%s", token->fields[JOIN_LOGIN], suffix)};
+    uint8_t hash[SHA256_DIGEST_LENGTH];
+    SHA256((const uint8_t *)token->fields[field], strlen(token->fields[field]), hash);
+    for (size_t i = 0; i < sizeof hash; i++)
+        snprintf(login.hash + 2 * i, 3, "%02x", hash[i]);
+    return login;
+}
+
+/* Sets is_stored. Returns false if the user was deleted, turned off, or given another password. */
+static bool look_up_token_login(struct setup *s, struct bytes users, struct bytes roll,
+                                struct token_login *login)
+{
+    const char *line = setup_copy(s, stored_lines_find(users, bytes_text(login->name)).whole);
+    login->is_stored = line[0] != '\0';
+    return login->is_stored ? strstr(line, " on ") != NULL && strstr(line, login->hash) != NULL
+                            : !token_roll_has(roll, bytes_text(login->name));
+}
+
+static int ask_to_revive(struct setup *s, const char *name)
+{
+    tool_warn(s->tool,
+              "this cluster has had other stored users, so it cannot know whether the token of %s "
+              "was revoked",
+              name);
+    if (s->request.says_yes || s->request.is_trial)
+        return 0;
+    if (!tool_is_terminal(STDIN_FILENO))
+        return tool_misused(s->tool,
+                            "--again could revive a revoked token; --yes says that it may");
+    return tool_agrees("Store its logins again?")
+               ? 0
+               : tool_fail(s->tool, STATUS_FAILED, "nothing was changed");
+}
+
+/* Leaves a failure of the connection in `r`. */
+static int check_revocation(struct setup *s, struct remote *r, struct token_login *gateway,
+                            struct token_login *app)
+{
+    struct node_users users;
+    node_users_read(&users, r);
+    const struct upstream_reply reply = remote_try(r, "TRANSFER USERS TOKENS");
+    const struct bytes roll = reply.kind == '$' ? reply.text : bytes_text("");
+    const bool can_know = users.version == 0 || roll.size > 0;
+    const bool is_valid = look_up_token_login(s, buffer_bytes(&users.stored), roll, gateway) &&
+                          look_up_token_login(s, buffer_bytes(&users.stored), roll, app);
+    node_users_close(&users);
+    if (r->status != 0)
+        return 0;
+    if (!is_valid)
+        return tool_fail(s->tool, STATUS_FAILED,
+                         "this cluster has revoked the token of %s; nothing was changed. Without "
+                         "--again, you get a new token",
+                         app->name);
+    return can_know || (gateway->is_stored && app->is_stored) ? 0 : ask_to_revive(s, app->name);
+}
+
+static int store_logins(struct setup *s, const struct join_token *token)
+{
+    struct token_login gateway = describe_token_login(s, token, JOIN_GATEWAY_PASSWORD);
+    struct token_login app = describe_token_login(s, token, JOIN_APP_PASSWORD);
     struct remote *r = setup_prepare(s, s->self, s->old.leader_port);
     remote_connect(r);
     r->io.is_known = true;
-    token->fields[JOIN_LOGIN] = login;
-    token->fields[JOIN_GATEWAY_PASSWORD] = store_login(s, r, gateway, TOKEN_GATEWAY_RULES);
-    token->fields[JOIN_APP_PASSWORD] = store_login(s, r, app, TOKEN_APP_RULES);
+    const int status = s->request.is_again ? check_revocation(s, r, &gateway, &app) : 0;
+    if (status != 0)
+        return status;
+    /* In this order, a running gateway lets no application in before its login exists. */
+    if (!app.is_stored && !s->request.is_trial)
+        remote_run(r, "ACL SETUSER %s on #%s " TOKEN_APP_RULES, app.name, app.hash);
+    if (!gateway.is_stored && !s->request.is_trial)
+        remote_run(r, "ACL SETUSER %s on #%s " TOKEN_GATEWAY_RULES, gateway.name, gateway.hash);
     if (r->status != 0)
         return tool_fail(s->tool, r->status, "cannot store the token's logins at %s: %s", r->name,
                          r->io.reason);
-    tool_say("Created the users %s and %s. Deleting them revokes the token.\n"
-             "Run `sudo simple-kv join` on each machine of the application, and paste this token. "
-             "Keep it secret.",
-             gateway, app);
+    if (s->request.is_trial)
+        tool_say("Would create %s users, and print a token for %s.",
+                 s->request.is_again ? "the missing" : "two", token->fields[JOIN_PEERS]);
+    else
+        tool_say(
+            "The cluster has the users %s and %s. Deleting them revokes the token.\n"
+            "%s `sudo simple-kv join` on each machine of the application, and paste this token.\n"
+            "Keep it secret. Store it away from the members: you need it if all are lost.",
+            gateway.name, app.name,
+            s->request.is_again ? "The URL stays. If the members have other addresses or another "
+                                  "CA than in the old token,\nrun"
+                                : "Run");
     return 0;
 }
 
@@ -137,8 +226,8 @@ int setup_print_gateway_token(struct setup *s)
 {
     const char *obstacle = find_gateway_obstacle(&s->old);
     struct join_token token; /* s->token has the secrets of members */
-    join_token_init(&token);
-    int status = setup_recall_cluster(s);
+    int status = choose_token_logins(s, &token);
+    status = status != 0 ? status : setup_recall_cluster(s);
     if (status == 0 && obstacle != NULL)
         return tool_fail(s->tool, STATUS_FAILED, "%s", obstacle);
     token.fields[JOIN_SCHEME] = s->token.fields[JOIN_SCHEME];
@@ -147,10 +236,6 @@ int setup_print_gateway_token(struct setup *s)
     status = status != 0 ? status : setup_ask_own_node(s);
     status = status != 0 ? status : await_leader(s);
     status = status != 0 ? status : list_leader_ports(s, &token);
-    if (status == 0 && s->request.is_trial) {
-        tool_say("Would create two users, and print a token for %s.", token.fields[JOIN_PEERS]);
-        return 0;
-    }
     status = status != 0 ? status : store_logins(s, &token);
-    return status != 0 ? status : join_token_print(s->tool, &token);
+    return status != 0 || s->request.is_trial ? status : join_token_print(s->tool, &token);
 }

@@ -108,7 +108,8 @@ int setup_init(struct setup *s)
     if (status != 0 || s->request.is_trial)
         return status;
     tool_say(
-        "Run `sudo simple-kv join` on the other machines, and paste this token. Keep it secret.");
+        "Run `sudo simple-kv join` on the other machines, and paste this token. Keep it secret.\n"
+        "Store it away from these machines: you need it if all are lost.");
     status = join_token_print(s->tool, &s->token);
     if (status == 0)
         setup_print_url(s, s->token.fields[JOIN_PASSWORD]);

@@ -1,13 +1,17 @@
-"""A lost cluster is deployed again, with a new gateway token, and then gets its keys and users back."""
+"""A lost cluster is deployed again, with a new gateway token or the old one, and then gets its keys and users back."""
 
+import pty
 import re
+import subprocess
 from pathlib import Path
 
 import pytest
 import redis
 
-from kvtest import eventually, free_ports
-from setuptest import Machine, Site, begin, site_fixture  # noqa: F401
+from kvtest import BINARY, eventually, free_ports
+from setuptest import Machine, Site, begin, environment, site_fixture  # noqa: F401
+
+AGAIN = "init", "--token", "--gateway", "--again"
 
 
 def answers(client: redis.Redis) -> bool:
@@ -46,3 +50,83 @@ def test_saved_users_and_the_old_and_the_new_gateway_work(site: Site, tmp_path: 
     eventually(lambda: answers(old_client), 30, "the old gateway serves again")
     for client in old_client, new_client, first.client(username="shop", password="apples"):
         assert client.get("key") == b"value"
+
+
+def begin_alone(machine: Machine, *words: str) -> str:
+    token = machine.run("init", *words, machine.host).stdout
+    machine.start()
+    return token
+
+
+@pytest.mark.parametrize("way", ["backup", "history", "new addresses"])
+def test_the_url_outlives_all_members(site: Site, tmp_path: Path, way: str) -> None:
+    lost, app = site.machine(1), site.machine(9)
+    members_token = begin_alone(lost, "--tls")
+    app.add(f"port = {free_ports(1)[0]}")
+    url = app.run("join", token=(token := lost.token("--gateway"))).stdout
+    app.start()
+    client = redis.from_url(url.strip())
+    eventually(lambda: answers(client), 20, "the gateway serves")
+    lost.client().execute_command("ACL", "SETUSER", "metrics", "on", ">figures", "+info")
+    client.set("key", "value")
+    lost.tool("backup", backup := f"{tmp_path}/all.backup")
+    lost.kill()
+
+    if way == "new addresses":
+        begin_alone(new := site.machine(2), "--tls")
+    else:
+        (new := site.machine(1)).join(members_token)
+        new.start()
+    eventually(lambda: answers(new.client()), 30, "the new member leads")
+    assert way == "new addresses" or "--again" in app.refusal("join", token=token)
+    if way == "history":
+        new.tool("rewind", "--yes", "latest", "--from", f"{lost.home}/data", "--save", f"{tmp_path}/undo")
+        assert new.client(username="metrics", password="figures").info()
+    else:
+        new.tool("restore", "--yes", backup)
+    reprinted = new.run(*AGAIN, token=token).stdout
+    if way == "new addresses":
+        assert app.run("join", token=reprinted).stdout == url
+        app.kill()
+        app.start()
+    else:
+        assert reprinted == token
+    eventually(lambda: answers(client), 30, "the gateway serves again")
+    assert client.get("key") == b"value"
+    assert "only if `ACL USERS` lists" in app.join(new.token("--gateway"))
+
+
+def answer_again(member: Machine, token: str, answer: bytes) -> int:
+    ours, theirs = pty.openpty()
+    with open(ours, "wb", 0) as keyboard, open(theirs) as terminal:
+        tool = subprocess.Popen([BINARY, *AGAIN, "--dir", member.home], stdin=terminal, stderr=subprocess.PIPE,
+                                env=environment())
+        keyboard.write(token.encode())
+        assert any(b"cannot know" in line for line in tool.stderr)
+        keyboard.write(answer + b"\n")
+        tool.communicate(timeout=120)
+    return tool.returncode
+
+
+def test_a_revoked_token_is_refused_or_needs_consent(site: Site) -> None:
+    members_token = begin_alone(member := site.machine(1))
+    token, admin = member.token("--gateway"), member.client()
+    _, app, gateway = sorted(admin.acl_users())
+    assert "needs the gateway token" in member.refusal(*AGAIN, token=members_token, status=2)
+    assert "has no token" in member.refusal(*AGAIN, status=2)
+    assert "--again needs" in member.refusal("init", "--token", "--again", status=2)
+    assert "--yes needs" in member.refusal("init", "--token", "--yes", status=2)
+
+    for change, status in ((f"SETUSER {app} -flushall", 0), (f"SETUSER {app} off", 1),
+                           (f"SETUSER {app} on resetpass >other", 1), (f"DELUSER {app}", 1), (f"DELUSER {gateway}", 1)):
+        admin.execute_command("ACL", *change.split())
+        before = admin.acl_list()
+        said = member.run(*AGAIN, "--yes", token=token, status=status).stderr
+        assert ("has revoked" in said) == bool(status) and admin.acl_list() == before
+
+    admin.execute_command("ACL", "SETUSER", "metrics")
+    assert "cannot know" in member.refusal(*AGAIN, token=token, status=2)
+    assert member.run(*AGAIN, "--try", token=token).stdout == ""
+    assert answer_again(member, token, b"n") == 1 and admin.acl_deluser(app, gateway) == 0
+    assert answer_again(member, token, b"y") == 0 and admin.acl_deluser(app, gateway) == 2
+    assert member.run(*AGAIN, "--yes", token=token).stdout == token and admin.acl_deluser(app, gateway) == 2
