@@ -69,24 +69,32 @@ int join_token_print(struct tool *t, const struct join_token *token)
                       : tool_fail(t, STATUS_FAILED, "cannot print the token: %s", strerror(errno));
 }
 
-/* Pasted input has no end. So the token's last line ends it, or a typed empty line. */
-static void read_pasted_text(char text[JOIN_INPUT_BYTES])
+/* Pasted input has no end. So the token's last line ends it, or a typed empty line. False if it is too long. */
+static bool read_pasted_text(char text[JOIN_INPUT_BYTES])
 {
     const bool is_typed = isatty(STDIN_FILENO) != 0;
     struct pollfd input = {.fd = STDIN_FILENO, .events = POLLIN};
-    char byte, last = '\n';
+    char block[BUFSIZ]; /* a terminal gives one line at a time */
+    size_t size = 0, total = 0;
+    bool has_end = false;
     if (is_typed)
         tool_say(
             "Paste the token of `simple-kv init`, and press Enter. An empty line ends the input.");
-    for (size_t i = 1, size = 0; i < JOIN_INPUT_BYTES && read(STDIN_FILENO, &byte, 1) == 1; i++) {
-        if (isgraph((unsigned char)byte) && byte != '\\')
-            text[size++] = byte;
-        const bool may_end =
-            byte == '\n' && ((is_typed && last == '\n') || strstr(text, JOIN_END) != NULL);
+    for (ssize_t count; (count = read(STDIN_FILENO, block, sizeof block)) > 0;) {
+        const char *unsearched = text + (size > strlen(JOIN_END) ? size - strlen(JOIN_END) : 0);
+        total += (size_t)count;
+        if (total >= JOIN_INPUT_BYTES)
+            return false;
+        for (ssize_t i = 0; i < count; i++) {
+            if (isgraph((unsigned char)block[i]) && block[i] != '\\')
+                text[size++] = block[i];
+        }
+        has_end |= strstr(unsearched, JOIN_END) != NULL;
+        const bool may_end = block[count - 1] == '\n' && (has_end || (is_typed && count == 1));
         if (may_end && poll(&input, 1, JOIN_PASTE_MS) <= 0)
-            return;
-        last = byte;
+            break;
     }
+    return true;
 }
 
 static const char *take_token_text(struct setup *s, struct bytes *plain)
@@ -137,7 +145,8 @@ int join_token_read(struct setup *s)
     struct tool *t = s->tool;
     char *text = setup_allocate(s, JOIN_INPUT_BYTES);
     struct buffer plain;
-    read_pasted_text(text);
+    if (!read_pasted_text(text))
+        return refuse_token(t, "the standard input is longer than any token");
     const char *begin = strstr(text, JOIN_BEGIN);
     if (begin == NULL)
         return refuse_token(t, strstr(text, JOIN_END) != NULL ? "the token's beginning is cut off"

@@ -162,7 +162,8 @@ def test_a_token_with_many_users_passes_a_terminal(tmp_path: Path) -> None:
 
 def test_a_pasted_token_is_read_as_meant_or_refused_by_name(tmp_path: Path, token: str) -> None:
     for text, reason in ((token[:-9], "end is cut"), (token[9:], "beginning is cut"), ("", "no token"),
-                         (token[:40] + token[80:], "damaged"), ("kv1__end", "damaged")):
+                         (token[:40] + token[80:], "damaged"), ("kv1__end", "damaged"),
+                         ("kv1_" + ("A" * 49 + "\n") * 400_000, "longer than any token")):
         assert reason in join(tmp_path, text, status=2)
     for word in token, "--token=" + token:
         assert "standard input" in join(tmp_path, token, word, status=2)
