@@ -133,6 +133,20 @@ TEST(setup_decides_by_the_machine_the_token_and_the_options)
     }
 }
 
+TEST(setup_gives_a_member_settings_only_with_its_first_tls)
+{
+    const struct setup_host secured = {.role = SETUP_MEMBER, SET_UP, .has_had_tls = true};
+    const struct {
+        const struct setup_host *host;
+        bool takes_without_tls, takes_with_tls;
+    } rows[] = {{&FRESH, true, true},   {&DRAFT, true, true},   {&BY_HAND, true, true},
+                {&NEW_DIR, true, true}, {&MEMBER, false, true}, {&secured, false, false}};
+    for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
+        assert_int_equal(setup_takes_settings(rows[i].host, false), rows[i].takes_without_tls);
+        assert_int_equal(setup_takes_settings(rows[i].host, true), rows[i].takes_with_tls);
+    }
+}
+
 TEST(setup_replaces_only_the_files_of_a_draft_or_a_gateway)
 {
     assert_true(setup_may_replace_files(SETUP_DRAFT));

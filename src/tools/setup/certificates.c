@@ -55,7 +55,7 @@ int setup_choose_authority(struct setup *s)
 static bool is_good_certificate(const struct setup *s, const char *certificate)
 {
     bool is_good = x509_is_signed_by(certificate, s->token.fields[JOIN_CERTIFICATE]) &&
-                   !x509_expires_soon(certificate);
+                   !x509_is_not_yet_valid(certificate) && !x509_expires_soon(certificate);
     for (const struct machine *m = s->machines; m < s->machines + s->machine_count; m++)
         is_good &= m->is_gone || x509_names(certificate, m->address.host);
     return is_good;
@@ -108,6 +108,11 @@ int setup_plan_tls(struct setup *s)
     const bool has_tls = s->old.tls_cert[0] != '\0';
     const bool is_replaced =
         s->role == SETUP_DRAFT && (node_uses(s, MACHINE_FILE) || node_uses(s, SETUP_TRUSTED_FILE));
+    if (s->task == SETUP_RENEW && x509_is_not_yet_valid(s->token.fields[JOIN_CERTIFICATE]))
+        return tool_fail(s->tool, STATUS_FAILED,
+                         "%s is not valid yet. If this machine's clock is right, make a new "
+                         "CA: " SETUP_WAY_TO_CA,
+                         setup_path(s, SETUP_TRUSTED_FILE));
     if (has_tls && !is_replaced)
         return node_uses(s, MACHINE_FILE) && join_token_has(&s->token, JOIN_CA_KEY)
                    ? plan_machine_certificate(s, true)

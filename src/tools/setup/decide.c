@@ -106,6 +106,12 @@ enum setup_refusal setup_judge_data(enum setup_task task, const struct setup_req
                                                                               : refusal;
 }
 
+/* A repeated command must neither undo an edit nor spread one. But `join` is also how members first get TLS. */
+bool setup_takes_settings(const struct setup_host *h, bool is_tls_offered)
+{
+    return h->role != SETUP_MEMBER || !h->has_peers || (is_tls_offered && !h->has_had_tls);
+}
+
 bool setup_may_replace_files(enum setup_role role)
 {
     return role == SETUP_DRAFT || role == SETUP_GATEWAY;

@@ -30,6 +30,7 @@ struct setup_host {
     bool is_blank; /* the configuration is missing or empty */
     bool has_peers, has_password;
     bool has_generated_password; /* in the file that `init` and `join` write */
+    bool has_had_tls; /* it has TLS, or still the certificate of a token */
     bool has_writes; /* or its data directory cannot be read */
     bool runs_without_disk;
     bool has_second_service; /* a gateway beside the node */
@@ -90,6 +91,9 @@ enum setup_refusal setup_judge_task(enum setup_task task, const struct setup_req
 /* Refuses what would merge two clusters, or abandon data. */
 enum setup_refusal setup_judge_data(enum setup_task task, const struct setup_request *r,
                                     const struct setup_host *h, const struct setup_match *m);
+
+/* False if `join` leaves the machine as it is. is_tls_offered: a member serves with the token's certificate. */
+bool setup_takes_settings(const struct setup_host *h, bool is_tls_offered);
 
 /* True if a token's file may replace another one of that name. */
 bool setup_may_replace_files(enum setup_role role);

@@ -22,20 +22,20 @@ static int go_on_without_names(struct setup *s, const struct remote *member)
 
 /* One member that accepts the token is enough: another one may just be getting new files. But a node without links may have
  * the same outdated token, unless it is the one that has begun the cluster. */
-static int check_answers(struct setup *s)
+static int check_answers(struct setup *s, bool takes_settings)
 {
     const struct machine *best = NULL;
     for (struct machine *m = s->machines; m < s->machines + s->machine_count; m++) {
-        if (m->answer != MACHINE_READY || !setup_has_logins_of(s, &m->remote))
+        if (m->answer != MACHINE_READY || (takes_settings && !setup_has_logins_of(s, &m->remote)))
             best = best == NULL || m->answer > best->answer ? m : best;
         else if (m == s->machines || remote_number(&m->remote, "peers_linked") > 0)
             return 0;
     }
     const char *reason = best->remote.io.reason;
+    if (best->answer == MACHINE_SILENT || (!takes_settings && best->answer != MACHINE_STRANGE))
+        return 0;
     if (best->answer == MACHINE_PROVED)
         return go_on_without_names(s, &best->remote);
-    if (best->answer == MACHINE_SILENT)
-        return 0;
     return tool_fail(
         s->tool, STATUS_FAILED,
         "%s rejects this token: %s. Nothing was changed.\n`sudo simple-kv init --token` prints a "
@@ -137,32 +137,70 @@ static void report_outcome(struct setup *s)
                                         : "simple-kv init --update --dir DIR");
 }
 
+/* No token carries the timer or the bucket's keys, and only a node that has begun to copy raises an alert. */
+static void warn_of_offsite_copies(const struct setup *s)
+{
+    for (const struct machine *m = s->machines; m < s->machines + s->machine_count; m++) {
+        if (m != s->self && m->answer == MACHINE_READY &&
+            remote_field(&m->remote, "last_offsite_copy").size > 0) {
+            tool_warn(s->tool,
+                      "%s makes off-site copies, but join does not set them up. Turn them on here, "
+                      "too: docs/guide/offsite.md",
+                      m->address.host);
+            return;
+        }
+    }
+}
+
+static int take_settings(struct setup *s)
+{
+    int status = setup_unpack_settings(s);
+    if (status != 0)
+        return status;
+    config_inherit(s, "leader-port", s->token.fields[JOIN_LEADER_PORT]);
+    status = setup_plan_member(s);
+    status = status != 0 ? status : setup_save(s);
+    return status != 0 ? status : setup_restart(s);
+}
+
+static int keep_settings(struct setup *s)
+{
+    if (setup_check_address(s) != 0)
+        return STATUS_FAILED;
+    s->planned = s->old;
+    tool_say("%s needs no change. A member takes no settings from a token.", s->config);
+    if (join_token_has_tls(&s->token) && s->old.tls_cert[0] == '\0')
+        tool_warn(s->tool, "the token has TLS, but this member stays without it; see "
+                           "docs/reference/tools.md#join");
+    return s->node_runs ? 0 : setup_restart(s);
+}
+
 int setup_join(struct setup *s)
 {
+    const bool has_certificate = join_token_has(&s->token, JOIN_CERTIFICATE);
+    const struct setup_host host = setup_describe_host(s);
     int status = setup_add_machines(s, s->token.fields[JOIN_PEERS]);
     if (status != 0)
         return status;
-    if (join_token_has_tls(&s->token) && !join_token_has(&s->token, JOIN_CERTIFICATE) &&
+    if (setup_takes_settings(&host, false) && join_token_has_tls(&s->token) && !has_certificate &&
         s->old.tls_cert[0] == '\0')
         return tool_fail(
             s->tool, STATUS_FAILED,
             "the cluster uses your own certificates; first set tls-cert and tls-key in %s",
             s->config);
     setup_ask_all(s);
-    status = check_answers(s);
+    const bool takes_settings =
+        setup_takes_settings(&host, has_certificate && s->informant != NULL);
+    status = check_answers(s, takes_settings);
     status = status != 0 ? status : setup_find_self(s);
     status = status != 0 ? status : setup_check_data(s);
-    status = status != 0 ? status : setup_unpack_settings(s);
+    status = status != 0 ? status : (takes_settings ? take_settings : keep_settings)(s);
     if (status != 0)
         return status;
-    config_inherit(s, "leader-port", s->token.fields[JOIN_LEADER_PORT]);
-    status = setup_plan_member(s);
-    status = status != 0 ? status : setup_save(s);
-    status = status != 0 ? status : setup_restart(s);
-    if (status != 0)
-        return status;
-    if (!s->request.is_trial)
+    if (!s->request.is_trial && s->planned.leader_port != 0)
         setup_print_url(s, "PASSWORD"); /* so that the output can be logged */
     report_outcome(s);
+    if (s->role != SETUP_MEMBER)
+        warn_of_offsite_copies(s);
     return 0;
 }

@@ -17,8 +17,23 @@ static void generate_setting(struct setup *s, const char *name, const char *valu
         config_set(s, name, value);
 }
 
+/* After a restart, a node cannot tell the address of a forgotten member from that of a machine that has yet to join. */
+static void warn_of_vacant_addresses(struct setup *s)
+{
+    for (const struct machine *m = s->machines; m < s->machines + s->machine_count; m++) {
+        const char *address = setup_address_text(s, m->address.host, m->address.port);
+        if (m->name == NULL && !m->is_gone)
+            tool_warn(s->tool,
+                      "%s stays in the list, because it may have yet to join. If it has left, run "
+                      "`simple-kv forget %s`, and repeat this command",
+                      address, address);
+    }
+}
+
 void setup_plan_peers(struct setup *s)
 {
+    if (s->task == SETUP_UPDATE)
+        warn_of_vacant_addresses(s);
     /* One on each line, because the length of a line is limited. */
     if (!setup_has_same_list(s))
         config_set(s, "peers", setup_list(s, ",\n        "));
@@ -161,16 +176,24 @@ static int plan_password(struct setup *s)
     return setup_plan_new_file(s, path, setup_text(s, "%s\n", password), 0640);
 }
 
-int setup_plan_member(struct setup *s)
+int setup_check_address(struct setup *s)
 {
-    const char *obstacle = find_obstacle(s), *cluster = s->token.fields[JOIN_CLUSTER];
-    const char *leader_port = s->token.fields[JOIN_LEADER_PORT];
     const struct machine *advertised = setup_find_machine(s, &s->old.advertise);
     if (advertised != NULL && advertised != s->self && s->role != SETUP_DRAFT)
         return tool_fail(
             s->tool, STATUS_FAILED,
             "this machine was set up as %s; to correct that, change `advertise` and `name` in %s",
             s->old.advertise.host, s->config);
+    return 0;
+}
+
+int setup_plan_member(struct setup *s)
+{
+    const char *obstacle = find_obstacle(s), *cluster = s->token.fields[JOIN_CLUSTER];
+    const char *leader_port = s->token.fields[JOIN_LEADER_PORT];
+    const struct machine *advertised = setup_find_machine(s, &s->old.advertise);
+    if (setup_check_address(s) != 0)
+        return STATUS_FAILED;
     if (obstacle != NULL)
         return refuse_obstacle(s, obstacle);
     if (strcmp(s->old.cluster, cluster) != 0 && !config_inherit(s, "cluster", cluster))

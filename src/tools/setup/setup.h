@@ -242,6 +242,7 @@ const char *x509_sign(struct setup *s, const char *key);
 const char *x509_certificates(struct setup *s, const char *text);
 bool x509_is_signed_by(const char *certificate, const char *authority);
 bool x509_names(const char *certificate, const char *host);
+bool x509_is_not_yet_valid(const char *certificate);
 bool x509_expires_soon(const char *certificate);
 
 /* --- shared_settings.c --- */
@@ -251,6 +252,9 @@ int setup_pack_settings(struct setup *s);
 int setup_unpack_settings(struct setup *s);
 
 /* --- settings.c --- */
+
+/* Refuses the address of another member than the one that this machine is. */
+int setup_check_address(struct setup *s);
 
 /* Plans a member's configuration, or refuses a setting with which the cluster could not work. */
 int setup_plan_member(struct setup *s);

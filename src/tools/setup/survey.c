@@ -192,6 +192,8 @@ struct setup_host setup_describe_host(struct setup *s)
         .has_password = s->old_password[0] != '\0',
         .has_generated_password =
             strcmp(s->old.password_file, setup_path(s, SETUP_SECRET_FILE)) == 0,
+        .has_had_tls =
+            s->old.tls_cert[0] != '\0' || access(setup_path(s, SETUP_TRUSTED_FILE), F_OK) == 0,
         .has_writes = setup_has_writes(s),
         .runs_without_disk = s->old.data_dir[0] == '\0' && s->tool->local.is_found,
         .has_second_service = access(SECOND_CONFIG, F_OK) == 0};

@@ -61,7 +61,7 @@ static bool add_extension(X509 *certificate, X509 *issuer, int id, const char *v
     return is_added;
 }
 
-/* It is valid since yesterday, because a client's clock may be behind. */
+/* It is valid since 2000, because this machine's clock or a client's may be wrong. */
 static bool begin_certificate(X509 *c, X509 *issuer, EVP_PKEY *key, const char *name, int days)
 {
     uint64_t serial;
@@ -71,7 +71,7 @@ static bool begin_certificate(X509 *c, X509 *issuer, EVP_PKEY *key, const char *
            X509_NAME_add_entry_by_txt(X509_get_subject_name(c), "CN", MBSTRING_ASC,
                                       (const uint8_t *)name, -1, -1, 0) == 1 &&
            X509_set_issuer_name(c, X509_get_subject_name(issuer)) == 1 &&
-           X509_time_adj_ex(X509_getm_notBefore(c), -1, 0, NULL) != NULL &&
+           ASN1_TIME_set_string_X509(X509_getm_notBefore(c), "20000101000000Z") == 1 &&
            X509_time_adj_ex(X509_getm_notAfter(c), days, 0, NULL) != NULL &&
            add_extension(c, issuer, NID_subject_key_identifier, "hash") &&
            add_extension(c, issuer, NID_authority_key_identifier, "keyid:always");
@@ -152,6 +152,14 @@ bool x509_names(const char *certificate, const char *host)
     const bool is_named = c != NULL && tls_certificate_names(c, host);
     X509_free(c);
     return is_named;
+}
+
+bool x509_is_not_yet_valid(const char *certificate)
+{
+    X509 *c = read_certificate(certificate);
+    const bool is_early = c != NULL && X509_cmp_current_time(X509_get0_notBefore(c)) > 0;
+    X509_free(c);
+    return is_early;
 }
 
 bool x509_expires_soon(const char *certificate)

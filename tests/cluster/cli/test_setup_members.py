@@ -61,6 +61,18 @@ def test_a_rejected_token_changes_nothing_and_an_unchecked_one_can_be_corrected(
     first.wait_whole(3)
 
 
+def test_a_new_machine_hears_of_off_site_copies_on_any_member(site: Site) -> None:
+    first, second, third = machines = site.machines()
+    token = first.run("init", *(machine.host for machine in machines)).stdout
+    first.start()
+    assert "off-site" not in second.join(token)
+    second.add(f"offsite-file = {second.home}/copied")
+    second.add("", "copied")
+    second.start()
+    eventually(lambda: "last_offsite_copy" in second.client(8080).info("everything"), 20, "the copy is noticed")
+    assert f"{second.host} makes off-site copies" in third.join(token)
+
+
 def test_a_token_from_before_tls_is_rejected(site: Site) -> None:
     first, second = site.machines(2)
     old_token = first.run("init", first.host, second.host).stdout
@@ -133,8 +145,9 @@ def test_the_status_names_a_forgotten_update(site: Site) -> None:
     second.start()
     wait_reminded(second)
     eventually(lambda: f"run simple-kv forget {new.host}:8080, and then" in second.tool("status"), 30, "the first step")
+    assert f"`simple-kv forget {new.host}:8080`" in second.run("init", "--update").stderr
     second.tool("forget", f"{new.host}:8080")
-    second.run("init", "--update")
+    assert new.host not in second.run("init", "--update").stderr
     wait_reminded()
 
 

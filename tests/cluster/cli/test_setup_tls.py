@@ -5,7 +5,7 @@ import signal
 import subprocess
 from pathlib import Path
 
-from kvtest import BINARY, REPOSITORY, eventually
+from kvtest import BINARY, FAKETIME, REPOSITORY, eventually
 from released import released_program
 from setuptest import Site, address, begin, environment, site_fixture  # noqa: F401
 
@@ -35,6 +35,23 @@ def test_a_certificate_is_renewed_only_if_it_expires_soon_or_lacks_the_address(s
         assert [name for name, text in machine.files().items() if text != before[name]] == ["machine.crt"] * is_renewed
     machine.start()
     assert machine.is_trusted_by(machine.home / "cluster.crt")
+
+
+def test_certificates_from_a_clock_that_was_ahead_are_valid_renewed_or_named(site: Site) -> None:
+    def openssl(words: str, **variables: str) -> None:
+        subprocess.run(["openssl", *words.split()], cwd=machine.home, env=environment(**variables), check=True)
+
+    ahead = {"LD_PRELOAD": str(FAKETIME), "FAKETIME": "+30d"}
+    machine = site.machine(1)
+    machine.run("init", "--tls", machine.host)
+    openssl("verify -x509_strict -attime 1000000000 -CAfile cluster.crt machine.crt")
+    openssl("req -x509 -subj /CN=x -key machine.key -CA cluster.crt -CAkey cluster-ca.key -days 200 "
+            f"-addext subjectAltName=IP:{machine.host} -out machine.crt", **ahead)
+    assert "Replaced" in machine.run("init", "--tls").stderr
+    openssl("verify -x509_strict -CAfile cluster.crt machine.crt")
+    openssl("x509 -in cluster.crt -key cluster-ca.key -out early.crt", **ahead)
+    (machine.home / "early.crt").replace(machine.home / "cluster.crt")
+    assert "cluster.crt is not valid yet" in machine.refusal("init", "--tls")
 
 
 def test_a_renewal_spares_the_operators_certificate_and_turns_no_tls_on(site: Site) -> None:
