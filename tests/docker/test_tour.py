@@ -21,8 +21,8 @@ SLOW_S = 180
 LIKE_REDIS = "[Service]\nType=notify\nExecStart=simple-kv --port 6379\n[Install]\nWantedBy=multi-user.target"
 
 
-def blocks(heading: str) -> list[str]:
-    section = (kv.REPOSITORY / "docs/guide/deploy.md").read_text().partition(f"# {heading}\n")[2].partition("\n##")[0]
+def blocks(heading: str, page: str = "deploy") -> list[str]:
+    section = (kv.REPOSITORY / f"docs/guide/{page}.md").read_text().partition(f"# {heading}\n")[2].partition("\n##")[0]
     return re.findall(r"^```sh\n(.*?)^```", section.replace(DOCUMENTED, USED), re.M | re.S)
 
 
@@ -172,6 +172,52 @@ def test_one_connection_outlives_every_machine_that_0_8_0_has_set_up(site: Site)
     for member in members:
         member.run("rm -f /usr/local/bin/simple-kv; test -e /etc/simple-kv/cluster.key")
     replace_each(site, members, counter)
+
+
+def start_reconnecting_writer(app: Host, url: str) -> None:
+    """It appends each acknowledged count to /root/counts."""
+    user, password, host, port = re.split("[:@]", url.removeprefix("redis://"))
+    write = f"KV_NODES={host}:{port} KV_USER={user} KV_PASSWORD_FILE=app.secret kv-cli call INCR count"
+    app.type(f"echo {password} >app.secret; touch counts; cat >writer.sh; setsid bash writer.sh &>writer.log &",
+             f"while sleep 0.1; do count=$({write}) && echo $count >>counts; done")
+
+
+def test_a_running_application_outlives_the_loss_of_all_machines(site: Site, tmp_path: Path) -> None:
+    *lost, app = site.hosts(1, 2, 3, 9)
+    init, join, make_token, _ = blocks("On several machines")[0].splitlines()
+    recover, recover_metrics = blocks("All nodes have lost their disks", "backups")
+    restore, store_logins = recover.splitlines()
+    members_token = lost[0].type(f"kv-cli set count 1000; echo 'backup-interval = 2s' >>{CONFIG}; {init}")
+    for member in lost[1:]:
+        member.type(join, members_token)
+    token = lost[0].type(make_token)
+    start_reconnecting_writer(app, app.type(join, token).split()[-1])
+    lost[0].type(blocks("Monitor the machines")[0])
+    kv.until("the application to count", lambda: app.run("cat /root/counts"), SLOW_S)
+    fetch = "cp $(ls /var/lib/simple-kv/backups/*.backup | tail -n 1) /root/nightly.backup && echo done"
+    kv.until("a periodic backup", lambda: lost[0].run(fetch, None), SLOW_S)
+    saved = int(json.loads(lost[0].run("simple-kv --export </root/nightly.backup"))["value"])
+    kv.docker("cp", f"{lost[0].name}:/root", str(tmp_path))
+    state = f"cat /etc/simple-kv/*; {PROCESS}"
+    before = app.run(state)
+    for member in lost:
+        member.die()
+
+    members = site.hosts(3, 2, 1)
+    app.run(": >/root/counts")
+    for member in members:
+        member.type(join, members_token)
+    members[0].copy(tmp_path / "root", "/")
+    members[0].type(f"{restore} --yes")
+    assert app.run("cat /root/counts") == ""
+    members[0].type(store_logins, token)
+    kv.until("the application to count again", lambda: app.run("sed 1,2d /root/counts"), SLOW_S)
+    assert app.run("head -n 3 /root/counts").split() == [str(saved + step) for step in (1, 2, 3)]
+    assert app.run(state) == before
+    app.wait_status("1 more may fail.*3 of 3 up")
+    members[0].type(recover_metrics)
+    scrape = f"curl -s --fail -u metrics:$(cat /root/metrics.secret) {members[1].address}:8090/metrics"
+    kv.until("the old login of Prometheus to work", lambda: members[0].run(scrape, None))
 
 
 def add_gateway_beside(member: Host, token: str) -> str:
