@@ -1,7 +1,8 @@
 /* What a gateway keeps of its cluster for its next start:
  *
- *     0   8  a hash of the given addresses and the user. With others, the operator may mean another cluster
- *     8   …  the leader's last MEMBERS frame, with its checksum, but without term and position
+ *     0   8  GATEWAY_MEMORY_MAGIC
+ *     8   8  a hash of the given addresses and the user. With others, the operator may mean another cluster
+ *    16   …  the leader's last MEMBERS frame, with its checksum, but without term and position
  *
  * Bytes after the frame are ignored. */
 #include "gateway_internal.h"
@@ -30,6 +31,7 @@ void memory_note(struct gateway *g, const struct greeting *news)
     lasting.term = 0;
     lasting.committed = (struct oplog_position){0, 0};
     buffer_close(&g->memory);
+    frame_put_u64(&g->memory, GATEWAY_MEMORY_MAGIC);
     frame_put_u64(&g->memory, memory_owner(g));
     greeting_put(&g->memory, &lasting);
     if (buffer_failed(&g->memory))
@@ -41,7 +43,7 @@ bool gateway_recall(struct gateway *g, struct moment now, struct bytes memory)
     struct frame_reader file = {.rest = memory}, payload;
     struct greeting old;
     enum frame_type type;
-    if (frame_read_u64(&file) != memory_owner(g) ||
+    if (frame_read_u64(&file) != GATEWAY_MEMORY_MAGIC || frame_read_u64(&file) != memory_owner(g) ||
         greeting_take_frame(&file.rest, &type, &payload) <= 0 || type != FRAME_MEMBERS ||
         !greeting_read(&payload, &old))
         return false;

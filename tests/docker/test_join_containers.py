@@ -1,6 +1,7 @@
 """`join --containers` on the machine of the engine, with applications in real containers."""
 
 import os
+import socket
 from collections.abc import Iterator
 from pathlib import Path
 from urllib.parse import urlsplit
@@ -49,6 +50,8 @@ def test_containers_use_the_printed_url_also_after_a_restart(program: None, site
     urls = app.run("join", "--containers", token=members[0].token("--gateway")).stdout.split()
     [url] = [url for url in urls if urlsplit(url).hostname != "127.0.0.1"]
     login = f"AUTH {urlsplit(url).username} {urlsplit(url).password}"
+    with socket.create_server((urlsplit(url).hostname, 8077)):
+        assert "another program listens" in app.refusal("join", token=members[0].token("--gateway"))
     for start in 1, 2:
         app.start()
         kv.until("the gateway has a leader", lambda: "the leader is at" in app.log.read_text())

@@ -21,6 +21,13 @@ static void members_file_read(uv_work_t *work)
         close(fd);
 }
 
+/* A power cut during the first write can leave zeros. */
+static bool members_file_is_foreign(const struct members_file *f)
+{
+    struct frame_reader start = {.rest = bytes_of(f->content, f->size)};
+    return f->size > 0 && f->content[0] != 0 && frame_read_u64(&start) != GATEWAY_MEMORY_MAGIC;
+}
+
 static void members_file_on_read(uv_work_t *work, int status)
 {
     struct shell *s = container_of(work, struct shell, members.work);
@@ -31,9 +38,17 @@ static void members_file_on_read(uv_work_t *work, int status)
         log_write(&s->loop.log, LOG_LEVEL_WARN,
                   "cannot read %s (--gateway-members-file): %s; using only --gateway", f->path,
                   uv_strerror(f->error));
+    if (members_file_is_foreign(f)) {
+        log_write(&s->loop.log, LOG_LEVEL_WARN,
+                  "%s is no file of a gateway, and stays as it is; delete it, or choose another "
+                  "--gateway-members-file, and restart",
+                  f->path);
+        s->core->config.keeps_members = false;
+        return;
+    }
     if (f->size > 0 && !gateway_recall(s->core, loop_now(&s->loop), bytes_of(f->content, f->size)))
         log_write(&s->loop.log, LOG_LEVEL_INFO,
-                  "ignoring %s: it is damaged, or --gateway or --gateway-user has changed",
+                  "ignoring %s: --gateway or --gateway-user has changed, or it is damaged",
                   f->path);
 }
 

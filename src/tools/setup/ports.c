@@ -1,6 +1,8 @@
 /* Finds ports that another program has, before a restart would leave the node down. */
 #include "setup.h"
 
+#include "kv/server/docker_bridge.h"
+
 #include <unistd.h>
 
 bool setup_port_is_taken(const char *host, uint16_t port)
@@ -55,6 +57,15 @@ uint16_t setup_find_gateway_port(const struct setup *s, const char *host)
     return setup_choose_gateway_port(is_taken);
 }
 
+/* The gateway would start anyway, and the containers would send their password to the other program. */
+static bool is_taken_on_bridge(const struct setup *s, uint16_t port)
+{
+    char ip[INET_ADDRSTRLEN];
+    const bool is_own = s->old.gateway.containers && setup_port_is_taken(s->old.bind, port);
+    return s->planned.gateway.containers && !is_own && port == s->planned.port &&
+           docker_bridge_address(ip) && setup_port_is_taken(ip, port);
+}
+
 int setup_check_ports(struct setup *s)
 {
     const struct options *o = &s->planned;
@@ -67,8 +78,9 @@ int setup_check_ports(struct setup *s)
     if (s->request.dir != NULL && s->self != NULL && !address_is_local(s->self->address.host))
         return 0; /* the files are for another machine, or for a container */
     for (size_t i = 0; i < sizeof ports / sizeof ports[0]; i++) {
-        if (!is_freed_by_restart(s, ports[i].number) &&
-            setup_port_is_taken(ports[i].host, ports[i].number))
+        if (is_taken_on_bridge(s, ports[i].number) ||
+            (!is_freed_by_restart(s, ports[i].number) &&
+             setup_port_is_taken(ports[i].host, ports[i].number)))
             return tool_fail(s->tool, STATUS_FAILED,
                              "another program listens on port %u; nothing was changed. Stop it, or "
                              "set another `%s` in %s",

@@ -76,7 +76,7 @@ def test_one_connection_outlives_all_machines(machines: netns.Network, safe: Saf
     token = make_token(safe, wait_voters([node.wait_ready() for node in nodes], 60))
     gateway, counts = open_gateway("gateway"), iter(range(1, 100))
     file = safe.directory / "members"
-    file.write_text("damaged" * 1000)
+    file.write_text("members\n" + "damaged" * 1000)
     keeper = open_gateway("keeper", gateway_members_file=file)
     for _ in range(10):  # a follower's hang-up must arrive together with its answer
         keeper.stop().start().wait_ready()
@@ -114,7 +114,10 @@ def test_it_serves_while_its_members_file_fails_or_hangs(kv: Lab) -> None:
     node = kv.node(leader_port=free_ports(1)[0])
     homeless, hanging = kv.directory / "missing/members", kv.directory / "fifo"
     os.mkfifo(hanging)
-    gateways = [start_gateway(kv, [node], file.name, gateway_members_file=file) for file in (hanging, homeless)]
+    foreign = kv.directory / "notes"
+    foreign.write_text("of the operator")
+    gateways = [start_gateway(kv, [node], file.name, gateway_members_file=file)
+                for file in (hanging, homeless, foreign)]
     eventually(lambda: "cannot write" in gateways[1].log(), 30, "the warning")
     homeless.parent.mkdir()
     eventually(homeless.exists, 30, "the next attempt")
@@ -122,6 +125,7 @@ def test_it_serves_while_its_members_file_fails_or_hangs(kv: Lab) -> None:
         with gateway.client() as conn:
             assert conn.value("INCR", "n") == count
         assert "stopped" in gateway.stop().log()
+    assert foreign.read_text() == "of the operator" and "stays as it is" in gateways[2].log()
 
 
 def test_a_closed_leader_port_is_named_but_a_dead_node_is_not(machines: netns.Network, kv: Lab) -> None:
