@@ -77,25 +77,17 @@ struct candidates {
     uint32_t healthy_voters[1 + MEMBERS_MAX]; /* of each, without this node */
 };
 
-/* Lists all but this node. An older node does not send healthy_voters, so the lowest known number counts for it.
- * others: the healthy voters that this node reaches, without itself. */
-static void list_candidates(const struct mesh *mesh, struct moment now, uint32_t others,
-                            struct candidates *c)
+/* Lists all but this node. */
+static void list_candidates(const struct mesh *mesh, struct moment now, struct candidates *c)
 {
-    uint32_t lowest = others;
     c->count = 0;
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct member *m = mesh->members.list[i];
         if (m->leader_port == 0 || !is_healthy(&mesh->election, m, now))
             continue;
-        uint32_t named =
+        c->healthy_voters[c->count++] =
             election_hears(m->receiver, now) ? m->receiver->candidacy.request.healthy_voters : 0;
-        c->healthy_voters[c->count++] = named;
-        lowest = named < lowest ? named : lowest;
     }
-    for (uint32_t i = 0; i < c->count; i++)
-        c->healthy_voters[i] =
-            c->healthy_voters[i] == HEALTHY_VOTERS_UNKNOWN ? lowest : c->healthy_voters[i];
 }
 
 static uint32_t count_reaching(const struct candidates *c, uint32_t healthy_voters)
@@ -126,7 +118,7 @@ struct health health_of(const struct mesh *mesh, struct moment now)
     for (uint32_t i = 0; i < mesh->members.count; i++)
         others += is_healthy_voter(mesh, mesh->members.list[i], now);
     struct candidates c;
-    list_candidates(mesh, now, others, &c);
+    list_candidates(mesh, now, &c);
     /* If this node has just lost a voter, the candidates may be about to lose it, too. */
     bool is_steady =
         others + own == e->healthy_voters &&
@@ -168,7 +160,7 @@ static struct remainder remainder_without(const struct mesh *mesh, const struct 
             r.best_reach = UINT32_MAX; /* all that this node counts */
         } else if (election_hears(m->receiver, now)) {
             uint32_t named = m->receiver->candidacy.request.healthy_voters;
-            if (named != HEALTHY_VOTERS_UNKNOWN && named + own > (uint64_t)r.best_reach + lost)
+            if (named + own > (uint64_t)r.best_reach + lost)
                 r.best_reach = named + own - lost;
         }
     }

@@ -50,33 +50,15 @@ static uint32_t merit(uint8_t reach, uint32_t rank)
     return reach * (RANK_PRIORITY + 1) + (rank & RANK_PRIORITY);
 }
 
-static bool no_link_is_known_broken(const struct mesh *mesh, struct moment now)
+static uint8_t reach_of(const struct member *m)
 {
-    for (uint32_t i = 0; i < mesh->members.count; i++) {
-        const struct member *m = mesh->members.list[i];
-        if (m->leader_port == 0 || !member_counts(m))
-            continue;
-        if (!election_hears(m->receiver, now))
-            return false;
-        uint8_t reach = m->receiver->candidacy.request.reach;
-        if (reach != 0 && reach != mesh->election.reach)
-            return false;
-    }
-    return true;
-}
-
-/* A node of 0.4.0 names no reach, and chooses its successor by the priority alone. Beside a broken link, the lead could then
- * go round in a circle. */
-static uint8_t reach_of(const struct mesh *mesh, struct moment now, const struct member *m)
-{
-    uint8_t reach = m->receiver->candidacy.request.reach;
-    return reach != 0 ? reach : no_link_is_known_broken(mesh, now) ? mesh->election.reach : 1;
+    return m->receiver->candidacy.request.reach;
 }
 
 /* Returns 0 if the member could not take over. */
-static uint32_t merit_of(const struct mesh *mesh, struct moment now, const struct member *m)
+static uint32_t merit_of(struct moment now, const struct member *m)
 {
-    return may_be_successor(m, now) ? merit(reach_of(mesh, now, m), rank_of_member(m, now)) : 0;
+    return may_be_successor(m, now) ? merit(reach_of(m), rank_of_member(m, now)) : 0;
 }
 
 static void note_better_voters(struct mesh *mesh, struct moment now)
@@ -88,7 +70,7 @@ static void note_better_voters(struct mesh *mesh, struct moment now)
         if (m->sender == NULL)
             continue;
         struct vote *v = &m->sender->vote;
-        if (merit_of(mesh, now, m) <= own)
+        if (merit_of(now, m) <= own)
             v->better_mono_ms = 0;
         else if (v->better_mono_ms < v->fit_mono_ms)
             v->better_mono_ms = now.mono_ms;
@@ -104,7 +86,7 @@ static uint64_t transfer_delay_ms(const struct mesh *mesh, uint32_t doublings)
 static bool has_proved_better(const struct mesh *mesh, struct moment now, const struct member *m)
 {
     uint64_t since_ms = m->sender->vote.better_mono_ms;
-    bool backs_off = m->lost_leads > 1 && reach_of(mesh, now, m) == mesh->election.reach;
+    bool backs_off = m->lost_leads > 1 && reach_of(m) == mesh->election.reach;
     return since_ms != 0 &&
            now.mono_ms - since_ms >= transfer_delay_ms(mesh, backs_off ? m->lost_leads - 1 : 0);
 }
@@ -154,11 +136,11 @@ static const struct member *choose_successor(const struct mesh *mesh, struct mom
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct member *m = mesh->members.list[i];
         bool relieves = e->lateness.rests != LATE_NOT && lateness_is_prompt(m, now);
-        if (merit_of(mesh, now, m) <= most || is_to_be_forgotten(mesh, now, m->name) ||
+        if (merit_of(now, m) <= most || is_to_be_forgotten(mesh, now, m->name) ||
             !(must_go || relieves || has_proved_better(mesh, now, m)))
             continue;
         best = m;
-        most = merit_of(mesh, now, m);
+        most = merit_of(now, m);
     }
     return best;
 }

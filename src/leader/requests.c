@@ -1,7 +1,7 @@
 /* The candidate's end of a link: sends requests, and notes the answers.
  *
- * CANDIDATE: round (8), term (8), merged (16), commits (8), wall clock (8), flags and reach (2), since 0.4.0: rank (4),
- *            since 0.5.0: healthy voters (2), since 0.6.0: the last bypass (16)
+ * CANDIDATE: round (8), term (8), merged (16), commits (8), wall clock (8), flags and reach (2), rank (4),
+ *            healthy voters (2), since 0.6.0: the last bypass (16)
  * VOTE:      round (8), number (8), promised (8), kept (8), merged (16), flags (2),
  *            the first time with VOTE_REPORTS: the last leader's clock (8), the voter's vector,
  *            and since 0.6.0: the last bypass (16) */

@@ -75,7 +75,7 @@ static const struct rule rules[] = {
     {FRAME_FREQUENCIES, TO_RECEIVER, LINKED, 4, STORE_RISEN_BYTES + 3 + RECORD_KEY_BYTES_MAX,
      link_on_frequencies},
     {FRAME_BUSY, BOTH, LINKED, 0, 0, on_busy},
-    {FRAME_CANDIDATE, TO_RECEIVER, LINKED, 50, 72, link_on_candidate},
+    {FRAME_CANDIDATE, TO_RECEIVER, LINKED, 56, 72, link_on_candidate},
     {FRAME_VOTE, TO_SENDER, LINKED, 50, 74 + VECTOR_BYTES_MAX, link_on_vote},
     {FRAME_ENTRIES, BOTH, LINKED, 11, 10 + LINK_FRAME_BYTES, link_on_entries},
     {FRAME_PROFILE, BOTH, LINKED, 58, PROFILE_BYTES_MAX, link_on_profile},

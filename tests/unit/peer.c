@@ -313,6 +313,8 @@ void peer_candidate(struct peer *x, uint64_t round, uint64_t term, uint64_t comm
     frame_put_u64(&x->frame, 0);
     frame_put_u64(&x->frame, 0);
     frame_put_u16(&x->frame, (uint16_t)flags);
+    frame_put_u32(&x->frame, 0); /* rank */
+    frame_put_u16(&x->frame, 0); /* healthy voters */
     peer_send(x, FRAME_CANDIDATE);
 }
 

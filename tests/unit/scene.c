@@ -243,7 +243,7 @@ struct vote_answer scene_request(struct scene *s, uint32_t peer, struct vote_req
     frame_put_u64(&out, q.wall_ms);
     frame_put_u16(&out, (uint16_t)q.flags);
     frame_put_u32(&out, UINT32_MAX); /* the best rank */
-    frame_put_u16(&out, HEALTHY_VOTERS_UNKNOWN);
+    frame_put_u16(&out, q.healthy_voters);
     put_position(&out, s->bypass);
     deliver(s, l, link_on_candidate, &out);
     return scene_answer_to(s, peer);
