@@ -89,7 +89,9 @@ static void take_fact(void *context, struct bytes name, struct bytes value)
     uint64_t number = 0;
     if (c->begun || c->d->take != NULL || !bytes_parse_u64(value, &number) || number == 0)
         return;
-    if (bytes_equal(name, bytes_text("aof-base")))
+    const bool is_base = bytes_equal(name, bytes_text("aof-base"));
+    c->d->is_append_only |= is_base || bytes_equal(name, bytes_text("aof-preamble"));
+    if (is_base)
         c->d->warn(c->d->context, "this is the base of an append-only file, and lacks all later "
                                   "writes; " REDIS_DUMP_INSTEAD_OF_AOF);
 }
@@ -243,6 +245,10 @@ static int convert_dump(struct converting *c, struct allocator *allocator)
                                         .library = take_library,
                                         .now_ms = &c->now_ms};
     int error = rdb_read_file(&source, &visitor, allocator, &outcome);
+    if (error == 0 && outcome.has_tail && c->d->is_append_only) {
+        error = -EMSGSIZE;
+        outcome.why = "commands follow";
+    }
     if (error == -EMSGSIZE && c->d->take != NULL)
         error = 0;
     c->d->bytes = outcome.offset;

@@ -208,8 +208,6 @@ static void read_end(struct rdb_reader *r, uint64_t version)
 static void read_tail(struct rdb_reader *r, uint64_t version)
 {
     rdb_has(r, COMMAND_BEGINNING_BYTES);
-    if (r->rest.size == 0)
-        return;
     if (begins_with_command(r->rest))
         rdb_fail(r, -EMSGSIZE, "commands follow");
     else if (version < VERSION_WITH_CHECKSUM) /* one damaged byte can look like its end */
@@ -238,10 +236,14 @@ int rdb_read_file(const struct rdb_source *source, const struct rdb_visitor *vis
     if (r->error == 0)
         read_end(r, version);
     const uint64_t offset = rdb_offset(r);
-    if (r->error == 0)
+    const bool has_tail = r->error == 0 && rdb_has(r, 1);
+    if (has_tail)
         read_tail(r, version);
-    *outcome = (struct rdb_outcome){
-        .offset = offset, .why = r->why, .type = type, .is_at_end = type == END};
+    *outcome = (struct rdb_outcome){.offset = offset,
+                                    .why = r->why,
+                                    .type = type,
+                                    .is_at_end = type == END,
+                                    .has_tail = has_tail};
     buffer_close(&f.key_name);
     rdb_reader_close(r);
     return r->error;

@@ -6,6 +6,10 @@
 
 #include <stdio.h>
 
+/* What to do with a damaged file. */
+#define AOF_READER_REPAIR                                                                          \
+    "replace it by an intact copy, or let \"redis-check-aof --fix\" cut off the rest"
+
 struct aof_reader {
     FILE *file; /* borrowed */
     struct buffer in; /* read from the file */

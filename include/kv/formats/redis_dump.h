@@ -22,6 +22,7 @@ struct redis_dump {
     /* The caller sets these: */
     uint32_t databases; /* that the node has, 1 to 256 */
     bool skip_unsupported;
+    bool is_append_only; /* any tail counts as commands. Also set if the dump says so */
     uint64_t origin;
     uint64_t stamp; /* of all records, from rdb_stamp(); 0 = the stamps begin now */
     /* See new_backup.h. Not for a node with peers: they may read dumps in the same millisecond, and the stamps of two dumps
@@ -44,7 +45,7 @@ struct redis_dump {
 
 /* in       may be a pipe
  * out      NULL = only verify. After an error, the backup has no end mark.
- * Returns  0; -EILSEQ if it is no dump.rdb; -EBADMSG if it is damaged; or another error. */
+ * Returns  0; -EILSEQ if it is no dump.rdb; -EBADMSG if it is damaged; -EMSGSIZE if commands follow; or another error. */
 int redis_dump_convert(struct redis_dump *d, FILE *in, FILE *out, struct allocator *allocator);
 
 #endif

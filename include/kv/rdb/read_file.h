@@ -40,6 +40,7 @@ struct rdb_outcome {
         *why; /* constant; NULL after success, and after an error of the source or the visitor */
     uint8_t type; /* of the last entry */
     bool is_at_end; /* all keys were read */
+    bool has_tail; /* bytes follow the end */
 };
 
 /* Returns true if a file that begins with these bytes is a dump.rdb, of whichever version. */

@@ -129,9 +129,7 @@ static bool explain_end(struct replay *r, int error, uint64_t offset, bool is_la
                                ", but further files follow; replace it by an intact copy",
                                r->path, offset);
     else if (error == -EBADMSG)
-        return aof_list_refuse(r->list,
-                               "%s is damaged at offset %" PRIu64 "; replace it by an intact copy, "
-                               "or let \"redis-check-aof --fix\" cut off the rest",
+        return aof_list_refuse(r->list, "%s is damaged at offset %" PRIu64 "; " AOF_READER_REPAIR,
                                r->path, offset);
     else if (error != 0)
         return aof_list_refuse(r->list, "cannot read %s: %s", r->path, strerror(-error));

@@ -1,6 +1,7 @@
 /* Runs the conversion of a dump.rdb for the command line. */
 #include "import_rdb.h"
 
+#include "kv/formats/aof_reader.h"
 #include "kv/formats/redis_dump.h"
 #include "kv/tools/verify.h"
 
@@ -54,10 +55,38 @@ int import_rdb(FILE *in, FILE *out, FILE *messages, const struct options *o)
     return 0;
 }
 
+/* Also true for a base, such as appendonly.aof.1.base.rdb. */
+static bool is_named_append_only(const char *path)
+{
+    const char *name = strrchr(path, '/');
+    const char *ending = strstr(name != NULL ? name : path, ".aof");
+    return ending != NULL && (ending[4] == '\0' || ending[4] == '.');
+}
+
+/* Reads the commands after the dump as a start does, but runs none. A start reads no packed append-only file. */
+static bool finds_damaged_command(struct redis_dump *d, FILE *file, struct allocator *allocator)
+{
+    struct aof_reader reader;
+    int more = 1;
+    if (fseeko(file, 0, SEEK_SET) != 0 || !import_rdb_is_meant(file) ||
+        fseeko(file, (off_t)d->bytes, SEEK_SET) != 0)
+        return false;
+    aof_reader_init(&reader, file, d->bytes, allocator);
+    while (more > 0)
+        more = aof_reader_next(&reader);
+    if (more == -EBADMSG)
+        snprintf(d->reason, sizeof d->reason,
+                 "the append-only file is damaged at offset %" PRIu64 "; " AOF_READER_REPAIR,
+                 reader.offset);
+    aof_reader_close(&reader);
+    return more == -EBADMSG;
+}
+
 int import_rdb_check(const struct options *o)
 {
     struct allocator allocator = allocator_of_c_library();
     struct redis_dump d = {.databases = UINT8_MAX + 1,
+                           .is_append_only = is_named_append_only(o->check),
                            .skip_unsupported = o->skip_unsupported,
                            .warn = print_line,
                            .context = stderr};
@@ -65,6 +94,8 @@ int import_rdb_check(const struct options *o)
     if (file == NULL)
         return -EILSEQ;
     int error = redis_dump_convert(&d, file, NULL, &allocator);
+    if (error == -EMSGSIZE && finds_damaged_command(&d, file, &allocator))
+        error = -EBADMSG;
     fclose(file);
     if (error != 0 && d.bytes == 0)
         return -EILSEQ;

@@ -5,6 +5,8 @@ import subprocess
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 from likeredis import commands, convert, directory_with, dump_of
 from resp import Resp
 
@@ -39,3 +41,18 @@ def test_a_tail_is_ignored_unless_it_has_data() -> None:
         assert "commands follow" in convert(DUMP + tail + commands("SET k w"))[2]
     assert "checksum is wrong" in convert(DUMP[:9] + b"\xff" + DUMP[10:])[2]
     assert "other bytes follow" in convert(b"REDIS0004\xff" + DUMP[10:])[2]
+
+
+@pytest.mark.parametrize("name, facts", [("appendonly.aof", {}), ("log", {"aof-preamble": "1"})])
+@pytest.mark.parametrize("whole", [0, 1])
+def test_check_and_a_start_find_the_same_damage(kv: Any, name: str, facts: dict[str, str], whole: int) -> None:
+    base, command = dump_of({"k": "v"}, **facts), commands("SET k w")
+    path = directory_with(kv.directory / "data", {name: base + command * whole + bytes(23) + command})
+    verdict = f"is damaged at offset {len(base + command * whole)}; replace it"
+    checked = kv.run("check", path / name)
+    assert checked.returncode != 0 and verdict in checked.stdout
+    assert verdict in kv.run(*kv.prepare(data_dir=path, appendfilename=name).arguments()).stderr
+    (path / name).write_bytes(base + command[:-1])  # a start loads this
+    assert "commands follow" in kv.run("check", path / name).stderr
+    (path / name).write_bytes(base)
+    assert kv.run("check", path / name).returncode == 0
