@@ -26,9 +26,11 @@ struct rdb_saves {
      * loads a dump. */
     const char *append_only;
     uint64_t wanted, begun, ended, succeeded; /* the number of the last such save */
+    uint64_t dump_wanted; /* once this save or a later one has succeeded, saves skip the dump */
     uint64_t count; /* of successful saves */
     struct oplog_position needed; /* the wanted save must have the log up to here */
-    uint64_t wanted_mono_ms, begun_mono_ms, ended_mono_ms;
+    uint64_t wanted_mono_ms, begun_mono_ms;
+    uint64_t ended_mono_ms; /* of the last save that was no rewrite; 0 = none */
     uint64_t took_ms; /* of the last successful save */
     uint64_t last_s; /* Unix time at which the file was written; 0 = unknown */
     uint64_t saved_records; /* replica.changed_records that the file has */
@@ -38,6 +40,10 @@ struct rdb_saves {
 
 /* Asks for a save, and returns its number. Without a dump returns 0, which has ended and succeeded. */
 uint64_t rdb_saves_ask(struct rdb_saves *s, struct moment now, struct oplog_position needed);
+
+/* The same for a rewrite: a save of only the append-only files. It also writes a dump that is still wanted, or has failed. */
+uint64_t rdb_saves_ask_rewrite(struct rdb_saves *s, struct moment now,
+                               struct oplog_position needed);
 
 /* Counts a save that could not begin as failed. If another one is under way, its result counts instead. */
 void rdb_saves_note_failure(struct rdb_saves *s, struct moment now);

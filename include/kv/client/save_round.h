@@ -8,6 +8,7 @@
  *          1      8  the round: a random number
  *          9      8  the origin of the sender
  *         17     16  type 1: the position of the log that the dump must have: term (8), stamp (8)
+ *         33      1  type 1, optional: 1 = only a rewrite, for BGREWRITEAOF. Nodes before 0.10.0 ignore it
  *
  * Messages can be lost, so the leader repeats its request, and a node that has finished repeats its answer.
  * After the round, the leader still asks for nodes that return. All nodes note the answers, so a new leader does that, too. */
@@ -38,13 +39,15 @@ struct save_round {
     struct oplog_position needed;
     uint64_t answered[MEMBERS_MAX]; /* origins */
     uint32_t answers;
-    bool has_failed;
+    bool is_rewrite, has_failed;
     uint64_t heard_id, heard_save;
     bool owes_answer;
 };
 
-/* Begins a round, and returns its number. The last one must have ended. last_s: LASTSAVE until the round succeeds. */
-uint64_t save_round_begin(struct clients *clients, struct moment now, uint64_t last_s);
+/* Begins a round, and returns its number. It replaces a running one. last_s: LASTSAVE until the round succeeds.
+ * is_rewrite: see rdb_saves_ask_rewrite(). */
+uint64_t save_round_begin(struct clients *clients, struct moment now, uint64_t last_s,
+                          bool is_rewrite);
 
 /* True for a message on SAVE_ROUND_CHANNEL. */
 bool save_round_owns(const struct message *m);

@@ -3,7 +3,7 @@
 
 #include "kv/data/replica.h"
 
-uint64_t rdb_saves_ask(struct rdb_saves *s, struct moment now, struct oplog_position needed)
+uint64_t rdb_saves_ask_rewrite(struct rdb_saves *s, struct moment now, struct oplog_position needed)
 {
     if (s->name == NULL)
         return 0;
@@ -14,11 +14,17 @@ uint64_t rdb_saves_ask(struct rdb_saves *s, struct moment now, struct oplog_posi
     return s->wanted;
 }
 
+uint64_t rdb_saves_ask(struct rdb_saves *s, struct moment now, struct oplog_position needed)
+{
+    s->dump_wanted = rdb_saves_ask_rewrite(s, now, needed);
+    return s->dump_wanted;
+}
+
 void rdb_saves_note_failure(struct rdb_saves *s, struct moment now)
 {
     if (s->name == NULL || s->ended < s->wanted)
         return;
-    s->ended = s->begun = ++s->wanted;
+    s->dump_wanted = s->ended = s->begun = ++s->wanted;
     s->ended_mono_ms = now.mono_ms;
 }
 
@@ -45,7 +51,8 @@ bool rdb_saves_is_due(const struct rdb_saves *s, const struct replica *r, struct
 {
     struct bytes rules = bytes_text(s->rules);
     uint64_t seconds, changes;
-    uint64_t passed_ms = now.mono_ms - (s->ended == 0 ? r->started.mono_ms : s->ended_mono_ms);
+    uint64_t passed_ms =
+        now.mono_ms - (s->ended_mono_ms == 0 ? r->started.mono_ms : s->ended_mono_ms);
     if (s->wanted > s->ended || (s->succeeded < s->ended && passed_ms < RDB_SAVES_RETRY_MS))
         return false;
     while (take_number(&rules, &seconds) && take_number(&rules, &changes)) {

@@ -17,7 +17,7 @@
 #define ROUND_PATIENCE_FACTOR 10u
 
 enum round_type { ROUND_SAVE = 1, ROUND_SAVED, ROUND_FAILED };
-enum { AT_ID = 1, AT_ORIGIN = 9, AT_TERM = 17, AT_STAMP = 25, ROUND_TEXT_BYTES = 33 };
+enum { AT_ID = 1, AT_ORIGIN = 9, AT_TERM = 17, AT_STAMP = 25, AT_REWRITE = 33, ROUND_TEXT_BYTES };
 
 static void round_send(struct clients *clients, struct moment now, enum round_type type,
                        uint64_t id)
@@ -27,19 +27,23 @@ static void round_send(struct clients *clients, struct moment now, enum round_ty
     put_u64(text + AT_ORIGIN, clients->replica->origin);
     put_u64(text + AT_TERM, clients->save_round.needed.term);
     put_u64(text + AT_STAMP, clients->save_round.needed.stamp);
+    text[AT_REWRITE] = clients->save_round.is_rewrite;
     const struct message m = {.kind = TOPIC_SHARD,
                               .channel = bytes_text(SAVE_ROUND_CHANNEL),
                               .text = bytes_of(text, sizeof text)};
     messages_send(clients->mesh, now, &m);
 }
 
-uint64_t save_round_begin(struct clients *clients, struct moment now, uint64_t last_s)
+uint64_t save_round_begin(struct clients *clients, struct moment now, uint64_t last_s,
+                          bool is_rewrite)
 {
     struct save_round *r = &clients->save_round;
     const struct oplog *log = &clients->replica->log;
+    r->is_rewrite = is_rewrite && (r->is_rewrite || r->succeeded == r->begun);
     r->id = hash_mix(clients->replica->origin, ++r->begun);
     r->needed = (struct oplog_position){log->term, log->term == 0 ? 0 : log->last};
-    r->own_save = rdb_saves_ask(&clients->rdb_saves, now, r->needed);
+    r->own_save = (r->is_rewrite ? rdb_saves_ask_rewrite : rdb_saves_ask)(&clients->rdb_saves, now,
+                                                                          r->needed);
     r->last_s = last_s;
     r->answers = 0;
     r->has_failed = false;
@@ -68,18 +72,21 @@ bool save_round_owns(const struct message *m)
 void save_round_receive(struct clients *clients, struct moment now, struct bytes text)
 {
     struct save_round *r = &clients->save_round;
-    if (text.size < ROUND_TEXT_BYTES)
+    if (text.size < AT_REWRITE)
         return;
     uint64_t id = get_u64(text.data + AT_ID), origin = get_u64(text.data + AT_ORIGIN);
     struct oplog_position needed = {get_u64(text.data + AT_TERM), get_u64(text.data + AT_STAMP)};
     if (text.data[0] == ROUND_SAVE) {
+        bool is_rewrite = text.size > AT_REWRITE && text.data[AT_REWRITE] == 1;
         if (id != r->heard_id)
-            r->heard_save = rdb_saves_ask(&clients->rdb_saves, now, needed);
+            r->heard_save = (is_rewrite ? rdb_saves_ask_rewrite
+                                        : rdb_saves_ask)(&clients->rdb_saves, now, needed);
         r->heard_id = id;
         r->owes_answer = true;
         if (id != r->id && r->ended == r->begun) {
             r->id = id;
             r->needed = needed;
+            r->is_rewrite = is_rewrite;
             r->answers = 0;
         }
     } else if (id == r->id && !has_answered(r, origin)) {

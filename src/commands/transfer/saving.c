@@ -12,18 +12,21 @@
 #include <stdio.h>
 
 /* Returns the number of a round on the leader port, otherwise of a save of this node. */
-static uint64_t ask_for_dumps(const struct session *s, struct moment now)
+static uint64_t ask_for_dumps(const struct session *s, struct moment now, bool is_rewrite)
 {
     if (s->of_leader_port)
-        return save_round_begin(s->clients, now, saving_state_of(s->clients, true).last_s);
-    return rdb_saves_ask(&s->clients->rdb_saves, now, (struct oplog_position){0, 0});
+        return save_round_begin(s->clients, now, saving_state_of(s->clients, true).last_s,
+                                is_rewrite);
+    return (is_rewrite ? rdb_saves_ask_rewrite : rdb_saves_ask)(&s->clients->rdb_saves, now,
+                                                                (struct oplog_position){0, 0});
 }
 
 static bool dumps_are_under_way(const struct session *s)
 {
     const struct clients *c = s->clients;
-    return s->of_leader_port ? c->save_round.ended < c->save_round.begun
-                             : c->rdb_saves.ended < c->rdb_saves.wanted;
+    return s->of_leader_port
+               ? c->save_round.ended < c->save_round.begun && !c->save_round.is_rewrite
+               : c->rdb_saves.ended < c->rdb_saves.dump_wanted;
 }
 
 static bool refuse_snapshot(struct command_call *call)
@@ -56,14 +59,14 @@ static void cmd_snapshot(struct command_call *call)
         reply_started(call, storage_snapshot(call->clients->storage) == 0);
 }
 
-/* A snapshot replaces the journal, as a rewrite replaces the append-only file. A save renews the files of Redis.
+/* A snapshot replaces the journal, as a rewrite replaces the append-only file. A save renews that of Redis.
  * After the error, a job waits for the running rewrite, so it needs the save, too. */
 static void cmd_bgrewriteaof(struct command_call *call)
 {
     if (refuse_snapshot(call))
         return;
     if (call->clients->rdb_saves.name != NULL)
-        ask_for_dumps(call->session, call->now);
+        ask_for_dumps(call->session, call->now, true);
     if (storage_snapshot(call->clients->storage) == 0)
         reply_known_status(call->reply, "Background append only file rewriting started", "OK");
     else
@@ -80,7 +83,7 @@ static bool begin_bgsave(struct command_call *call)
         return false;
     if (storage != NULL && call->clients->rdb_saves.name != NULL)
         storage_sync_soon(storage);
-    ask_for_dumps(call->session, call->now);
+    ask_for_dumps(call->session, call->now, false);
     return true;
 }
 
@@ -127,7 +130,7 @@ static bool await_dumps(struct save_job *save, const struct session *s, struct m
     if (!save->has_asked && s->of_leader_port && dumps_are_under_way(s))
         return false;
     if (!save->has_asked)
-        save->dumps = ask_for_dumps(s, now);
+        save->dumps = ask_for_dumps(s, now, false);
     save->has_asked = true;
     save->warning = own->warning;
     save->saved = (s->of_leader_port ? round->succeeded : own->succeeded) >= save->dumps;

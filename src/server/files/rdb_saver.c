@@ -33,11 +33,11 @@ static void look_for_dump(struct rdb_saver *s, const struct options *o, int dire
 {
     struct stat status;
     bool exists = fstatat(directory, o->dump_name, &status, 0) == 0;
+    s->has_found_aof = saver_finds_aof(s->host->loop, directory);
     if (!o->writes_dump && !exists && faccessat(directory, OWN_DUMP_NOTE, F_OK, 0) != 0 &&
-        !saver_finds_aof(s->host->loop, directory))
+        !s->has_found_aof)
         return;
     s->saves->name = o->dump_name;
-    s->known_ms = loop_now(s->host->loop).wall_ms;
     s->appends = o->append_only == OPTIONS_APPEND_YES;
     s->saves->may_be_old = o->data_dir[0] != '\0';
     s->saves->last_s = exists ? (uint64_t)status.st_mtime : 0;
@@ -103,7 +103,8 @@ static void end_feeding(struct rdb_saver *s)
 static void end_save(struct rdb_saver *s)
 {
     s->saves->ended = s->saves->begun;
-    s->saves->ended_mono_ms = loop_now(s->host->loop).mono_ms;
+    if (!s->skips_dump)
+        s->saves->ended_mono_ms = loop_now(s->host->loop).mono_ms;
     if (s->converter == NULL)
         return;
     end_feeding(s);
@@ -132,12 +133,13 @@ static void finish_save(struct rdb_saver *s, const char *kept, const char *warni
 {
     struct loop *l = s->host->loop;
     s->saves->succeeded = s->saves->begun;
-    s->saves->count++;
-    s->saves->took_ms = loop_now(l).mono_ms - s->saves->begun_mono_ms;
-    s->known_ms = loop_now(l).wall_ms;
-    s->saves->last_s = s->known_ms / 1000;
-    s->saves->saved_records = s->records;
-    s->saves->may_be_old = false;
+    if (!s->skips_dump) {
+        s->saves->count++;
+        s->saves->took_ms = loop_now(l).mono_ms - s->saves->begun_mono_ms;
+        s->saves->last_s = loop_now(l).wall_ms / 1000;
+        s->saves->saved_records = s->records;
+        s->saves->may_be_old = false;
+    }
     if (l->options->dump_dir[0] != '\0') /* an earlier try may have failed */
         (void)own_dump_note_peers(l->options->dump_dir, l->node->replica.has_peers);
     size_t size = strcspn(kept, "/");
@@ -172,6 +174,12 @@ static void begin_save(struct rdb_saver *s, struct moment now)
     s->saves->begun++;
     s->saves->begun_mono_ms = now.mono_ms;
     s->waits = s->is_fed = false;
+    if (!s->is_stopping)
+        s->skips_dump = s->saves->succeeded >= s->saves->dump_wanted;
+    if (s->skips_dump && (n->storage == NULL || !(s->appends || s->has_found_aof))) {
+        s->saves->succeeded = s->saves->ended = s->saves->begun; /* there is nothing to rewrite */
+        return;
+    }
     if (storage_is_own_name(s->saves->name) || strchr(s->saves->name, '/') != NULL)
         why = "dbfilename must be a name such as dump.rdb";
     else if (!lags)
@@ -277,38 +285,17 @@ bool rdb_saver_is_busy(const struct rdb_saver *s)
     return s->converter != NULL && !s->waits;
 }
 
-/* False for a dump that an operator has put there for the next start, even if it has the bytes of the last save. */
-static bool saver_finds_own_dump(const struct rdb_saver *s)
-{
-    struct stat status;
-    int directory = open(s->saves->directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (directory < 0)
-        return false;
-    bool is_own = own_dump_is(directory, s->saves->name) &&
-                  fstatat(directory, s->saves->name, &status, 0) == 0;
-    close(directory);
-    return is_own &&
-           status.st_ctim.tv_sec * 1000 + status.st_ctim.tv_nsec / 1000000 <= (int64_t)s->known_ms;
-}
-
-static bool stop_writes_dump(const struct rdb_saver *s)
-{
-    if (s->saves->at_stop != RDB_STOP_BY_RULES)
-        return s->saves->at_stop == RDB_STOP_SAVE;
-    return s->saves->rules[0] != '\0' ||
-           (s->appends && s->may_wait && s->saves->name != NULL && saver_finds_own_dump(s));
-}
-
 bool rdb_saver_stop(struct rdb_saver *s, bool may_wait)
 {
     struct loop *l = s->host->loop;
     const struct replica *r = &l->node->replica;
     if (!s->is_stopping) {
+        bool by_rules = s->saves->at_stop == RDB_STOP_BY_RULES && s->saves->rules[0] != '\0';
         s->is_stopping = true;
         s->may_wait = may_wait && !replica_is_paused(r); /* a script has left half a request */
         end_save(s);
         s->saves->wanted = s->saves->begun;
-        s->skips_dump = !stop_writes_dump(s);
+        s->skips_dump = !by_rules && s->saves->at_stop != RDB_STOP_SAVE;
         if (!s->skips_dump || s->appends)
             s->last_save = rdb_saves_ask(s->saves, loop_now(l), (struct oplog_position){0, 0});
         if (s->last_save != 0 && s->may_wait)

@@ -17,10 +17,10 @@ struct rdb_saver {
     bool is_fed; /* the converter gets no more input */
     bool is_stopping, may_wait; /* see rdb_saver_stop() */
     bool appends; /* appendonly is yes, or has been in this run */
-    bool skips_dump; /* the last save writes only the append-only files */
+    bool has_found_aof; /* at the start */
+    bool skips_dump; /* this save writes only the append-only files */
     bool has_noted_peers; /* see OWN_DUMP_HAD_PEERS */
     uint64_t last_save; /* the number of the save at the stop; 0 = none */
-    uint64_t known_ms; /* Unix time of the start, or of the last successful save */
     struct dump dump;
     struct buffer backup; /* what the converter has not taken yet */
     uint64_t records; /* replica.changed_records that the backup has */

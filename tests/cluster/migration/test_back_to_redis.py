@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from disktest import Faults
-from kvtest import eventually
+from kvtest import eventually, free_ports
 from leadertest import start_cluster, wait_voters
 from likeredis import commands, data_of, directory_with, dump_of, like_redis, values_of
 from redisdumps import contents, fill
@@ -104,6 +104,53 @@ def test_a_stop_without_a_dump_still_leaves_all_types(kv: Any, options: list[str
     assert data_of(node.start().wait_ready()) == expected
 
 
+@pytest.mark.parametrize("rules", ["", "3600 1"])
+@pytest.mark.parametrize("appendonly", ["yes", "no"])
+@pytest.mark.parametrize("accident", ["DEL night", "FLUSHALL"])
+@pytest.mark.parametrize("stop", ["SIGTERM", "SHUTDOWN", "SHUTDOWN SAVE", "SHUTDOWN NOSAVE"])
+def test_a_dump_stays_if_redis_leaves_it(kv: Any, rules: str, appendonly: str, accident: str, stop: str) -> None:
+    options = ["--appendonly", appendonly, "--save", rules]
+
+    def run(server: Any, path: Path) -> tuple[bool, Any]:
+        with Resp(server.host, server.port) as conn:
+            for line in "SET night 1", "SAVE", accident, "SET day 1":
+                conn.value(*line.split())
+            assert appendonly == "no" or rewrite(conn)
+            if stop == "SIGTERM":
+                server.process.terminate()
+            else:
+                conn.send(encode(stop.split()))
+            assert (server.process if isinstance(server, RedisServer) else server).wait(60) == 0
+        stays = b"night" in (path / "dump.rdb").read_bytes()
+        with redis_in(path, *options) as conn:
+            return stays, conn.value("GET", "day")
+
+    (theirs := kv.directory / "theirs").mkdir()
+    (ours := kv.directory / "ours").mkdir()
+    with closing(RedisServer(theirs, *options)) as redis:
+        stays, day = run(redis, theirs)
+    stays |= stop == "SHUTDOWN NOSAVE"  # with rules, only Redis saves at FLUSHALL
+    assert run(node_in(kv, ours, *options), ours) == (stays, day)
+
+
+@pytest.mark.parametrize("appendonly", ["yes", "no"])
+@pytest.mark.parametrize("port", ["local", "leader"])
+def test_a_rewrite_is_no_save_and_delays_none(kv: Any, appendonly: str, port: str) -> None:
+    node = kv.node(data_dir=(path := kv.directory / "data"), appendonly=appendonly, save="",
+                   leader_port=free_ports(1)[0]).wait_ready()
+    with Resp(node.host, node.port if port == "local" else node.options["leader_port"]) as conn:
+        conn.value("SET", "k", 1)
+        assert rewrite(conn) and node.number("rdb_saves") == 0 and not (path / "dump.rdb").exists()
+        assert (path / MANIFEST).exists() == (appendonly == "yes")
+        for command in "MULTI", "BGREWRITEAOF", "BGSAVE", "BGREWRITEAOF":
+            conn.value(command)
+        assert b"Background saving started" in conn.ask("EXEC").raw
+        eventually(lambda: node.number("rdb_saves") == 1, 60, "the dump is saved")
+        conn.value("CONFIG", "SET", "save", "1 1")
+        conn.value("SET", "k", 2)
+        eventually(lambda: rewrite(conn) and node.number("rdb_saves") > 1, 60, "the rule saves")
+
+
 def test_redis_6_keeps_its_single_file(kv: Any) -> None:
     path = directory_with(kv.directory / "data", LAYOUTS["single"])
     node = node_in(kv, path)
@@ -153,6 +200,7 @@ def test_all_members_rewrite_and_none_takes_the_writes_of_a_redis(kv: Any) -> No
         conn.value("SET", "k", "new")
         assert rewrite(conn)
     assert [value_in_a_copy(kv, node.options["data_dir"]) for node in cluster] == [b"new"] * 3
+    assert not any((node.options["data_dir"] / "dump.rdb").exists() for node in cluster)
     with redis_in(cluster[0].stop().options["data_dir"]) as conn:
         conn.value("SET", "k", "redis")
     done = kv.run(*cluster[0].arguments())

@@ -7,12 +7,10 @@ from contextlib import closing
 from pathlib import Path
 from typing import Any
 
-import pytest
-
 from kvtest import MIB
-from likeredis import data_of, directory_with, dump_of, like_redis
+from likeredis import data_of, directory_with, like_redis
 from redisdumps import contents, fill
-from resp import RedisServer, Resp, conda_server, encode
+from resp import RedisServer, Resp, conda_server
 
 
 def test_a_stop_without_save_rules_needs_room_for_only_one_base(small_disk: Path, kv: Any) -> None:
@@ -29,22 +27,6 @@ def test_a_stop_without_save_rules_needs_room_for_only_one_base(small_disk: Path
         assert [file.stat().st_size // MIB for file in small_disk.glob("appendonlydir/*.rdb")] == [10]
         assert node.start().wait_ready().cmd("DBSIZE") == "160"
     (small_disk / "other").unlink()
-
-
-@pytest.mark.parametrize("case", ["own", "NOSAVE", "added"])
-def test_a_stop_without_save_rules_renews_only_its_own_dump(kv: Any, case: str) -> None:
-    (path := kv.directory / "data").mkdir()
-    node = like_redis(kv, "redis-server", "--dir", path, "--appendonly", "yes", "--save", "")
-    assert node.cmd("SAVE") == "OK"
-    for value in b"first", b"second":
-        with Resp(node.host, node.port) as conn:
-            conn.value("SET", "k", value)
-            if case == "added":
-                (path / "dump.rdb").write_bytes(dump_of({"k": "added"}))
-            conn.send(encode(["SHUTDOWN", *[case] * (case == "NOSAVE")]))
-            assert node.wait() == 0
-        assert (value in (path / "dump.rdb").read_bytes()) == (case == "own")
-        node.start().wait_ready()
 
 
 def page(items: int) -> str:
