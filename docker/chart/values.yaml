@@ -87,6 +87,8 @@ existingSecretPasswordKey: password
 # `simple-kv failover`, and upgrade to "NEW". Wait two minutes after each upgrade.
 gateway:
   password: null
+  # With three nodes in three zones, "nearest" saves each command a round trip between zones.
+  way: direct
 
 # Further users, as lines of the users file: "NAME CLASS SHA-256 [PREFIX ...]".
 users: []

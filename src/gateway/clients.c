@@ -161,7 +161,7 @@ static void client_step_new(struct gateway_client *c, struct moment now)
     bool has_waited = now.mono_ms >= c->waits_mono_ms + NODE_TICK_MS;
     if (has_waited && client_is_abandoned(c))
         client_fail(c);
-    else if (gateway_has_leader(c->gateway))
+    else if (gateway_has_leader(c->gateway) && !c->gateway->ways.holds_input)
         client_begin(c, now);
     else if (carriers_are_hopeless(c->gateway, now, c->waits_mono_ms))
         client_tell_no_leader(c, now);
@@ -222,7 +222,7 @@ bool gateway_client_wants_input(const struct gateway_client *c)
     if (p->state == PASSAGE_ENDED || p->input_ended)
         return false;
     return p->state == PASSAGE_NEW ? buffer_size(&c->first) < PASSAGE_WAITING_BYTES
-                                   : passage_wants_input(p);
+                                   : passage_wants_input(p) && !move_holds_input(c);
 }
 
 static void client_receive(struct gateway_client *c, struct moment now)
@@ -290,44 +290,13 @@ static void clients_receive(struct gateway *g, struct moment now)
     }
 }
 
-/* A command that has just left may be one that cannot resume, such as CLIENT TRACKING. For a blocked one, a checkpoint has
- * said so by now. */
-static bool client_can_resume(const struct gateway_client *c, struct moment now)
-{
-    const struct passage *p = &c->passage;
-    if (p->state != PASSAGE_OPEN)
-        return true;
-    const uint64_t unanswered = p->input - p->last.point.input;
-    const bool has_obstacle =
-        p->last.point.obstacle != OBSTACLE_NONE || p->tunnel->marked != 0 || p->input_ended;
-    const bool has_all_replies =
-        p->output == p->last.point.output && buffer_size(&p->tunnel->in) == 0;
-    const bool is_blocked = now.mono_ms >= p->waits_mono_ms + c->gateway->leader_timeout_ms / 4 &&
-                            buffer_size(&p->kept) == unanswered;
-    return !has_obstacle && has_all_replies && (unanswered == 0 || is_blocked);
-}
-
-static void clients_try_offer(struct gateway *g, struct moment now)
-{
-    if (!ways_offer_holds(g, now)) {
-        carrier_finish(g->ways.offer, now, GATEWAY_FOLLOWS,
-                       "the gateway cannot change its way now");
-        return;
-    }
-    list_for_each (item, &g->clients) {
-        if (!client_can_resume(container_of(item, struct gateway_client, all), now))
-            return;
-    }
-    notice_add(&g->notices, NOTICE_INFO, "the direct way works again; leaving the relay");
-    carrier_finish(g->leader, now, GATEWAY_FOLLOWS, "");
-    carrier_serve(g->ways.offer, now);
-}
-
 void gateway_turn(struct gateway *g, struct moment now)
 {
     clients_receive(g, now);
-    if (g->ways.offer != NULL)
-        clients_try_offer(g, now);
+    if (move_step(g, now)) {
+        list_for_each (item, &g->clients)
+            client_wake(container_of(item, struct gateway_client, all));
+    }
     if (!g->waiting_is_due)
         return;
     g->waiting_is_due = false;

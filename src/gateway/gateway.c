@@ -23,6 +23,7 @@ struct gateway *gateway_new(const struct gateway_config *config, struct allocato
     g->election_ms = FIRST_ELECTION_MS;
     g->tick_mono_ms = g->leaderless_mono_ms = now.mono_ms;
     g->drop_mono_ms = MOMENT_NEVER;
+    g->ways.delegates = true; /* until a leader says otherwise */
     return g;
 }
 
@@ -65,6 +66,7 @@ uint64_t gateway_tick(struct gateway *g, struct moment now)
         warn_of_no_leader(g, now);
     }
     uint64_t tick_ms = g->tick_mono_ms + NODE_TICK_MS, dial_ms = carriers_next_due(g);
+    tick_ms = ways_offer_due(g) < tick_ms ? ways_offer_due(g) : tick_ms;
     return dial_ms < tick_ms ? dial_ms : tick_ms;
 }
 

@@ -12,6 +12,9 @@
 #define GATEWAY_NEW_TOKEN                                                                          \
     "run `simple-kv init --token --gateway` on a member, and `simple-kv join` here"
 
+/* The pause between the dials of an address while there is a leader. */
+#define GATEWAY_PROBE_MS 5000u
+
 /* True if a tunnel may be opened now. Input that goes to a silent leader would be in doubt. */
 static inline bool gateway_has_leader(const struct gateway *g)
 {
@@ -28,12 +31,18 @@ static inline bool carrier_is_at(const struct gateway_carrier *c, struct bytes h
     return c->port == port && bytes_equal(bytes_text(c->host), host);
 }
 
+/* other: may be NULL. */
+static inline bool carriers_share_address(const struct gateway_carrier *c,
+                                          const struct gateway_carrier *other)
+{
+    return other != NULL && carrier_is_at(c, bytes_text(other->host), other->port);
+}
+
 /* A second carrier to the address of the leader. */
 static inline bool carrier_is_twin(const struct gateway_carrier *c)
 {
     const struct gateway_carrier *leader = c->gateway->leader;
-    return leader != NULL && c != leader &&
-           carrier_is_at(c, bytes_text(leader->host), leader->port);
+    return c != leader && carriers_share_address(c, leader);
 }
 
 /* carriers.c */
@@ -41,7 +50,7 @@ static inline bool carrier_is_twin(const struct gateway_carrier *c)
 struct gateway_carrier *carriers_find(struct gateway *g, struct bytes host, uint16_t port);
 /* Has all idle carriers dialled at once. */
 void carriers_hurry(struct gateway *g);
-/* The leader has accepted the carrier. That of an earlier leader ends. */
+/* The leader has accepted the carrier. No other one may serve. */
 void carrier_serve(struct gateway_carrier *c, struct moment now);
 /* Its leader's term is over. */
 void carrier_drain(struct gateway_carrier *c, struct moment now);
@@ -65,12 +74,12 @@ void gateway_carriers_tick(struct gateway *g, struct moment now);
 /* Returns when the next dial is due. */
 uint64_t carriers_next_due(const struct gateway *g);
 
-/* ways.c. term: of the greeting that has just come; hinted_term is still that of the one before. */
+/* ways.c. news, term: the greeting that has just come; hinted_term is still that of the one before. */
 #define WAY_TEXT_BYTES 280u
 /* Returns the argument of GATEWAY, which says whether a follower may relay this carrier. */
 const char *ways_version(const struct gateway_carrier *c, struct moment now);
 /* True if the gateway takes this way, on which a new leader has welcomed it. */
-bool ways_accept(const struct gateway_carrier *c, struct moment now, uint64_t term);
+bool ways_accept(const struct gateway_carrier *c, struct moment now, const struct greeting *news);
 /* A leader has answered on a way that the gateway has not taken. */
 void ways_note_passed(struct gateway *g, struct moment now, uint64_t term);
 /* These two return true if ways_version() has changed, so that the nodes must be asked again. */
@@ -78,14 +87,33 @@ bool ways_note_old_leader(struct gateway *g);
 bool ways_tick(struct gateway *g, struct moment now);
 /* A carrier has begun to serve, or is about to be finished. */
 void ways_note_taken(struct gateway *g, struct moment now);
-void ways_note_finished(const struct gateway_carrier *c);
+void ways_note_finished(const struct gateway_carrier *c, bool is_planned);
+/* The way in use, or the one about to be taken, has brought a greeting. True if the nodes must be dialled at once. */
+bool ways_note_greeting(struct gateway *g, const struct greeting *news);
+/* True if the gateway has a relay that it does not want. There must be a leader. */
+bool ways_is_detour(const struct gateway *g);
 /* Writes the leader's address, and that of its relay. There must be a leader. */
 void ways_describe(const struct gateway *g, char text[WAY_TEXT_BYTES]);
 /* True if it is time to return to the best way. */
 bool ways_seek_best(const struct gateway *g);
+/* True if it is also worth dialling this carrier for that. */
+bool ways_seek_at(const struct gateway_carrier *c);
 /* True if this welcomed carrier stays open, as ways.offer, so that the clients can move to it. */
-bool ways_keep_offer(struct gateway_carrier *c, struct moment now, uint64_t term);
-bool ways_offer_holds(const struct gateway *g, struct moment now);
+bool ways_keep_offer(struct gateway_carrier *c, struct moment now, const struct greeting *news);
+/* Returns when the offer is over, or MOMENT_NEVER. */
+uint64_t ways_offer_due(const struct gateway *g);
+
+/* nearest.c */
+void nearest_note_handshake(const struct gateway_carrier *c);
+/* Returns a carrier to the member that is much nearer than all others. NULL if none is, or without prefers_nearest. */
+const struct gateway_carrier *nearest_find(const struct gateway *g);
+/* Returns when to dial an idle carrier in order to measure its distance, or MOMENT_NEVER. */
+uint64_t nearest_dial_due(const struct gateway_carrier *c);
+
+/* move.c */
+/* Takes the clients to ways.offer if they are ready. True if move_holds_input() may have changed for any of them. */
+bool move_step(struct gateway *g, struct moment now);
+bool move_holds_input(const struct gateway_client *c);
 
 /* outdated.c */
 /* Warns if most given addresses are no members any more. news: from the leader. */

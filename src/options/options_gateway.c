@@ -17,6 +17,7 @@ bool options_gateway_takes(const struct options *o, enum option_id id, bool is_v
     case OPTION_GATEWAY_KEY_ID:
     case OPTION_GATEWAY_MEMBERS_FILE_ID:
     case OPTION_GATEWAY_CONTAINERS_ID:
+    case OPTION_GATEWAY_WAY_ID:
     case OPTION_PORT_ID:
     case OPTION_BIND_ID:
     case OPTION_PUBLISH_ID:

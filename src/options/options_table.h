@@ -120,6 +120,8 @@ enum option_scope {
     X(GATEWAY_MEMBERS_FILE, "gateway-members-file", OWN, PATH, 1, 0,                               \
       OPTION_AT(gateway.members_file), NULL, "FILE",                                               \
       "file that keeps the members' addresses for the next start")                                 \
+    X(GATEWAY_WAY, "gateway-way", OWN, CHOICE, 0, 0, OPTION_AT(gateway.prefers_nearest), "direct", \
+      "direct|nearest", "nearest: reach the leader through a follower in the same zone")           \
     X(GATEWAY_CONTAINERS, "gateway-containers", OWN, CHOICE, 0, 0, OPTION_AT(gateway.containers),  \
       "no", "no|yes", "also serve this machine's Docker containers, which must log in")            \
     X(GATEWAY_CA, "gateway-ca", OWN, PATH, 1, 0, OPTION_AT(gateway.ca), NULL, "FILE",              \

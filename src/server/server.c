@@ -1,5 +1,6 @@
 /* Runs the event loop: start, turns, ticks, signals and shutdown. */
 #include "kv/server/server.h"
+#include "kv/client/carriers.h"
 
 #include "credentials/credentials.h"
 #include "discover/discover.h"
@@ -437,7 +438,9 @@ static bool take_leave(struct server *s)
     s->loop.node->replica.acks_wanted = s->loop.node->replica.last_write;
     list_for_each (item, &s->loop.conns) {
         struct conn *c = container_of(item, struct conn, all);
-        conn_stop(c, drained || overdue);
+        if (c->kind != CONN_CLIENT || c->socket.closing || c->socket.lingering ||
+            !carrier_is_moving_away(&c->session, loop_now(&s->loop)))
+            conn_stop(c, drained || overdue);
         waiting += !c->socket.closing && c->kind == CONN_CLIENT;
     }
     bool owed = waiting > 0 || !drained ||

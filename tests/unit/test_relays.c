@@ -9,6 +9,7 @@
 
 /* The gateway's end of a carrier. */
 struct way {
+    bool delegates; /* says its greeting */
     struct session *session; /* at the node that it has dialled */
     uint32_t node, heartbeats;
     struct buffer in, out;
@@ -142,6 +143,7 @@ static struct way *take_way(struct play *g, uint32_t node)
                                        bytes_after(buffer_bytes(&w->in), 5 + FRAME_HEADER_BYTES)};
     assert_true(greeting_read(&payload, &news));
     assert_int_equal(news.is_relayed, !election_is_leader(&node_at(g, node)->mesh.election));
+    w->delegates = news.delegates;
     buffer_close(&w->in);
     greeting_put_frame(&w->out, FRAME_HELLO, bytes_of(secret, sizeof secret));
     assert_true(passage_open(&g->client, g->pair->now, &w->tunnels, news.term, news.committed));
@@ -177,6 +179,37 @@ static void assert_sent_elsewhere(struct play *g, uint32_t node, const char *req
 RELAY_TEST(3, relay_begins_only_for_a_gateway_that_asks_for_it)
 {
     assert_sent_elsewhere(g, B, "*2\r\n$7\r\nGATEWAY\r\n$1\r\n1\r\n");
+}
+
+RELAY_TEST(3, relay_is_recommended_with_three_voters)
+{
+    assert_true(take_way(g, A)->delegates);
+    leave_way(g, &g->ways[0]);
+    assert_true(take_way(g, B)->delegates);
+}
+
+RELAY_TEST(3, relay_is_not_recommended_while_it_rests)
+{
+    node_at(g, B)->mesh.election.lateness.rests = LATE_NETWORK;
+    assert_string_equal(visitor_ask(visitor_new(g->pair, A), "*1\r\n$6\r\nDBSIZE\r\n"), ":0\r\n");
+    assert_false(take_way(g, B)->delegates);
+}
+
+RELAY_TEST(5, relay_is_not_recommended_with_five_voters)
+{
+    assert_false(take_way(g, A)->delegates);
+    leave_way(g, &g->ways[0]);
+    assert_false(take_way(g, B)->delegates);
+}
+
+RELAY_TEST(3, relay_that_stops_gives_its_gateway_a_limited_time)
+{
+    const struct session *s = relay_through_b(g)->session;
+    struct moment now = g->pair->now;
+    node_begin_stop(node_at(g, B), now);
+    assert_true(carrier_is_moving_away(s, now));
+    now.mono_ms += node_at(g, B)->replica.config.leader_timeout_ms / 2;
+    assert_false(carrier_is_moving_away(s, now));
 }
 
 RELAY_TEST(3, relay_takes_no_carrier_inside_a_carrier)

@@ -69,7 +69,8 @@ static const struct {
     {&FRESH, &STRANGE, "join --add", SETUP_JOIN, SETUP_ALLOWED},
     {&FRESH, &STRANGE, "join HOSTS", SETUP_JOIN, REFUSE_JOIN_WORDS},
     {&FRESH, &STRANGE, "join --add --replace", SETUP_JOIN, REFUSE_REPLACE_AND_ADD},
-    {&FRESH, &STRANGE, "join --containers", SETUP_JOIN, REFUSE_CONTAINERS_FOR_MEMBER},
+    {&FRESH, &STRANGE, "join --nearest", SETUP_JOIN, REFUSE_GATEWAY_OPTION},
+    {&FRESH, &STRANGE, "join --containers", SETUP_JOIN, REFUSE_GATEWAY_OPTION},
     {&FRESH, &OCCUPIED, "join --replace", SETUP_JOIN, REFUSE_SEAT_IN_USE},
     {&USED, &STRANGE, "join", SETUP_JOIN, REFUSE_MERGING_WRITES},
     {&DISKLESS, &STRANGE, "join", SETUP_JOIN, REFUSE_LOSING_MEMORY},
@@ -113,6 +114,7 @@ static struct setup_request request_of(const char *command)
                                   .wants_token = strstr(command, "--token") != NULL,
                                   .wants_gateway = strstr(command, "--gateway") != NULL,
                                   .wants_update = strstr(command, "--update") != NULL,
+                                  .wants_nearest = strstr(command, "--nearest") != NULL,
                                   .wants_containers = strstr(command, "--containers") != NULL};
 }
 

@@ -79,3 +79,4 @@ automountServiceAccountToken: null
 commonAnnotations: {}
 gateway:
   password: null
+  way: direct

@@ -35,6 +35,9 @@ initContainers:
       {{- if regexMatch "IPv6|DualStack" (include "simple-kv.families" .) }}
       - {name: KV_HTTP_BIND, value: "::"}
       {{- end }}
+      {{- if eq (.Values.gateway.way | default "direct") "nearest" }}
+      - {name: KV_GATEWAY_WAY, value: nearest}
+      {{- end }}
       - {name: KV_GATEWAY_USER, value: gateway-sidecar}
       - {name: KV_GATEWAY_PASSWORD_FILE, value: /gateway/login/password}
       {{- if $tls.existingSecret }}

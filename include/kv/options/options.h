@@ -73,6 +73,7 @@ struct options_gateway {
     char ca[OPTIONS_TEXT_MAX]; /* "" = no TLS */
     char cert[OPTIONS_TEXT_MAX], key[OPTIONS_TEXT_MAX]; /* both or none */
     char members_file[OPTIONS_TEXT_MAX];
+    uint32_t prefers_nearest; /* --gateway-way */
     uint32_t containers; /* 1 = also serve this machine's containers */
 };
 

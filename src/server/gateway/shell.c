@@ -135,6 +135,7 @@ static bool shell_make_core(struct shell *s)
                                     .password =
                                         s->secrets.password[0] == '\0' ? NULL : s->secrets.password,
                                     .max_clients = o->max_clients,
+                                    .prefers_nearest = o->gateway.prefers_nearest != 0,
                                     .keeps_members = o->gateway.members_file[0] != '\0',
                                     .has_ended = client_sockets_has_ended,
                                     .is_abandoned = client_sockets_is_abandoned,

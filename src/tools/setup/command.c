@@ -39,6 +39,7 @@ static const char JOIN_USAGE[] =
     "a gateway, or adds one beside a member, and prints the application's URL.\n"
     "\n"
     "  --containers    open the gateway also to this machine's Docker containers\n"
+    "  --nearest       let the gateway go through the follower in its own zone\n"
     "  --replace HOST  take the place of the dead machine that had this address\n"
     "  --add           become a further member\n" SETUP_COMMON_USAGE;
 
@@ -56,6 +57,7 @@ static bool *find_switch(struct setup *s, const char *word, bool is_init)
                     {"-y", &s->request.says_yes, is_init},
                     {"--update", &s->request.wants_update, is_init},
                     {"--add", &s->request.is_added, !is_init},
+                    {"--nearest", &s->request.wants_nearest, !is_init},
                     {"--containers", &s->request.wants_containers, !is_init}};
     for (size_t i = 0; i < sizeof switches / sizeof switches[0]; i++) {
         if (switches[i].is_known && strcmp(switches[i].word, word) == 0)

@@ -54,8 +54,8 @@ enum setup_refusal setup_judge_task(enum setup_task task, const struct setup_req
             return REFUSE_SEAT_FOR_GATEWAY;
         return replaces_node(task, r, h) && knows_members(h) ? REFUSE_IS_MEMBER : SETUP_ALLOWED;
     }
-    if (r->wants_containers)
-        return REFUSE_CONTAINERS_FOR_MEMBER;
+    if (r->wants_containers || r->wants_nearest)
+        return REFUSE_GATEWAY_OPTION;
     if (h->role == SETUP_GATEWAY)
         return REFUSE_IS_GATEWAY;
     return task == SETUP_RENEW && !h->has_peers ? REFUSE_INIT_FORM : SETUP_ALLOWED;

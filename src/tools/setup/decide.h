@@ -13,7 +13,7 @@
 struct setup_request {
     const char *dir, *replaced;
     bool is_init, has_hosts, is_trial, is_added, is_again, says_yes;
-    bool wants_tls, wants_token, wants_gateway, wants_update, wants_containers;
+    bool wants_tls, wants_token, wants_gateway, wants_update, wants_containers, wants_nearest;
 };
 
 /* What the configuration and its data directory are before the command. */
@@ -65,7 +65,7 @@ enum setup_refusal {
     REFUSE_REPLACE_AND_ADD,
     /* The task: */
     REFUSE_SEAT_FOR_GATEWAY,
-    REFUSE_CONTAINERS_FOR_MEMBER,
+    REFUSE_GATEWAY_OPTION,
     REFUSE_IS_GATEWAY,
     REFUSE_IS_MEMBER,
     /* The data: */

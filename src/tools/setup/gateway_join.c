@@ -94,6 +94,8 @@ static int plan_gateway(struct setup *s)
         return STATUS_FAILED;
     if (s->request.wants_containers)
         config_set(s, "gateway-containers", "yes");
+    if (s->request.wants_nearest)
+        config_set(s, "gateway-way", "nearest");
     config_set(s, "gateway", setup_list(s, ",\n          "));
     config_set(s, "gateway-user", login_name(s, JOIN_GATEWAY_PASSWORD));
     config_set(s, "gateway-password-file", secret);

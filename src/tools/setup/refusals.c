@@ -86,10 +86,10 @@ int setup_refuse(const struct setup *s, enum setup_refusal refusal)
         return tool_misused(
             s->tool,
             "this is a token for a gateway; --add and --replace need that of `init --token`");
-    case REFUSE_CONTAINERS_FOR_MEMBER:
+    case REFUSE_GATEWAY_OPTION:
         return tool_misused(
-            s->tool,
-            "this is a token for members; --containers needs that of `init --token --gateway`");
+            s->tool, "this is a token for members; %s needs that of `init --token --gateway`",
+            s->request.wants_containers ? "--containers" : "--nearest");
     case REFUSE_IS_GATEWAY:
         return tool_fail(s->tool, STATUS_FAILED,
                          "%s is for a gateway. Run init on a member, and give join here only the "

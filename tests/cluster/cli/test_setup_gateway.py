@@ -83,10 +83,12 @@ def test_join_leads_to_the_right_token_a_free_port_and_a_url_for_containers(site
     assert "--gateway" in app.refusal("join", token=for_members, status=2)
     assert "--containers needs" in app.refusal("join", "--containers", token=for_members, status=2)
 
-    joined = app.run("join", "--containers", token=token)  # the members have 6379 on some of this machine's addresses
+    # The members have 6379 on some of this machine's addresses.
+    joined = app.run("join", "--containers", "--nearest", token=token)
     port = app.setting("port")
     assert port != "6379" and f"the gateway gets port {port}" in joined.stderr
     local, bridged = joined.stdout.split()
     assert local.endswith(f"@127.0.0.1:{port}") and bridged.endswith(f":{port}") and "@127." not in bridged
     repeated = app.run("join", token=token)
     assert "needs no change" in repeated.stderr and len(repeated.stdout.split()) == 2
+    assert app.setting("gateway-way") == "nearest"

@@ -45,8 +45,8 @@ def test_in_an_old_release_a_connection_outlives_the_password_and_all_pods(netwo
                         {"password": PASSWORD, "users": [user_line("bob", "write").strip()]})
         release.upgrade("--reuse-values")
         assert "initContainers" not in release.notes and "gateway.password" in release.notes
-        objects = release.upgrade("--reuse-values", values=GATEWAY)
-        assert OLD not in release.notes
+        objects = release.upgrade("--reuse-values", values={"gateway": {"password": OLD, "way": "nearest"}})
+        assert OLD not in release.notes and "KV_GATEWAY_WAY, value: nearest" in release.notes
         pods.apply(objects)
         pods.wait_voters()
         sidecar = pods.start_sidecar(release.notes, objects)
