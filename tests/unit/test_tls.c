@@ -166,6 +166,35 @@ FIXTURE_TEST(the_end_is_told)
     assert_int_equal(tls_open(p->ends[1], plain, sizeof plain), UV_EOF);
 }
 
+/* Returns the group on which a gateway agrees with a node that allows these groups. */
+static long connect_gateway(struct tls_pair *p, const char *groups)
+{
+    char path[CERTIFICATE_PATH_BYTES], reason[TLS_REASON_BYTES];
+    int fd = certificate_create(path);
+    p->shared[0].nodes = tls_node_context("", "", path, reason);
+    p->shared[1].clients = tls_client_context(path, path, "", &(struct options_tls){0}, reason);
+    close(fd);
+    assert_int_equal(SSL_CTX_set1_groups_list(p->shared[1].clients, (char *)(uintptr_t)groups), 1);
+    tls_pair_begin(p, TLS_CLIENT);
+    p->ends[0]->side = TLS_DIALLED_NODE;
+    p->ends[0]->name = "localhost";
+    assert_true(tls_pair_shake(p));
+    assert_carries(p, 100000);
+    return SSL_get_negotiated_group(p->ends[0]->ssl);
+}
+
+FIXTURE_TEST(a_gateway_offers_the_fast_group_first)
+{
+    long group = connect_gateway(*state, "P-384:X25519");
+    if (OPENSSL_version_major() == 3 && OPENSSL_version_minor() < 5)
+        assert_int_equal(group, NID_X25519);
+}
+
+FIXTURE_TEST(a_gateway_takes_the_group_that_a_node_demands)
+{
+    assert_int_equal(connect_gateway(*state, "P-384"), NID_secp384r1);
+}
+
 TEST(tls_derive_depends_on_password_and_cluster)
 {
     struct tls_shared none = {0};
