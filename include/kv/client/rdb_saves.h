@@ -26,7 +26,7 @@ struct rdb_saves {
      * loads a dump. */
     const char *append_only;
     uint64_t wanted, begun, ended, succeeded; /* the number of the last such save */
-    uint64_t dump_wanted; /* once this save or a later one has succeeded, saves skip the dump */
+    uint64_t dump_wanted; /* once this save has ended, saves skip the dump */
     uint64_t count; /* of successful saves */
     struct oplog_position needed; /* the wanted save must have the log up to here */
     uint64_t wanted_mono_ms, begun_mono_ms;
@@ -35,13 +35,14 @@ struct rdb_saves {
     uint64_t last_s; /* Unix time at which the file was written; 0 = unknown */
     uint64_t saved_records; /* replica.changed_records that the file has */
     const char *warning; /* why Redis would refuse the file, borrowed; NULL = no reason is known */
+    bool dump_has_failed; /* in the last save that was no rewrite */
     bool may_be_old; /* the file may lack writes of an earlier run */
 };
 
 /* Asks for a save, and returns its number. Without a dump returns 0, which has ended and succeeded. */
 uint64_t rdb_saves_ask(struct rdb_saves *s, struct moment now, struct oplog_position needed);
 
-/* The same for a rewrite: a save of only the append-only files. It also writes a dump that is still wanted, or has failed. */
+/* The same for a rewrite: a save of only the append-only files. It shares a wanted save that has not begun. */
 uint64_t rdb_saves_ask_rewrite(struct rdb_saves *s, struct moment now,
                                struct oplog_position needed);
 

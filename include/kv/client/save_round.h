@@ -9,9 +9,11 @@
  *          9      8  the origin of the sender
  *         17     16  type 1: the position of the log that the dump must have: term (8), stamp (8)
  *         33      1  type 1, optional: 1 = only a rewrite, for BGREWRITEAOF. Nodes before 0.10.0 ignore it
+ *         34      8  type 1, optional: the origin of the only node that must save; 0 = all. They ignore this, too
  *
  * Messages can be lost, so the leader repeats its request, and a node that has finished repeats its answer.
- * After the round, the leader still asks for nodes that return. All nodes note the answers, so a new leader does that, too. */
+ * After the round, the leader still asks each node that has missed it. All nodes note these, so a new leader does that, too.
+ * It must ask no other node: after a restart, that one would overwrite its dump with later data. */
 #ifndef KV_CLIENT_SAVE_ROUND_H
 #define KV_CLIENT_SAVE_ROUND_H
 
@@ -29,7 +31,8 @@ struct save_round {
     /* On the leader: */
     uint64_t begun, ended, succeeded; /* the number of the last such round */
     uint64_t own_save; /* from rdb_saves_ask() */
-    uint64_t last_s; /* LASTSAVE of the leader port, while succeeded < begun */
+    uint64_t last_s; /* LASTSAVE of the leader port, while succeeded < begun or dump_has_failed */
+    bool dump_has_failed; /* in the last round that was no rewrite */
     uint64_t begun_mono_ms, asked_mono_ms;
     uint64_t own_ms; /* how long its own save has taken */
     uint64_t working_mono_ms; /* when the disk of an awaited peer last worked */
@@ -37,7 +40,7 @@ struct save_round {
     /* On all nodes, of the last round: */
     uint64_t id; /* 0 = none */
     struct oplog_position needed;
-    uint64_t answered[MEMBERS_MAX]; /* origins */
+    uint32_t answered[MEMBERS_MAX]; /* hashes of names, which outlast a restart */
     uint32_t answers;
     bool is_rewrite, has_failed;
     uint64_t heard_id, heard_save;

@@ -25,6 +25,7 @@ void rdb_saves_note_failure(struct rdb_saves *s, struct moment now)
     if (s->name == NULL || s->ended < s->wanted)
         return;
     s->dump_wanted = s->ended = s->begun = ++s->wanted;
+    s->dump_has_failed = true;
     s->ended_mono_ms = now.mono_ms;
 }
 
@@ -53,7 +54,7 @@ bool rdb_saves_is_due(const struct rdb_saves *s, const struct replica *r, struct
     uint64_t seconds, changes;
     uint64_t passed_ms =
         now.mono_ms - (s->ended_mono_ms == 0 ? r->started.mono_ms : s->ended_mono_ms);
-    if (s->wanted > s->ended || (s->succeeded < s->ended && passed_ms < RDB_SAVES_RETRY_MS))
+    if (s->wanted > s->ended || (s->dump_has_failed && passed_ms < RDB_SAVES_RETRY_MS))
         return false;
     while (take_number(&rules, &seconds) && take_number(&rules, &changes)) {
         if (passed_ms / 1000 >= seconds && rdb_saves_changes(s, r) >= changes)

@@ -78,6 +78,7 @@ struct saving_state {
     uint64_t last_s; /* Unix time; before the first save, that of the start, as in Redis */
     uint64_t changes, count;
     bool is_running, has_failed;
+    bool dump_has_failed; /* stays true after a successful rewrite */
 };
 
 /* saving_state.c */

@@ -243,7 +243,8 @@ static void tell_persistence(const struct facts *f)
     fact_info(f, "rdb_changes_since_last_save", saving.changes);
     fact_info(f, "rdb_bgsave_in_progress", saving.is_running);
     fact_info(f, "rdb_last_save_time", saving.last_s);
-    fact_text(f, "rdb_last_bgsave_status", "%s", saving.has_failed ? "err" : "ok");
+    fact_text(f, "rdb_last_bgsave_status", "%s",
+              saving.has_failed || saving.dump_has_failed ? "err" : "ok");
     fact_text(f, "rdb_last_bgsave_time_sec", "%" PRId64, times.last_s);
     fact_text(f, "rdb_current_bgsave_time_sec", "%" PRId64, times.current_s);
     fact_info(f, "rdb_saves", saving.count);

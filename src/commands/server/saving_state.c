@@ -14,6 +14,7 @@ static struct saving_state state_of_node(const struct clients *clients)
                                      .changes = rdb_saves_changes(d, clients->replica),
                                      .count = d->count,
                                      .is_running = d->ended < d->wanted,
+                                     .dump_has_failed = d->dump_has_failed,
                                      .has_failed = d->succeeded < d->ended};
     return (struct saving_state){
         .last_s = s->snapshot.last_saved_ms / 1000,
@@ -29,7 +30,8 @@ struct saving_state saving_state_of(const struct clients *clients, bool of_leade
     struct saving_state state = state_of_node(clients);
     if (state.last_s == 0)
         state.last_s = clock_started_ms(&clients->replica->clock) / 1000;
-    if (of_leader_port && r->succeeded < r->begun) {
+    if (of_leader_port && (r->succeeded < r->begun || r->dump_has_failed)) {
+        state.dump_has_failed |= r->dump_has_failed;
         state.last_s = r->last_s;
         state.is_running |= r->ended < r->begun;
         state.has_failed |= r->succeeded < r->ended;

@@ -56,7 +56,7 @@ static void shutdown_step(struct job *j, struct session *s, struct moment now)
     struct shutdown_job *shutdown = container_of(j, struct shutdown_job, job);
     const struct rdb_saves *saves = &s->clients->rdb_saves;
     j->done = saves->ended >= shutdown->save;
-    shutdown->has_failed = j->done && saves->succeeded < shutdown->save;
+    shutdown->has_failed = j->done && (saves->succeeded < shutdown->save || saves->dump_has_failed);
     if (shutdown->has_failed)
         job_answer(s, now);
     else if (j->done)

@@ -133,7 +133,8 @@ static bool await_dumps(struct save_job *save, const struct session *s, struct m
         save->dumps = ask_for_dumps(s, now, false);
     save->has_asked = true;
     save->warning = own->warning;
-    save->saved = (s->of_leader_port ? round->succeeded : own->succeeded) >= save->dumps;
+    save->saved = (s->of_leader_port ? round->succeeded : own->succeeded) >= save->dumps &&
+                  !(s->of_leader_port ? round->dump_has_failed : own->dump_has_failed);
     return (s->of_leader_port ? round->ended : own->ended) >= save->dumps;
 }
 

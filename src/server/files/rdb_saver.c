@@ -116,6 +116,7 @@ static void fail_save(struct rdb_saver *s, const char *reason)
 {
     log_write(&s->host->loop->log, LOG_LEVEL_WARN,
               "cannot save %s: %s; the file lacks the latest writes", saver_target(s), reason);
+    s->saves->dump_has_failed |= !s->skips_dump;
     end_save(s);
 }
 
@@ -138,7 +139,7 @@ static void finish_save(struct rdb_saver *s, const char *kept, const char *warni
         s->saves->took_ms = loop_now(l).mono_ms - s->saves->begun_mono_ms;
         s->saves->last_s = loop_now(l).wall_ms / 1000;
         s->saves->saved_records = s->records;
-        s->saves->may_be_old = false;
+        s->saves->may_be_old = s->saves->dump_has_failed = false;
     }
     if (l->options->dump_dir[0] != '\0') /* an earlier try may have failed */
         (void)own_dump_note_peers(l->options->dump_dir, l->node->replica.has_peers);
@@ -175,7 +176,7 @@ static void begin_save(struct rdb_saver *s, struct moment now)
     s->saves->begun_mono_ms = now.mono_ms;
     s->waits = s->is_fed = false;
     if (!s->is_stopping)
-        s->skips_dump = s->saves->succeeded >= s->saves->dump_wanted;
+        s->skips_dump = s->saves->ended >= s->saves->dump_wanted;
     if (s->skips_dump && (n->storage == NULL || !(s->appends || s->has_found_aof))) {
         s->saves->succeeded = s->saves->ended = s->saves->begun; /* there is nothing to rewrite */
         return;

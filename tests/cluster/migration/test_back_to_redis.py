@@ -11,7 +11,7 @@ import pytest
 
 from disktest import Faults
 from kvtest import eventually, free_ports
-from leadertest import start_cluster, wait_voters
+from leadertest import followers, start_cluster, wait_voters
 from likeredis import commands, data_of, directory_with, dump_of, like_redis, values_of
 from redisdumps import contents, fill
 from released import released_program
@@ -149,6 +149,22 @@ def test_a_rewrite_is_no_save_and_delays_none(kv: Any, appendonly: str, port: st
         conn.value("CONFIG", "SET", "save", "1 1")
         conn.value("SET", "k", 2)
         eventually(lambda: rewrite(conn) and node.number("rdb_saves") > 1, 60, "the rule saves")
+
+
+@pytest.mark.parametrize("port", ["local", "leader"])
+def test_a_rewrite_neither_repeats_nor_hides_a_failed_save(kv: Any, port: str) -> None:
+    node = followers(start_cluster(kv, 3, appendonly="yes", save=""))[0]
+    path = node.options["data_dir"]
+    with Resp(node.host, node.port if port == "local" else node.options["leader_port"]) as conn:
+        conn.value("SAVE")
+        before, last = (path / "dump.rdb").read_bytes(), conn.value("LASTSAVE")
+        (path / ".dump-unfinished").mkdir()
+        assert conn.ask("SAVE").is_error
+        (path / ".dump-unfinished").rmdir()
+        conn.value("SET", "k", "day")
+        assert rewrite(conn) and (path / "dump.rdb").read_bytes() == before
+        assert b"rdb_last_bgsave_status:err" in conn.value("INFO") and conn.value("LASTSAVE") == last
+        assert conn.value("SAVE") == b"OK" and b"rdb_last_bgsave_status:ok" in conn.value("INFO")
 
 
 def test_redis_6_keeps_its_single_file(kv: Any) -> None:

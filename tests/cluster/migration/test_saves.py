@@ -11,7 +11,7 @@ from contextlib import closing
 import pytest
 
 from disktest import Faults
-from kvtest import MIB, Cluster, eventually, free_ports
+from kvtest import MIB, Cluster, Lab, eventually, free_ports
 from leadertest import ask, connect, followers, prepare_nodes, start_cluster, wait_voters
 from likeredis import commands, directory_with, dump_of, like_redis
 from processes import children, written_bytes
@@ -247,6 +247,19 @@ def test_a_node_that_has_missed_a_save_saves_when_it_returns_even_to_another_lea
     absent.start().wait_log("saved dump.rdb")
     assert loaded(absent.options["data_dir"] / "dump.rdb") == b"v"
     assert [node.number("rdb_saves") for node in nodes] == [1] * 3
+
+
+@pytest.mark.parametrize("role", ["leader", "follower"])
+def test_a_restarted_node_does_not_repeat_a_save_that_another_has_missed(kv: Lab, role: str) -> None:
+    nodes = start_cluster(kv, 5, save="")
+    leader, (absent, follower, *_) = wait_voters(nodes), followers(nodes)
+    absent.kill()
+    assert ask(leader, "SET", "k", "night") == ask(leader, "SAVE") == ask(leader, "SET", "k", "day") == b"OK"
+    restarted = (leader if role == "leader" else follower).stop().start().wait_ready()
+    absent.start().wait_log("saved dump.rdb", 60)
+    with Resp(restarted.host, restarted.port) as conn:
+        wait_saved(conn)
+    assert loaded(restarted.options["data_dir"] / "dump.rdb") == b"night"
 
 
 @pytest.mark.parametrize("name, keys, warning", [("dump.rdb.bak", 1, ", although Redis would load only dump.rdb"),
