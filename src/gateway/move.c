@@ -68,9 +68,10 @@ bool move_holds_input(const struct gateway_client *c)
 static void take_offer(struct gateway *g, struct moment now)
 {
     notice_add(&g->notices, NOTICE_INFO, "%s",
-               g->ways.offer->is_relayed ? "taking the way through the nearest follower"
-               : g->ways.relay_stops     ? "the relay stops; taking the direct way"
-                                         : "the direct way works again; leaving the relay");
+               g->ways.offer->is_relayed   ? "taking the way through the nearest follower"
+               : g->ways.relay_stops       ? "the relay stops; taking the direct way"
+               : g->config.prefers_nearest ? "the direct way is better now; leaving the relay"
+                                           : "the direct way works again; leaving the relay");
     carrier_finish(g->leader, now, GATEWAY_FOLLOWS, "");
     carrier_serve(g->ways.offer, now);
     g->ways.vain_holds = 0;

@@ -116,7 +116,9 @@ void ways_note_taken(struct gateway *g, struct moment now)
 {
     const uint64_t timeouts =
         g->ways.broken != NULL ? RETURN_AFTER_FAULT_TIMEOUTS : RETURN_SOON_TIMEOUTS;
-    g->ways.return_mono_ms = ways_is_detour(g) ? now.mono_ms + timeouts * g->leader_timeout_ms : 0;
+    /* If the HELLO of the next way overtook this one's, the leader would close the wrong carrier. */
+    g->ways.return_mono_ms =
+        now.mono_ms + (ways_is_detour(g) ? timeouts * g->leader_timeout_ms : patience_ms(g));
     g->ways.search = GATEWAY_UNANSWERED;
     g->ways.broken = NULL;
     if (g->ways.offer == g->leader)

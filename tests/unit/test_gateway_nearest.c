@@ -4,6 +4,7 @@
 #include "kv/data/config.h"
 
 #define SHUNNED_MS (300 * LOBBY_TIMEOUT_MS)
+#define KEPT_MS    (LOBBY_TIMEOUT_MS / 4)
 #define FAR_US     1000u
 #define NEAR_US    50u
 
@@ -29,6 +30,8 @@ static bool goes_by(struct lobby *l, struct gateway_carrier *c)
 {
     l->news.is_relayed = c != l->a;
     lobby_lead(l, c);
+    if (l->gateway->leader == c)
+        lobby_pass(l, KEPT_MS);
     return l->gateway->leader == c;
 }
 
@@ -118,6 +121,31 @@ LOBBY_TEST(nearest_way_measures_each_follower_and_then_dials_only_a_wanted_one)
     assert_int_equal(dials_in_20_s(l), 0);
 }
 
+LOBBY_TEST(nearest_way_does_not_hurry_to_measure_a_member_that_is_down)
+{
+    begin_at(l, 'a');
+    lobby_break(l, l->c);
+    lobby_pass(l, 4000);
+    assert_null(gateway_next_dial(l->gateway, l->now));
+}
+
+LOBBY_TEST(nearest_way_also_measures_the_relay_in_use)
+{
+    begin_at(l, 'b');
+    lobby_pass(l, NODE_TICK_MS);
+    struct gateway_carrier *twin = gateway_next_dial(l->gateway, l->now);
+    assert_non_null(twin);
+    shake(l, twin, NEAR_US - 1);
+    assert_int_equal(l->b->handshakes.us[0], NEAR_US - 1);
+}
+
+LOBBY_TEST(nearest_way_does_not_overtake_the_hello_of_the_direct_one)
+{
+    place(l, FAR_US, NEAR_US, FAR_US);
+    lobby_lead(l, l->a);
+    assert_false(goes_by(l, l->b));
+}
+
 LOBBY_TEST(nearest_way_replaces_the_direct_one_while_the_leader_delegates)
 {
     begin_at(l, 'a');
@@ -136,11 +164,13 @@ LOBBY_TEST(nearest_way_replaces_the_direct_one_while_the_leader_delegates)
 
 LOBBY_TEST(nearest_way_is_shunned_after_a_fault_for_ten_minutes_of_that_term)
 {
-    begin_at(l, 'b');
+    begin_at(l, 'a');
+    lobby_break(l, l->a);
+    assert_true(goes_by(l, l->b));
     lobby_break(l, l->b);
     assert_false(goes_by(l, l->b));
     assert_true(goes_by(l, l->a));
-    lobby_pass(l, SHUNNED_MS - NODE_TICK_MS);
+    lobby_pass(l, SHUNNED_MS - KEPT_MS - NODE_TICK_MS);
     assert_false(goes_by(l, l->b));
     lobby_pass(l, NODE_TICK_MS);
     assert_true(goes_by(l, l->b));
@@ -163,7 +193,7 @@ LOBBY_TEST(nearest_way_is_left_for_a_planned_stop_and_taken_again)
             lobby_break(l, l->b);
         assert_int_equal(goes_by(l, l->a), breaks);
         assert_int_equal(l->gateway->ways.holds_input, !breaks);
-        lobby_pass(l, 3 * NODE_TICK_MS);
+        lobby_pass(l, 2 * KEPT_MS);
         assert_ptr_equal(l->gateway->leader, l->a);
         assert_true(goes_by(l, l->b));
     }
@@ -173,7 +203,7 @@ LOBBY_TEST(nearest_way_is_left_for_a_planned_stop_and_taken_again)
 
 LOBBY_TEST(nearest_way_holds_input_back_only_where_that_helps)
 {
-    enum { HELD, HALF_COMMAND, TRANSACTION, OTHER_TRACKS, ENDED, CASES };
+    enum { IDLE, HELD, HALF_COMMAND, TRANSACTION, OTHER_TRACKS, ENDED, CASES };
     for (int c = 0; c < CASES; c++) {
         begin_at(l, 'a');
         struct gateway_client *client = lobby_client(l, c == HALF_COMMAND ? "PI" : "PING\n");
@@ -181,9 +211,11 @@ LOBBY_TEST(nearest_way_holds_input_back_only_where_that_helps)
             c == TRANSACTION ? OBSTACLE_TRANSACTION : OBSTACLE_NONE;
         lobby_client(l, "PING\n")->passage.last.point.obstacle =
             c == OTHER_TRACKS ? OBSTACLE_OBSERVER : OBSTACLE_TRANSACTION;
+        if (c == IDLE)
+            buffer_close(&client->passage.kept);
         l->have_gone = c == ENDED;
         assert_false(goes_by(l, l->b));
-        assert_int_equal(gateway_client_wants_input(client), c != HELD);
+        assert_int_equal(gateway_client_wants_input(client), c > HELD);
     }
 }
 

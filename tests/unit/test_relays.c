@@ -207,6 +207,8 @@ RELAY_TEST(3, relay_that_stops_gives_its_gateway_a_limited_time)
     const struct session *s = relay_through_b(g)->session;
     struct moment now = g->pair->now;
     node_begin_stop(node_at(g, B), now);
+    pair_run(g->pair, 2 * (uint64_t)NODE_TICK_MS);
+    assert_true(carrier_relay_stops(((struct route *)relay_at_leader(g)->owner)->session));
     assert_true(carrier_is_moving_away(s, now));
     now.mono_ms += node_at(g, B)->replica.config.leader_timeout_ms / 2;
     assert_false(carrier_is_moving_away(s, now));
