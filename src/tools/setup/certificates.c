@@ -1,6 +1,8 @@
 /* The files for TLS. A cluster has a CA, or one certificate for all nodes from 0.8.0, or the operator's own certificates. */
 #include "setup.h"
 
+#include <unistd.h>
+
 #define CA_KEY_FILE      "cluster-ca.key"
 #define SHARED_KEY_FILE  "cluster.key"
 #define MACHINE_FILE     "machine.crt" /* ends with the CA, where the tools beside the node find it */
@@ -82,6 +84,27 @@ static int plan_machine_certificate(struct setup *s, bool is_renewal)
     if (setup_plan_file(s, key_path, key, 0640) != 0)
         return STATUS_FAILED;
     return (is_foreign ? setup_plan_new_file : setup_plan_file)(s, path, certificate, 0644);
+}
+
+int setup_plan_lost_certificate(struct setup *s)
+{
+    const char *trusted,
+        *path = access(s->old.tls_key, F_OK) != 0 ? s->old.tls_key : s->old.tls_cert;
+    if (!node_uses(s, MACHINE_FILE) || access(path, F_OK) == 0)
+        return 0;
+    if (setup_read_file(s, setup_path(s, SETUP_TRUSTED_FILE), &trusted) != 0)
+        return STATUS_FAILED;
+    /* A stored token may have a CA that the cluster has replaced since. */
+    if (join_token_has(&s->token, JOIN_CA_KEY) &&
+        (trusted[0] == '\0' || x509_is_signed_by(s->token.fields[JOIN_CERTIFICATE], trusted)) &&
+        plan_machine_certificate(s, true) != 0)
+        return STATUS_FAILED;
+    if (setup_planned_file(s, path) != NULL)
+        return 0;
+    return tool_fail(s->tool, STATUS_FAILED,
+                     "%s is missing, and this token lacks its CA; nothing was changed. Bring the "
+                     "file back, or use a current token",
+                     path);
 }
 
 static int plan_token_files(struct setup *s)

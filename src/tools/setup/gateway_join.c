@@ -24,7 +24,10 @@ static void choose_login(struct setup *s, struct remote *r, enum join_field pass
 /* A port that is closed today would cut the application off at some later failover. */
 static int try_leader_ports(struct setup *s)
 {
-    const char *failures = "", *advice = "Start them, and open these TCP ports to this machine";
+    const char *failures = "",
+               *advice = "Start them, and open these TCP ports to this machine. If machines were "
+                         "replaced, `sudo simple-kv init --token --gateway` prints a current token "
+                         "on any member; add --again to keep the URL";
     bool has_answer = false;
     for (struct machine *m = s->machines; m < s->machines + s->machine_count; m++) {
         struct remote *r = setup_prepare(s, m, m->address.port);

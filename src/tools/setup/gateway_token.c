@@ -140,18 +140,19 @@ static bool look_up_token_login(struct setup *s, struct bytes users, struct byte
                             : !token_roll_has(roll, bytes_text(login->name));
 }
 
-static int ask_to_revive(struct setup *s, const char *name)
+static int ask_to_store(struct setup *s, const char *name, bool knows_revoked)
 {
     tool_warn(s->tool,
-              "this cluster has had other stored users, so it cannot know whether the token of %s "
-              "was revoked",
-              name);
+              "this cluster has had other %s, and cannot know whether the token of %s %sbelongs to "
+              "another cluster. Its URL would open this one",
+              knows_revoked ? "tokens" : "stored users", name,
+              knows_revoked ? "" : "was revoked, or ");
     if (s->request.says_yes || s->request.is_trial)
         return 0;
     if (!tool_is_terminal(STDIN_FILENO))
         return tool_misused(s->tool,
-                            "--again could revive a revoked token; --yes says that it may");
-    return tool_agrees("Store its logins again?")
+                            "--again could let the wrong application in; --yes says that it may");
+    return tool_agrees("Store its logins here?")
                ? 0
                : tool_fail(s->tool, STATUS_FAILED, "nothing was changed");
 }
@@ -164,7 +165,7 @@ static int check_revocation(struct setup *s, struct remote *r, struct token_logi
     node_users_read(&users, r);
     const struct upstream_reply reply = remote_try(r, "TRANSFER USERS TOKENS");
     const struct bytes roll = reply.kind == '$' ? reply.text : bytes_text("");
-    const bool can_know = users.version == 0 || roll.size > 0;
+    const bool is_new = users.version == 0;
     const bool is_valid = look_up_token_login(s, buffer_bytes(&users.stored), roll, gateway) &&
                           look_up_token_login(s, buffer_bytes(&users.stored), roll, app);
     node_users_close(&users);
@@ -175,7 +176,9 @@ static int check_revocation(struct setup *s, struct remote *r, struct token_logi
                          "this cluster has revoked the token of %s; nothing was changed. Without "
                          "--again, you get a new token",
                          app->name);
-    return can_know || (gateway->is_stored && app->is_stored) ? 0 : ask_to_revive(s, app->name);
+    return is_new || (gateway->is_stored && app->is_stored)
+               ? 0
+               : ask_to_store(s, app->name, roll.size > 0);
 }
 
 static int store_logins(struct setup *s, const struct join_token *token)

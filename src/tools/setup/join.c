@@ -163,12 +163,23 @@ static int take_settings(struct setup *s)
     return status != 0 ? status : setup_restart(s);
 }
 
+/* Plans only what a member cannot work without. */
+static int plan_repair(struct setup *s)
+{
+    config_add(s, "leader-port", s->token.fields[JOIN_LEADER_PORT]);
+    config_add(s, "password-file", setup_path(s, SETUP_SECRET_FILE));
+    return setup_plan_lost_certificate(s);
+}
+
 static int keep_settings(struct setup *s)
 {
-    if (setup_check_address(s) != 0)
+    if (setup_check_address(s) != 0 || (!s->node_runs && plan_repair(s) != 0))
         return STATUS_FAILED;
     s->planned = s->old;
-    tool_say("%s needs no change. A member takes no settings from a token.", s->config);
+    if (s->file_count == 0 && s->changes[0] == '\0')
+        tool_say("%s needs no change. A member takes no settings from a token.", s->config);
+    else if (setup_save(s) != 0)
+        return STATUS_FAILED;
     if (join_token_has_tls(&s->token) && s->old.tls_cert[0] == '\0')
         tool_warn(s->tool, "the token has TLS, but this member stays without it; see "
                            "docs/reference/tools.md#join");

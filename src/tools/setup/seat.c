@@ -4,6 +4,16 @@
 #include <netdb.h>
 #include <unistd.h>
 
+static const char *advise_on_lost_cluster(const struct setup *s)
+{
+    bool is_silent = s->task == SETUP_JOIN && s->role != SETUP_MEMBER;
+    for (size_t i = 0; i < s->machine_count; i++)
+        is_silent &= s->machines[i].answer == MACHINE_SILENT;
+    return is_silent ? ".\nNo member answers. If all are lost, begin with `init HOST…` and the new "
+                       "addresses, and restore a backup"
+                     : "";
+}
+
 static int detect_self(struct setup *s)
 {
     size_t count = 0;
@@ -22,8 +32,8 @@ static int detect_self(struct setup *s)
         s->tool, STATUS_USAGE,
         "this machine has %s of the addresses %s. Say which one leads to it: --address HOST.\n"
         "An application's machine needs another token, that of `init --token --gateway`.\n"
-        "A member with a new address needs `join --replace OLD` or `join --add`",
-        count == 0 ? "none" : "several", setup_list(s, ","));
+        "A member with a new address needs `join --replace OLD` or `join --add`%s",
+        count == 0 ? "none" : "several", setup_list(s, ","), advise_on_lost_cluster(s));
 }
 
 /* Returns the address from which this machine reaches the members, or NULL. A datagram socket sends nothing to find it. */
@@ -70,8 +80,8 @@ static int refuse_unlisted(struct setup *s, const char *address)
     return tool_misused(
         s->tool,
         "%s is not in the cluster; expected one of %s. A further machine needs `join --add`, and "
-        "an application's machine the token of `init --token --gateway`",
-        address, setup_list(s, ","));
+        "an application's machine the token of `init --token --gateway`%s",
+        address, setup_list(s, ","), advise_on_lost_cluster(s));
 }
 
 static int take_over_seat(struct setup *s, struct options_address own)

@@ -171,7 +171,7 @@ static int plan_password(struct setup *s)
 {
     const char *path = setup_path(s, SETUP_SECRET_FILE), *password = s->token.fields[JOIN_PASSWORD];
     config_add(s, "password-file", path);
-    if (strcmp(s->old_password, password) == 0)
+    if (setup_has_token_password(s))
         return 0;
     return setup_plan_new_file(s, path, setup_text(s, "%s\n", password), 0640);
 }

@@ -230,6 +230,9 @@ int setup_choose_authority(struct setup *s);
 /* Plans the files and settings for the token's TLS, and renews this machine's certificate if it must. */
 int setup_plan_tls(struct setup *s);
 
+/* Plans only this machine's certificate and key, and only if one of them is missing. */
+int setup_plan_lost_certificate(struct setup *s);
+
 /* --- x509.c. All texts are PEM; NULL = OpenSSL has failed --- */
 
 const char *x509_make_key(struct setup *s);
@@ -271,6 +274,9 @@ int setup_load(struct setup *s);
 int setup_load_second_service(struct setup *s);
 
 struct setup_host setup_describe_host(struct setup *s);
+
+/* True if this machine has the token's password. During a rotation, both of a member's passwords count. */
+bool setup_has_token_password(struct setup *s);
 
 /* True if the data directory has writes, or cannot be read. */
 bool setup_has_writes(const struct setup *s);

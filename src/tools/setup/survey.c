@@ -199,18 +199,30 @@ struct setup_host setup_describe_host(struct setup *s)
         .has_second_service = access(SECOND_CONFIG, F_OK) == 0};
 }
 
+bool setup_has_token_password(struct setup *s)
+{
+    const char *password = s->token.fields[JOIN_PASSWORD], *text;
+    char error[ACCESS_ERROR_BYTES];
+    struct passwords own;
+    if (strcmp(s->old_password, password) == 0)
+        return true;
+    return s->role == SETUP_MEMBER && setup_read_file(s, s->old.password_file, &text) == 0 &&
+           passwords_read(&own, bytes_text(text), error) && own.count > 1 &&
+           bytes_equal(own.list[1], bytes_text(password));
+}
+
 static struct setup_match compare_with_cluster(struct setup *s)
 {
     const bool is_heard = s->self->name != NULL && s->self->runs;
-    return (struct setup_match){
-        .has_password = strcmp(s->old_password, s->token.fields[JOIN_PASSWORD]) == 0,
-        .has_cluster = strcmp(s->old.cluster, s->token.fields[JOIN_CLUSTER]) == 0 &&
-                       (2 * setup_known_count(s) > setup_member_count(s) || is_heard),
-        .has_list = setup_has_same_list(s),
-        .has_address = setup_find_machine(s, &s->old.advertise) == s->self,
-        .is_first = s->self == s->machines,
-        .is_known = s->self->name != NULL,
-        .is_heard = is_heard};
+    return (struct setup_match){.has_password = setup_has_token_password(s),
+                                .has_cluster =
+                                    strcmp(s->old.cluster, s->token.fields[JOIN_CLUSTER]) == 0 &&
+                                    (2 * setup_known_count(s) > setup_member_count(s) || is_heard),
+                                .has_list = setup_has_same_list(s),
+                                .has_address = setup_find_machine(s, &s->old.advertise) == s->self,
+                                .is_first = s->self == s->machines,
+                                .is_known = s->self->name != NULL,
+                                .is_heard = is_heard};
 }
 
 /* It looks at the machine again, because the node may have taken writes while the members were asked. */

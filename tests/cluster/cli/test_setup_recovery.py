@@ -73,17 +73,18 @@ def test_the_url_outlives_all_members(site: Site, tmp_path: Path, way: str) -> N
     lost.kill()
 
     if way == "new addresses":
-        begin_alone(new := site.machine(2), "--tls")
+        assert "`init HOST…`" in (new := site.machine(2)).refusal("join", token=members_token, status=2)
+        begin_alone(new, "--tls")
     else:
         (new := site.machine(1)).join(members_token)
         new.start()
     eventually(lambda: answers(new.client()), 30, "the new member leads")
-    assert way == "new addresses" or "--again" in app.refusal("join", token=token)
+    assert "--again" in app.refusal("join", token=token)
     if way == "history":
         new.tool("rewind", "--yes", "latest", "--from", f"{lost.home}/data", "--save", f"{tmp_path}/undo")
         assert new.client(username="metrics", password="figures").info()
     else:
-        new.tool("restore", "--yes", backup)
+        assert "--again" in new.tool("restore", "--yes", backup)
     reprinted = new.run(*AGAIN, token=token).stdout
     if way == "new addresses":
         assert app.run("join", token=reprinted).stdout == url
@@ -94,6 +95,19 @@ def test_the_url_outlives_all_members(site: Site, tmp_path: Path, way: str) -> N
     eventually(lambda: answers(client), 30, "the gateway serves again")
     assert client.get("key") == b"value"
     assert "only if `ACL USERS` lists" in app.join(new.token("--gateway"))
+
+
+def test_only_the_first_token_of_another_cluster_needs_no_consent(site: Site) -> None:
+    other, member = site.machines(2)
+    for machine in other, member:
+        begin_alone(machine)
+    first, second = other.token("--gateway"), other.token("--gateway")
+    member.run(*AGAIN, token=first)
+    assert "belongs to another cluster" in member.refusal(*AGAIN, token=second, status=2)
+    assert len(member.client().acl_users()) == 3
+    member.run(*AGAIN, "--yes", token=second)
+    assert len(member.client().acl_users()) == 5
+    member.run(*AGAIN, token=second)
 
 
 def answer_again(member: Machine, token: str, answer: bytes) -> int:
