@@ -208,12 +208,13 @@ def test_a_follower_that_has_booted_in_a_wrong_year_rejoins_by_itself(kv, tmp_pa
         node.clock = Clock(tmp_path / f"{node.name}.clock")
     cluster = Cluster([node.start() for node in nodes]).wait_linked()
     wait_voters(nodes)
-    wrong, other = followers(nodes)
+    wrong = followers(nodes)[0]
     boot_ahead(wrong, cluster, 10 * YEAR_S)
     check_rejoined(wrong, cluster)
     wait_voters(nodes)
-    wait_leader(nodes).kill()
-    leader = wait_leader([wrong, other])
+    first = wait_leader(nodes)  # the links break when nodes adopt the skew, so any node may lead now
+    first.kill()
+    leader = wait_leader([node for node in nodes if node is not first])
     assert ask(leader, "SET", "k", "newest", "EX", "600") == b"OK" and 500 < ask(leader, "TTL", "k") <= 600
     made_ms = int(ask(leader, "XADD", "jobs", "*", "f", "v").split(b"-")[0])
     assert made_ms / 1000 == pytest.approx(time.time(), abs=60), "the skew is in no new id"
