@@ -6,16 +6,17 @@ import contextlib
 import statistics
 import sys
 import time
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
 import apps
 from cpu import SharedMeter, finish_work
+from deployed import Deployment, Frontend, WithGateways, WithSentinels, one_machine
 from entrances import PROXIED_REDIS, Entrance, behind_proxy, is_open
 from pages import markdown
 from rounds import Plan, digits, in_turn, quotient
-from store import Setup, Store, measure_idle_parts, running, until
+from store import PASSWORD, Setup, Store, measure_idle_parts, running, until
 from unpipelined import AFTER_S, IDLE_PERIOD_S
 
 ROUNDS, WARM_UP_ROUNDS = 12, 2
@@ -28,6 +29,12 @@ class Application:
     title: str
     jobs: int  # or requests, in a round: about 0.2 s
     command: Sequence[str]
+
+
+@dataclass(frozen=True, eq=False, kw_only=True)
+class DeployedEntrance(Entrance):
+    cluster: Deployment
+    frontend: Frontend
 
 
 APPLICATIONS = [
@@ -54,6 +61,14 @@ def opened(ours: Setup, redis: Setup, directory: Path, quick: bool) -> Iterator[
         def direct(title: str, store: Store) -> Entrance:
             return Entrance(title, store.nodes, [store.clients_port])
 
+        def deployed(cluster: Deployment) -> Entrance:
+            frontend = cluster.open(cluster.hosts[0])
+            return DeployedEntrance(cluster.title, cluster.processes, [frontend.port], cluster=cluster,
+                                    frontend=frontend)
+
+        hosts = one_machine(stack)
+        pair = [WithSentinels(stack, redis.program, hosts, directory),
+                WithGateways(stack, ours.program, hosts, directory)]
         sections = {"one server": [direct("Redis", start(redis, 0)), direct("one node", start(ours, 0))],
                     "three servers": [direct("Redis with two replicas", start(redis, 2)),
                                       direct("at the leader", start(ours, 2)),
@@ -61,16 +76,23 @@ def opened(ours: Setup, redis: Setup, directory: Path, quick: bool) -> Iterator[
                                       behind_proxy(stack, PROXIED_REDIS, start(redis, 2))]}
         for entrance in (its for section in sections.values() for its in section):
             until(lambda: is_open(entrance), f"clients get replies: {entrance.title}")
-        yield sections
+        yield {**sections, "with TLS and a failover": [deployed(cluster) for cluster in pair]}
+
+
+def launch(stack: contextlib.ExitStack, application: Application, entrance: Entrance) -> Callable[[int], None]:
+    if not isinstance(entrance, DeployedEntrance):
+        return stack.enter_context(apps.started(application.command, entrance.title, entrance.ports[0], PASSWORD))
+    frontend = entrance.frontend
+    with frontend.host.entered():
+        return stack.enter_context(apps.started(application.command, entrance.title, frontend.port, frontend.password,
+                                                frontend.user))
 
 
 def cpu_us(application: Application, entrances: Sequence[Entrance], plan: Plan) -> dict[Entrance, list[float]]:
     """Returns the time for a job in each round."""
-    stores = {its: its.store for its in entrances if its.store}
     jobs = max(application.jobs // plan.scale, 2)
     with contextlib.ExitStack() as stack:
-        runs = {its: stack.enter_context(apps.started(application.command, store, its.ports[0]))
-                for its, store in stores.items()}
+        runs = {its: launch(stack, application, its) for its in entrances}
         for run in runs.values():  # loads the scripts, and fills the cache
             run(jobs * WARM_UP_ROUNDS)
         if not plan.quick:
@@ -81,7 +103,11 @@ def cpu_us(application: Application, entrances: Sequence[Entrance], plan: Plan) 
                 with meter.turn(entrance):
                     runs[entrance](jobs)
                     time.sleep(AFTER_S / plan.scale)
-    finish_work(list(stores.values()))  # without the workers, whose polling can create tombstones
+    # Only now, because the polling of the workers can create tombstones.
+    finish_work([its.store for its in entrances if its.store])
+    for entrance in entrances:
+        if isinstance(entrance, DeployedEntrance) and not plan.quick:
+            entrance.cluster.await_end_of_tombstones()
     return {its: [ns / 1000 / jobs for ns in turns] for its, turns in meter.finish().items()}
 
 
@@ -99,7 +125,7 @@ def measure(ours: Setup, redis: Setup, plan: Plan, directory: Path) -> str:
         entrances = [its for section in sections.values() for its in section]
         if plan.quick:  # the starts of the applications take most of the time, so each one gets only one entrance
             columns = [dict.fromkeys(entrances, cpu_us(application, [entrance], plan)[entrance])
-                       for application, entrance in zip(APPLICATIONS, entrances, strict=True)]
+                       for application, entrance in zip(APPLICATIONS, entrances[-len(APPLICATIONS):], strict=True)]
         else:
             columns = [cpu_us(application, entrances, plan) for application in APPLICATIONS]
     return markdown([f"{ours.title} ÷ {redis.title}", *(its.title for its in APPLICATIONS)],

@@ -14,7 +14,9 @@ README = DOCS.with_name("README.md")
 QUEUES = ["Sidekiq", "Celery", "BullMQ"]
 COSTS = {"one node ÷ one Redis": "one server one node",
          "three nodes ÷ Redis with two replicas": "three servers at the leader",
-         "three nodes and a gateway ÷ Redis with two replicas": "three servers through a gateway"}
+         "three nodes and a gateway ÷ Redis with two replicas": "three servers through a gateway",
+         "the same ÷ Redis with Sentinels behind HAProxy, both with TLS":
+         "with TLS and a failover three nodes and a gateway"}
 
 
 def markdown(header: list[str], rows: Sequence[list[str]]) -> str:

@@ -118,7 +118,8 @@ def bullmq(stores: list[Store], plan: Plan) -> Iterator[Series]:
     count = max(BULLMQ_JOBS // plan.scale, 2)
     possible = [store for store in stores if not store.setup.waits]  # BullMQ sends no WAIT
     with contextlib.ExitStack() as stack:
-        runs = {store: stack.enter_context(apps.started(["node", "with-bullmq.js", "10"], store, store.clients_port))
+        runs = {store: stack.enter_context(apps.started(["node", "with-bullmq.js", "10"], store.setup.title,
+                                                        store.clients_port))
                 for store in possible}
         for run in runs.values():  # loads the scripts, and lets Node.js compile its code
             run(max(BULLMQ_WARM_UP_JOBS // plan.scale, 1))

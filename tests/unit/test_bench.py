@@ -15,6 +15,7 @@ sys.path.append(str(ROOT / "tests" / "bench"))
 
 import applications  # noqa: E402
 import chart  # noqa: E402
+import counts  # noqa: E402
 import cpu  # noqa: E402
 import etcd  # noqa: E402
 import jobs  # noqa: E402
@@ -128,10 +129,10 @@ def test_the_readme_matches_the_tables(name):
 
 
 def test_the_readme_adds_up_the_jobs_of_each_store_and_takes_the_longest_pause():
-    def counts(store, queue):
+    def figures(store, queue):
         return {column: store * 1000 + queue for column in jobs.COLUMNS}
 
-    results = {name: {title: counts(store, queue) for queue, title in enumerate(pages.QUEUES)}
+    results = {name: {title: figures(store, queue) for queue, title in enumerate(pages.QUEUES)}
                for store, name in enumerate(jobs.COMPARED)}
     table = jobs.comparison({"gateway": "kv 1.2", "direct": "kv 1.2", "sentinel": "Redis 8.8.0"}, results)
     assert pages.sums_of_jobs(f"<!-- jobs-stores -->\n\n{table}").splitlines()[2:] == [
@@ -210,6 +211,18 @@ def test_rows_that_share_a_process_share_its_late_work(monkeypatch):
             proxy.load()
         machine.sleep(2)
     assert meter.finish() == {"direct": pytest.approx([15e6] * 2), "proxied": pytest.approx([25e6] * 2)}
+
+
+def test_the_counts_of_a_request_add_up_all_processes_without_their_heartbeats(monkeypatch: pytest.MonkeyPatch) -> None:
+    machine = Machine()
+    monkeypatch.setattr(counts, "time", mock.Mock(sleep=machine.sleep, monotonic=lambda: machine.now_ns / 1e9))
+    server = Server(machine)  # too slow for the rate, so the load lasts longer than the idle time
+    sends = mock.Mock(read=lambda: 2 * len(server.loads) + machine.now_ns // 10**7)
+    appends = mock.Mock(read=lambda: len(server.loads))
+    counters = {**dict.fromkeys(counts.EVENTS, []), counts.SEND: [sends, sends],
+                counts.Event("syscalls/sys_enter_write"): [sends, sends, appends]}
+    figures = dict(zip(counts.COLUMNS, counts.per_request(counters, server.load, 100)))
+    assert (figures["messages"], figures["file writes"]) == pytest.approx((4, 1))
 
 
 TRAILERS = etcd.frame(etcd.HEADERS, etcd.END_STREAM | etcd.END_HEADERS, 1, b"status")

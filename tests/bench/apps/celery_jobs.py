@@ -5,7 +5,7 @@ import sys
 
 import celery
 
-URL = f"redis://:{os.environ['PASSWORD']}@127.0.0.1:{os.environ['PORT']}"
+URL = f"redis://{os.environ['LOGIN']}:{os.environ['PASSWORD']}@127.0.0.1:{os.environ['PORT']}"
 
 
 def welcome(address: str, user_id: int) -> dict[str, bool]:

@@ -12,7 +12,8 @@ const USERS = 200;
 const PAGES = 150;
 const REQUESTS_FOR_A_CHANGE = 10;
 
-$server = ['host' => '127.0.0.1', 'port' => (int) getenv('PORT'), 'password' => getenv('PASSWORD')];
+$login = getenv('LOGIN') ? [getenv('LOGIN'), getenv('PASSWORD')] : getenv('PASSWORD');
+$server = ['host' => '127.0.0.1', 'port' => (int) getenv('PORT'), 'password' => $login];
 $cache = new Repository(new RedisStore(new RedisManager(new Container(), 'phpredis', ['default' => $server])));
 $limiter = new RateLimiter($cache);
 

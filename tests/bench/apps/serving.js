@@ -3,7 +3,12 @@
 
 const { createInterface } = require('node:readline');
 
-const server = { host: '127.0.0.1', port: Number(process.env.PORT), password: process.env.PASSWORD || undefined };
+const server = {
+  host: '127.0.0.1',
+  port: Number(process.env.PORT),
+  username: process.env.LOGIN || undefined,
+  password: process.env.PASSWORD || undefined,
+};
 
 function fail(error) {
   console.error(String(error));

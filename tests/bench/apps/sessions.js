@@ -4,13 +4,13 @@
 const { randomBytes } = require('node:crypto');
 const { RedisStore } = require('connect-redis');
 const { createClient } = require('redis');
-const { server: { password, ...socket }, fail, serve } = require('./serving.js');
+const { server: { username, password, ...socket }, fail, serve } = require('./serving.js');
 
 const SESSIONS = 200;
 const REQUESTS_FOR_A_CHANGE = 11;
 const TOKEN_BYTES = 750; // 1 KB in Base64
 
-const client = createClient({ socket, password }).on('error', fail);
+const client = createClient({ socket, username, password }).on('error', fail);
 const connected = client.connect();
 const store = new RedisStore({ client });
 let number = 0;

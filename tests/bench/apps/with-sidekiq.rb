@@ -26,6 +26,6 @@ Redis.silence_deprecations = true
 Thread.abort_on_exception = true
 Sidekiq.logger = Logger.new($stderr, level: :warn)
 Sidekiq.configure_server do |config|
-  config.redis = { url: "redis://:#{ENV.fetch('PASSWORD')}@127.0.0.1:#{ENV.fetch('PORT')}" }
+  config.redis = { url: "redis://#{ENV.fetch('LOGIN')}:#{ENV.fetch('PASSWORD')}@127.0.0.1:#{ENV.fetch('PORT')}" }
   config.on(:startup) { Thread.new { serve } }
 end
