@@ -33,6 +33,12 @@ def example(text):
     return "".join(re.findall(r"^\$ (.*\n)", found, re.M)) or found
 
 
+def run_the_tools(kubernetes):
+    failover = example("simple-kv failover")
+    program = failover.partition(" failover")[0]
+    kubernetes.shell(f"{program} status\n{failover}\n{program} safe-to-stop simple-kv-2\n")
+
+
 @pytest.fixture
 def kubernetes(image, tmp_path):
     settings = {path: path.read_text() for name in KERNEL_SETTINGS for path in pathlib.Path("/proc/sys").glob(name)}
@@ -112,7 +118,7 @@ def test_a_release_is_installed_operated_shrunk_and_removed(kubernetes):
     notes = kubernetes.shell(example("helm install"))
     kubernetes.shell(example("helm test"))
     assert "3 of 3 up" in kubernetes.shell(notes.split("to test them:")[1])
-    kubernetes.shell(example("simple-kv failover"))
+    run_the_tools(kubernetes)
     assert "is_leader:1" in call(kubernetes, "INFO", "all", node=NODES[1])
     kubernetes.shell(example("get secret simple-kv-gateway") + example("secret generic acl"))
     upgrade(kubernetes, acl={"existingSecret": "acl"})
@@ -123,7 +129,7 @@ def test_a_release_is_installed_operated_shrunk_and_removed(kubernetes):
     kubernetes.shell('export REDISCLI_AUTH=$(cat kv.secret); for key in $(seq 100); do '
                      f'head -c 1M /dev/urandom | redis-cli -e -h simple-kv.{DOMAIN} -x SET $key >/dev/null; done')
     backup, restore = example("simple-kv backup - >"), example("restore --yes")
-    kubernetes.shell(backup + example("restore --try"))
+    kubernetes.shell(backup + restore.replace("--yes", "--try"))
     for program in "simple-kv", "kv-cli":
         call(kubernetes, "FLUSHALL")
         kubernetes.shell(restore.replace("-- simple-kv", f"-- {program}"))
@@ -184,7 +190,7 @@ def test_shards_with_tls_are_split_operated_and_restarted_under_load(kubernetes)
     kubernetes.shell(example(">new.conf") + "\nsed -i 's/^a 0-16383/a 0-8191/; s/^b -/b 8192-16383/' new.conf")
     kubernetes.shell(example("simple-kv reshard"))
     upgrade(kubernetes, **yaml.safe_load(example("shards:")))
-    kubernetes.shell(example("simple-kv failover"))
+    run_the_tools(kubernetes)
     assert "6 of 6 up" in kubernetes.kubectl("exec", "simple-kv-b-0", "--", "simple-kv", "status")
 
     with writer(kubernetes, "simple-kv", "6379", "cluster") as written:

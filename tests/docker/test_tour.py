@@ -192,7 +192,7 @@ def test_a_running_application_outlives_the_loss_of_all_machines(site: Site, tmp
         member.type(join, members_token)
     token = lost[0].type(make_token)
     start_reconnecting_writer(app, app.type(join, token).split()[-1])
-    lost[0].type(blocks("Monitor the machines")[0])
+    lost[0].type(blocks("Monitor the machines", "monitoring")[0])
     kv.until("the application to count", lambda: app.run("cat /root/counts"), SLOW_S)
     fetch = "cp $(ls /var/lib/simple-kv/backups/*.backup | tail -n 1) /root/nightly.backup && echo done"
     kv.until("a periodic backup", lambda: lost[0].run(fetch, None), SLOW_S)
@@ -303,7 +303,7 @@ def test_a_node_with_data_survives_mistakes_and_gets_peers_haproxy_and_prometheu
     for port in 6379, 8080:
         read = f"KV_NODES=localhost:{port} KV_PASSWORD_FILE=/kv.secret KV_CA=/cluster.crt kv-cli get early"
         kv.until("an answer through HAProxy", lambda: desk.run(read, None) == "bird\n")
-    make_login, install = blocks("Monitor the machines")
+    make_login, install = blocks("Monitor the machines", "monitoring")
     first.type(make_login)
     desk.type("cat >metrics.secret\n" + install, first.run("cat /root/metrics.secret"))
     kv.until("Prometheus to reach all nodes", lambda: healthy_targets(desk) == 3, kv.SCRAPE_TIMEOUT_S)

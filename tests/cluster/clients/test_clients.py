@@ -292,7 +292,7 @@ def test_the_examples_of_the_document(kv, node_packages, tmp_path):
     text = (REPOSITORY / "docs/guide/clients.md").read_text()
     text = re.sub(QUEUE_SECTION, "", text)
     trio = start_cluster(kv, leader_timeout="20s")
-    ports = {"8081": trio[0].port, "8082": trio[1].port,
+    ports = {"8081": trio[0].port, "8082": trio[1].port, "8079": start_gateway(kv, trio).port,
              **{f"807{i}": leader_port(node) for i, node in enumerate(trio, 1)}}
     text = re.sub("|".join(ports), lambda found: str(ports[found[0]]), text)
     python, script, sentinel, lock, channel, cached = re.findall(r"^```(?:bash|python|js)\n(.*?)^```", text,
@@ -325,11 +325,17 @@ def test_the_queue_settings_of_the_document(kv, node_packages, tmp_path):
     leader = wait_voters(trio)
     ports = {"6379": start_gateway(kv, trio).port, **{f"807{i}": leader_port(node) for i, node in enumerate(trio, 1)}}
     text = (REPOSITORY / "docs/guide/clients.md").read_text()
-    sections = dict(re.findall(QUEUE_SECTION, re.sub("|".join(ports), lambda found: str(ports[found[0]]), text)))
+    text = re.sub("|".join(ports), lambda found: str(ports[found[0]]), text)
+    sections = dict(re.findall(QUEUE_SECTION, text))
     (tmp_path / "node_modules").symlink_to(node_packages)
     program = tmp_path / "example.mjs"  # only Node.js cares about the suffix
     for name, (interpreter, add_job, key) in QUEUES.items():
-        with_gateway, with_sentinel = re.findall(r"^```\w+\n(.*?)^```", sections[name], re.M | re.S)
+        [with_gateway] = re.findall(r"^```\w+\n(.*?)^```", sections[name], re.M | re.S)
+        [cell] = re.findall(rf"^\| {name} \| (.*?) \|", text, re.M)
+        lines = with_gateway.splitlines() + re.findall("`(.*?)`", cell)
+        by_variable = {line.partition(" = ")[0]: line for line in lines}  # the table's lines replace the example's
+        with_sentinel = "\n".join(by_variable.values()) + "\n"
+        assert str(ports["6379"]) not in with_sentinel
         for settings in with_gateway, with_sentinel:
             program.write_text(settings + add_job)
             run(*interpreter, program)

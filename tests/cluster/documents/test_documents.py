@@ -3,11 +3,12 @@
 import os
 import re
 import signal
+import subprocess
 from pathlib import Path
 
 import pytest
 
-from kvtest import REPOSITORY, eventually
+from kvtest import BINARY, REPOSITORY, eventually, free_ports
 from sourcetree import Tree
 
 
@@ -66,8 +67,7 @@ def without_chance(text):
     return re.sub(r" \d+ ms ", " some ms ", squeezed(text)).replace(" (leads)", "")
 
 
-@pytest.mark.parametrize("page, at_least", [("README.md", 5), ("docs/guide/clients.md", 2),
-                                            ("docs/guide/guarantees.md", 2), ("docs/guide/deploy.md", 6)])
+@pytest.mark.parametrize("page, at_least", [("README.md", 5), ("docs/guide/guarantees.md", 2)])
 def test_commands_show_what_the_page_says(tree, page, at_least):
     """The end of what they show, since progress messages are left out."""
     steps = typed(page)
@@ -81,6 +81,22 @@ def test_commands_show_what_the_page_says(tree, page, at_least):
             found = tree.type(command)
             assert without_chance(found).endswith(without_chance(shown)), (command, found, shown)
             assert "(leads)" not in shown or found.count("(leads)") == 1, found
+
+
+def test_the_commands_for_a_gateway_show_what_the_page_says(tree: Tree) -> None:
+    steps = typed("docs/guide/clients.md")
+    assert len(steps) >= 2
+    tree.run("./kv-cli.sh up")
+    port = str(free_ports(1)[0])
+    leader_ports = ",".join(f"127.0.0.1:{local - 10}" for local in tree.ports.values())
+    with subprocess.Popen([BINARY, "gateway", leader_ports, "--port", port]) as gateway:
+        try:
+            cli = f"export GATEWAY=$(({int(port):#x})); "  # hexadecimal, because type() replaces documented ports
+            eventually(lambda: "nil" in tree.type(cli + "redis-cli -p $GATEWAY GET fruit"), 60, "the gateway serves")
+            for command, shown in steps:
+                assert tree.type(cli + command.replace("8079", "$GATEWAY")) == shown
+        finally:
+            gateway.kill()
 
 
 def test_the_readme_undoes_a_flushall(tree):

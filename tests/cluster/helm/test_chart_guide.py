@@ -20,11 +20,11 @@ def block(text):
     return next(code for code in re.findall(r"^```\w*\n(.*?)^```", GUIDE, re.M | re.S) if text in code)
 
 
-def kubectl_exec(pods, text):
+def kubectl_exec(pods, text, consent="--yes"):
     """Runs the guide's command with this text. Its redirections lead into the test's directory."""
     reads, name, command = re.search(r"kubectl exec (-i )?(\S+) -- (.*)", block(text)).groups()
     assert bool(reads) == ("<" in command)
-    command = re.sub(r"/(data|run)/", rf"{pods[name].root}\g<0>", command)
+    command = re.sub(r"/(data|run)/", rf"{pods[name].root}\g<0>", command.replace("--yes", consent))
     done = pods[name].execute(["env", "-C", str(pods.lab.directory), "sh", "-c", command])
     print(command, done.stdout, done.stderr, sep="\n")
     return done
@@ -50,9 +50,11 @@ def test_backups_leave_the_pod_and_are_verified_and_restored(network, kv):
     for backup in file.read_bytes(), scheduled:
         pods.ask(FIRST, "MSET", "fruit", "pear", "other", "stays")
         file.write_bytes(backup[:-1])
-        assert kubectl_exec(pods, "restore --try").returncode == 1
+        assert kubectl_exec(pods, "restore --yes", "--try").returncode == 1
         file.write_bytes(backup)
-        follow(pods, "restore --try")
+        tried = kubectl_exec(pods, "restore --yes", "--try")
+        assert tried.returncode == 0
+        assert "over what the cluster holds now. Nothing was written." in tried.stdout + tried.stderr
         assert pods.ask(FIRST, "GET", "fruit") == b"pear"
         follow(pods, "restore --yes")
         assert pods.ask(FIRST, "MGET", "fruit", "other") == [b"apple", b"stays"]
