@@ -293,7 +293,9 @@ static void clients_receive(struct gateway *g, struct moment now)
 void gateway_turn(struct gateway *g, struct moment now)
 {
     clients_receive(g, now);
-    if (move_step(g, now)) {
+    const bool wakes_all = move_step(g, now);
+    clients_receive(g, now); /* otherwise new input would count as sent on the way that was left */
+    if (wakes_all) {
         list_for_each (item, &g->clients)
             client_wake(container_of(item, struct gateway_client, all));
     }

@@ -219,6 +219,17 @@ LOBBY_TEST(nearest_way_holds_input_back_only_where_that_helps)
     }
 }
 
+LOBBY_TEST(nearest_way_gets_the_input_that_was_held_back)
+{
+    begin_at(l, 'a');
+    struct passage *p = &lobby_client(l, "PING\n")->passage;
+    assert_false(goes_by(l, l->b));
+    p->last.point.input = p->input;
+    buffer_close(&p->kept);
+    gateway_turn(l->gateway, l->now);
+    assert_ptr_equal(p->tunnel->carrier, &l->b->tunnels);
+}
+
 LOBBY_TEST(nearest_way_holds_input_back_briefly_and_seldom)
 {
     begin_at(l, 'a');
