@@ -402,7 +402,8 @@ void users_close_clients(struct sim *s, const struct sim_node *n)
     if (run == NULL || n->node == NULL)
         return;
     struct users_node *un = &run->nodes[n->index];
-    note_commits(s, n);
+    if (!(n->disk.dying && n->disk.memory.copied)) /* else its turn has run on after its death */
+        note_commits(s, n);
     admin_close(un);
     guest_close(un);
     un->covered = un->floor = 0;
