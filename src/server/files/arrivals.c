@@ -152,10 +152,14 @@ void arrivals_read(struct arrivals *a, struct file_disk *d)
 }
 
 /* A copy can keep its mtime. Only the ctime says when it has come, unless something has changed that of all files. */
+static uint64_t arrival_ns(const struct arrivals *a, const struct stat *status)
+{
+    return ns_of(a->is_untouched ? status->st_ctim : status->st_mtim);
+}
+
 static bool came_after_last_write(const struct arrivals *a, const struct stat *status)
 {
-    return a->is_in_place && a->written_ns != 0 &&
-           ns_of(a->is_untouched ? status->st_ctim : status->st_mtim) >= a->written_ns;
+    return a->is_in_place && a->written_ns != 0 && arrival_ns(a, status) >= a->written_ns;
 }
 
 bool arrivals_is_copy(const struct arrivals *a, const struct arrivals_dump *found)
@@ -197,8 +201,10 @@ enum arrival arrivals_judge_dump(const struct arrivals *a, const char *name, boo
         return judge_own_dump(a, &found, is_late);
     if (is_own) /* 0.4.0 has run here since the note */
         return ARRIVAL_NONE;
+    /* File times are coarse, so a write just after redis-cli --rdb can have the time of the dump. */
+    bool is_tie = arrival_ns(a, &status) == a->written_ns;
     if (was_served(a->directory, name, found.hash, &served) &&
-        (!is_late || (!a->has_stopped && ns_of(served.st_mtim) >= a->written_ns)))
+        (!is_late || (!a->has_stopped && (is_tie || ns_of(served.st_mtim) >= a->written_ns))))
         return ARRIVAL_NONE;
     return is_late ? ARRIVAL_CERTAIN : ARRIVAL_IN_DOUBT;
 }

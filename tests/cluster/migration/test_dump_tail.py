@@ -1,12 +1,14 @@
 """redis-cli --rdb leaves the tail of a longer file that it overwrites."""
 
 import gzip
+import os
 import subprocess
 from pathlib import Path
 from typing import Any
 
 import pytest
 
+from kvtest import eventually
 from likeredis import commands, convert, directory_with, dump_of
 from resp import Resp
 
@@ -29,6 +31,21 @@ def test_each_nightly_backup_can_be_checked_restored_and_loaded(kv: Any, tmp_pat
         other = kv.node(data_dir=directory_with(tmp_path / "other", {"dump.rdb": nights[night]})).wait_ready()
         assert other.cmd("LINDEX list -1") == str(night)
         other.stop()
+
+
+def test_a_pulled_dump_undoes_no_write_of_the_same_tick(kv: Any, tmp_path: Path) -> None:
+    data = tmp_path / "data"
+    node = kv.node(data_dir=data).wait_ready()
+    node.cmd("SET k old")
+    subprocess.run(["redis-cli", "-p", str(node.port), "--rdb", data / "dump.rdb"], check=True)
+    note = data / ".dump-served"
+    eventually(lambda: note.exists() and note.read_bytes(), 30, "the node has noted the dump")
+    node.cmd("SET k new")
+    node.kill()
+    tick_ns = note.stat().st_mtime_ns + 1
+    for file in data / "dump.rdb", *data.glob("journal-*"):
+        os.utime(file, ns=(tick_ns, tick_ns))
+    assert node.start().wait_ready().cmd("GET k") == "new"
 
 
 def test_a_tail_is_ignored_unless_it_has_data() -> None:

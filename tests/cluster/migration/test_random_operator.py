@@ -159,7 +159,8 @@ class Operator:
                 self.known.add((self.kv.directory / "backup.rdb").read_bytes())
         elif act == "pull":
             self.shell(f"seq 9999 >data/{DUMP}; redis-cli -p {server.port} --rdb data/{DUMP}")
-            eventually((self.path / ".dump-served").exists, 30, "the node has noted the dump")
+            note = self.path / ".dump-served"
+            eventually(lambda: note.exists() and note.read_bytes(), 30, "the node has noted the dump")
         elif act == "job":
             eventually(lambda: not conn.ask("SAVE").is_error, 30, "the server has saved")
             self.shell(f"cp -p data/{DUMP} backup.rdb")
