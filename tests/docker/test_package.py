@@ -11,7 +11,7 @@ import pytest
 import compose_cluster as kv
 from machines import BUILD, Machine, build_image, build_package
 
-VERSIONS = ("1.0", "1.1")
+VERSIONS = ("0.9.0", "0.10.0")  # as text, the second would be the older one
 CONFIGURATION = "/etc/simple-kv/simple-kv.conf"
 SECRET = "/etc/simple-kv/kv.secret"
 
@@ -37,7 +37,7 @@ def machine(packages):
 
 
 def install(version):
-    return on_machine(f"dpkg -i /root/simple-kv_{version}_*.deb")
+    return on_machine(f"dpkg --refuse-downgrade -i /root/simple-kv_{version}_*.deb")
 
 
 def property_of(name):

@@ -131,6 +131,11 @@ def test_values_that_do_not_fit_together_are_named(values, options, messages):
     assert [message for message in messages if not re.search(message, str(refusal.value))] == []
 
 
+@pytest.mark.parametrize("tag", ["0.5.0", "0.9.0", "0.10.0", "v0.10", "0.10.0-redis", "0.40.0", "1.0.0", "10.1.0"])
+def test_the_version_of_an_image_is_compared_by_its_numbers(tag):
+    assert render_jobs({**OFFSITE, "image": {"tag": tag}}, "")
+
+
 def test_an_upgrade_turns_the_copies_on_but_never_runs_the_job(tmp_path):
     (tree := tmp_path / "released").mkdir()
     unpack_release("0.4.0", tree, "docker/chart")  # it lacks these values
