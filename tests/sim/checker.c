@@ -409,6 +409,14 @@ static bool is_left_to_sweep(struct sim *s, const struct sim_node *n, uint32_t k
            vector_covers(&n->node->replica.vector, tombstone->origin, tombstone->stamp);
 }
 
+/* The node has deleted this record, and has dropped the tombstone before the checker could see it. */
+static void note_tombstone_of(struct node_view *v, uint32_t key, struct seen record)
+{
+    record.tombstone = true;
+    if (seen_compare(&record, &v->greatest[key]) > 0)
+        v->greatest[key] = record;
+}
+
 /* The node has dropped a tombstone. No member that it waits for may still need it. */
 static void check_drop(struct sim *s, const struct sim_node *n, uint32_t key)
 {
@@ -419,8 +427,11 @@ static void check_drop(struct sim *s, const struct sim_node *n, uint32_t key)
     /* An expired record may become a tombstone and be dropped in one go. */
     if (!was->tombstone && (x == NULL || !has_expired(s, x))) {
         /* So may a record that a comparison has deleted, beyond --tombstone-memory. */
-        if (x != NULL && n->config.tombstone_memory_bytes != 0 && is_beaten_by_delete(s, key, x))
+        bool may_drop_at_once = x != NULL && n->config.tombstone_memory_bytes != 0;
+        if (may_drop_at_once && is_beaten_by_delete(s, key, x))
             note_forced_drop(s, n, key);
+        else if (may_drop_at_once && seen_compare(was, &c->dropped[key]) < 0) /* from an old disk */
+            note_tombstone_of(&c->views[n->index], key, *was);
         else
             sim_fail(s, 9, "%s lost k%u, which was not deleted", n->name, key);
         return;
