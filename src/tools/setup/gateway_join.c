@@ -40,7 +40,8 @@ static int try_leader_ports(struct setup *s)
             failures = setup_text(s, "%s\n  %s: %s", failures, r->name, r->io.reason);
         if (remote_refused_with(r, "WRONGPASS") || r->io.is_distrusted)
             advice = "`sudo simple-kv init --token --gateway` prints a new token on any member. "
-                     "After the loss of all members, add --again to keep the URL";
+                     "After the loss of all members, restore the keys, and then add --again to "
+                     "keep the URL";
     }
     if (!has_answer)
         return tool_fail(s->tool, STATUS_FAILED,

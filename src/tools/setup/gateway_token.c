@@ -140,26 +140,20 @@ static bool look_up_token_login(struct setup *s, struct bytes users, struct byte
                             : !token_roll_has(roll, bytes_text(login->name));
 }
 
-static int ask_to_store(struct setup *s, const char *name, bool knows_revoked)
+static int ask_to_store(struct setup *s)
 {
-    tool_warn(s->tool,
-              "this cluster has had other %s, and cannot know whether the token of %s %sbelongs to "
-              "another cluster. Its URL would open this one",
-              knows_revoked ? "tokens" : "stored users", name,
-              knows_revoked ? "" : "was revoked, or ");
     if (s->request.says_yes || s->request.is_trial)
         return 0;
     if (!tool_is_terminal(STDIN_FILENO))
-        return tool_misused(s->tool,
-                            "--again could let the wrong application in; --yes says that it may");
+        return tool_misused(s->tool, "to store the logins despite this warning, add --yes");
     return tool_agrees("Store its logins here?")
                ? 0
                : tool_fail(s->tool, STATUS_FAILED, "nothing was changed");
 }
 
 /* Leaves a failure of the connection in `r`. */
-static int check_revocation(struct setup *s, struct remote *r, struct token_login *gateway,
-                            struct token_login *app)
+static int check_old_token(struct setup *s, struct remote *r, struct token_login *gateway,
+                           struct token_login *app)
 {
     struct node_users users;
     node_users_read(&users, r);
@@ -168,7 +162,9 @@ static int check_revocation(struct setup *s, struct remote *r, struct token_logi
     const bool is_new = users.version == 0;
     const bool is_valid = look_up_token_login(s, buffer_bytes(&users.stored), roll, gateway) &&
                           look_up_token_login(s, buffer_bytes(&users.stored), roll, app);
+    const bool knows_revoked = roll.size > 0;
     node_users_close(&users);
+    remote_query(r, "INFO everything");
     if (r->status != 0)
         return 0;
     if (!is_valid)
@@ -176,9 +172,19 @@ static int check_revocation(struct setup *s, struct remote *r, struct token_logi
                          "this cluster has revoked the token of %s; nothing was changed. Without "
                          "--again, you get a new token",
                          app->name);
-    return is_new || (gateway->is_stored && app->is_stored)
-               ? 0
-               : ask_to_store(s, app->name, roll.size > 0);
+    if (gateway->is_stored && app->is_stored)
+        return 0;
+    const bool is_empty = remote_number(r, "keys") == 0;
+    if (!is_new)
+        tool_warn(s->tool,
+                  "this cluster has had other %s, and cannot know whether the token of %s "
+                  "%sbelongs to another cluster. Its URL would open this one",
+                  knows_revoked ? "tokens" : "stored users", app->name,
+                  knows_revoked ? "" : "was revoked, or ");
+    if (is_empty)
+        tool_warn(s->tool, "this cluster has no keys. If you have a backup, restore first: the "
+                           "application can write at once, and a later restore overwrites that");
+    return is_new && !is_empty ? 0 : ask_to_store(s);
 }
 
 static int store_logins(struct setup *s, const struct join_token *token)
@@ -188,7 +194,7 @@ static int store_logins(struct setup *s, const struct join_token *token)
     struct remote *r = setup_prepare(s, s->self, s->old.leader_port);
     remote_connect(r);
     r->io.is_known = true;
-    const int status = s->request.is_again ? check_revocation(s, r, &gateway, &app) : 0;
+    const int status = s->request.is_again ? check_old_token(s, r, &gateway, &app) : 0;
     if (status != 0)
         return status;
     /* In this order, a running gateway lets no application in before its login exists. */
