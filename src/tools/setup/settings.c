@@ -30,13 +30,43 @@ static void warn_of_vacant_addresses(struct setup *s)
     }
 }
 
+/* Puts node9 before node10. */
+static int compare_names(const void *one, const void *other)
+{
+    const char *a = (*(const struct machine *const *)one)->name;
+    const char *b = (*(const struct machine *const *)other)->name;
+    return strlen(a) != strlen(b) ? (strlen(a) < strlen(b) ? -1 : 1) : strcmp(a, b);
+}
+
+/* If no member answers, `join` names a machine by its place in the token's list. So a node keeps its place when it moves.
+ * Each address has its own line, because the length of a line is limited. */
+static const char *list_peers_by_name(struct setup *s)
+{
+    const struct machine *members[OPTIONS_PEERS_MAX];
+    const char *list = "";
+    size_t count = 0;
+    bool all_have_names = true;
+    for (const struct machine *m = s->machines; m < s->machines + s->machine_count; m++) {
+        if (m->is_gone)
+            continue;
+        members[count++] = m;
+        all_have_names &= m->name != NULL;
+    }
+    if (all_have_names)
+        qsort(members, count, sizeof members[0], compare_names);
+    for (size_t i = 0; i < count; i++)
+        list =
+            setup_text(s, "%s%s%s", list, i > 0 ? ",\n        " : "",
+                       setup_address_text(s, members[i]->address.host, members[i]->address.port));
+    return list;
+}
+
 void setup_plan_peers(struct setup *s)
 {
     if (s->task == SETUP_UPDATE)
         warn_of_vacant_addresses(s);
-    /* One on each line, because the length of a line is limited. */
     if (!setup_has_same_list(s))
-        config_set(s, "peers", setup_list(s, ",\n        "));
+        config_set(s, "peers", list_peers_by_name(s));
     (setup_has_same_list(s) ? config_add : config_set)(s, "bootstrap-expect",
                                                        setup_text(s, "%zu", setup_member_count(s)));
 }

@@ -72,8 +72,9 @@ void overview_advise(const struct overview *s, const struct tool *t)
     }
     if (a.has_unlinked)
         tool_say(
-            "The unlinked nodes still run, and may have newer writes. To get a leader, give all "
-            "nodes the same --peers and --password-file, or repair the network.");
+            "The unlinked nodes still run, and may have newer writes. To get a leader, link them. "
+            "Unless a line above names another cause, repair the network, or give all nodes the "
+            "same --peers and --password-file.");
     else if (a.count > 0 && !a.may_have_leader) /* `forget` would make a second one */
         advise_to_forget(t, &a);
 }

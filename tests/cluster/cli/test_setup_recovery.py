@@ -80,6 +80,7 @@ def test_the_url_outlives_all_members(site: Site, tmp_path: Path, way: str) -> N
         new.start()
     eventually(lambda: answers(new.client()), 30, "the new member leads")
     assert "--again" in app.refusal("join", token=token)
+    assert "restore first" in new.refusal(*AGAIN, token=token, status=2) and not answers(client)
     if way == "history":
         new.tool("rewind", "--yes", "latest", "--from", f"{lost.home}/data", "--save", f"{tmp_path}/undo")
         assert new.client(username="metrics", password="figures").info()
@@ -102,12 +103,40 @@ def test_only_the_first_token_of_another_cluster_needs_no_consent(site: Site) ->
     for machine in other, member:
         begin_alone(machine)
     first, second = other.token("--gateway"), other.token("--gateway")
+    member.client(db="1", password=member.files()["kv.secret"].strip()).set("key", "value")
     member.run(*AGAIN, token=first)
     assert "belongs to another cluster" in member.refusal(*AGAIN, token=second, status=2)
     assert len(member.client().acl_users()) == 3
     member.run(*AGAIN, "--yes", token=second)
     assert len(member.client().acl_users()) == 5
+    member.client().flushall()
     member.run(*AGAIN, token=second)
+
+
+def test_a_cluster_without_a_backup_takes_the_old_logins_on_request(site: Site) -> None:
+    begin_alone(lost := site.machine(1))
+    token = lost.token("--gateway")
+    lost.kill()
+    begin_alone(new := site.machine(1))
+    assert new.run(*AGAIN, "--yes", token=token).stdout == token and len(new.client().acl_users()) == 3
+
+
+def test_machines_get_their_old_names_after_one_has_moved(site: Site) -> None:
+    dead, *others = machines = site.machines()
+    begin(machines)
+    dead.kill()
+    eventually(lambda: "1 down" in others[0].tool("status"), 20, "the loss is noticed")
+    (moved := site.machine(4)).join(others[0].token(), "--replace", dead.host)
+    moved.start()
+    moved.wait_whole(3)
+    others[0].run("init", "--update")
+    tokens = others[0].token(), moved.token()
+    for machine in *others, moved:
+        machine.kill()
+    for token in tokens:
+        for number, name in (4, "node1"), (2, "node2"), (3, "node3"):
+            (new := site.machine(number)).join(token)
+            assert new.setting("name") == name
 
 
 def answer_again(member: Machine, token: str, answer: bytes) -> int:
