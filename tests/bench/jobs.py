@@ -29,7 +29,7 @@ import nodepackages  # noqa: E402
 import pages  # noqa: E402
 from outages import HOSTS, Outages  # noqa: E402
 from sentinels import Sentinels  # noqa: E402
-from store import find, version  # noqa: E402
+from store import PROGRAMS, find, version  # noqa: E402
 from unchanged import APPLICATIONS, Applications, Nodes, suffer  # noqa: E402
 
 Counts = Mapping[str, dict[str, float]]  # by application and row
@@ -76,7 +76,7 @@ def run(store: Any, start: Start, port: Callable[[], int], directory: Path, opti
 
 def starter(options: argparse.Namespace, ports: list[int], sentinels: Sequence[int] = ()) -> Start:
     return partial(Applications, node_packages=nodepackages.install(), ports=ports, sentinels=sentinels,
-                   names=options.only)
+                   names=options.only, celery_python=options.celery_python)
 
 
 def with_sentinel(directory: Path, options: argparse.Namespace) -> Counts:
@@ -177,8 +177,12 @@ def read_options() -> argparse.Namespace:
     parser.add_argument("--wait", type=float, default=70, help="seconds for missing jobs, at the end [%(default)s]")
     parser.add_argument("--keep", type=Path, help="a new directory for the logs and the applications' reports")
     parser.add_argument("--only", nargs="+", choices=APPLICATIONS, default=APPLICATIONS, help="applications [all]")
+    parser.add_argument("--celery-python", type=Path, default=PROGRAMS / "celery/bin/python",
+                        help="the Python whose Celery runs, such as /usr/bin/python3 [that of tests/run.sh bench]")
     parser.add_argument("--write", action="store_true", help="also replace the table in README.md")
     options = parser.parse_args()
+    if "Celery" in options.only and not options.celery_python.is_file():
+        parser.error(f"{options.celery_python}: not found; run tests/run.sh bench, or set --celery-python")
     if options.write and not (options.freezes or options.cuts or is_comparison(options)):
         parser.error('--write: use one of the commands of README.md, under "Applications in failovers"')
     if (options.freezes or options.cuts) and options.stores != ["gateway"]:

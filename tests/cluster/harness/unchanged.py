@@ -85,9 +85,10 @@ class Flow:
 class Application:
     """The processes of one library, and what they have reported."""
 
-    def __init__(self, name, directory, env):
+    def __init__(self, name, directory, env, interpreter=None):
         self.name, self.env = name, env
-        self.commands, flows, self.producers = APPLICATIONS[name]
+        commands, flows, self.producers = APPLICATIONS[name]
+        self.commands = [[interpreter or program, *words] for program, *words in commands]
         self.flows = {flow: Flow() for flow in flows}
         self.jobs = self.flows.get("job", Flow())
         self.path = directory / f"{name}.out"
@@ -148,17 +149,19 @@ class Application:
 class Applications(ExitStack):
     """Applications on one store.
 
-    ports       of the servers; without sentinels, the applications use the first one
-    timeout_s   replaces the libraries' timeouts, and HANG_S
-    names       of the applications
+    ports          of the servers; without sentinels, the applications use the first one
+    timeout_s      replaces the libraries' timeouts, and HANG_S
+    names          of the applications
+    celery_python  a Python with another Celery than Debian's
     """
 
-    def __init__(self, directory, node_packages, ports, sentinels=(), timeout_s=None, names=APPLICATIONS):
+    def __init__(self, directory, node_packages, ports, sentinels=(), timeout_s=None, names=APPLICATIONS,
+                 celery_python=None):
         super().__init__()
         self.directory, self.ports, self.hang_s = directory, ports, timeout_s or HANG_S
         env = {**os.environ, "NODE_PATH": str(node_packages), "SIGNALS": str(directory), "REDIS_PORT": str(ports[0]),
                "SENTINEL_PORTS": " ".join(map(str, sentinels)), **({"TIMEOUT_S": str(timeout_s)} if timeout_s else {})}
-        self.all = [Application(name, directory, env) for name in names]
+        self.all = [Application(name, directory, env, celery_python if name == "Celery" else None) for name in names]
         self.begin_s = self.end_s = 0.0
 
     def start(self):
