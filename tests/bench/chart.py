@@ -7,7 +7,7 @@ import re
 # The bars under each heading: a label, the table's name, the row, and the column with the ratio.
 GROUPS = {
     "CPU time of three nodes ÷ Redis with two replicas": [
-        ("SET, 50 connections", "cluster-50", "SET at the leader, with a password", 5),
+        ("SET, 50 connections", "cluster-50", "SET at the leader", 5),
         ("a job of BullMQ", "applications", "three servers at the leader", 1),
         ("a request of a rate limiter", "applications", "three servers at the leader", 5),
         ("a large RENAME, on the leader", "worst", "RENAME of a sorted set", 3)],

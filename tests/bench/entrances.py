@@ -37,6 +37,7 @@ class Entrance:
     waits: bool = False  # clients send WAIT 1 with each write
     syncs: bool = False  # replies wait for the disk
     proxied: bool = False
+    in_guide: bool = True  # otherwise the row is on the benchmark's page
 
     @property
     def store(self) -> Store | None:
@@ -87,24 +88,24 @@ def opened(ours: Setup, theirs: Setup, directory: Path, quick: bool) -> Iterator
         def at(title: str, store: Store, *nodes: int) -> Entrance:
             return Entrance(title, store.nodes, [store.nodes[node].clients_port for node in nodes])
 
-        plain, primary = start(ours, "everysec"), start(theirs, "everysec")
-        locked = start(ours, "everysec", "password")
-        synced = plain if quick else start(ours, "always")
+        usual, primary = start(ours, "everysec", "password"), start(theirs, "everysec")
+        unlocked = start(ours, "everysec")
+        synced = usual if quick else start(ours, "always", "password")
         entrances = [
-            at("at the leader", plain, 0), at("at a follower", plain, 2), at("at all nodes", plain, 0, 1, 2),
-            behind_proxy(stack, "through a gateway", plain),
-            replace(at("at the leader, with a password", locked, 0), loads=["SET", "GET"]),
-            replace(at("at a follower, with a password", locked, 2), loads=["SET", "GET"]),
+            at("at the leader", usual, 0), behind_proxy(stack, "through a gateway", usual),
             replace(at("at the leader, `--fsync always`", synced, 0), loads=["SET"], syncs=True),
-            Entrance("on a local port", plain.nodes, [plain.port], ["SET", "GET"]),
-            at(theirs.title, primary, 0),
-            replace(at("Redis with `WAIT 1`", primary, 0), loads=["SET", "queue"], waits=True),
-            behind_proxy(stack, PROXIED_REDIS, primary)]
+            Entrance("on a local port", usual.nodes, [usual.port], ["SET", "GET"]),
+            replace(at("at a follower", usual, 2), in_guide=False),
+            replace(at("at all nodes", usual, 0, 1, 2), in_guide=False),
+            replace(at("at the leader, without a password", unlocked, 0), loads=["SET", "GET"], in_guide=False),
+            at(theirs.title, primary, 0), behind_proxy(stack, PROXIED_REDIS, primary),
+            replace(at("Redis with `WAIT 1`", primary, 0), loads=["SET", "queue"], waits=True, in_guide=False)]
         members = etcd.start(stack, directory, quick)
-        for store in plain, locked, synced:
+        for store in usual, unlocked, synced:
             store.await_voters()
         for entrance in entrances:
             until(lambda: is_open(entrance), f"clients get replies: {entrance.title}")
-        yield [*entrances, Entrance(version(find("etcd")), members, [members[0].port], ["SET", "GET"], syncs=True)]
+        yield [*entrances, Entrance(version(find("etcd")), members, [members[0].port], ["SET", "GET"], syncs=True,
+                                    in_guide=False)]
         if not members[0].leads():
             raise Failed("the measured member of etcd is not the leader")

@@ -13,7 +13,6 @@ PAGES = [DOCS / "guide/performance.md", Path(__file__).resolve().with_name("READ
 README = DOCS.with_name("README.md")
 QUEUES = ["Sidekiq", "Celery", "BullMQ"]
 COSTS = {"one node ÷ one Redis": "one server one node",
-         "three nodes ÷ Redis with two replicas": "three servers at the leader",
          "three nodes and a gateway ÷ Redis with two replicas": "three servers through a gateway",
          "the same ÷ Redis with Sentinels behind HAProxy, both with TLS":
          "with TLS and a failover three nodes and a gateway"}
@@ -34,14 +33,16 @@ def with_table(page: str, name: str, text: str) -> str:
 
 def sums_of_jobs(document: str) -> str:
     """The README's table of the job queues."""
-    counts, pauses = ["jobs", "lost jobs", "doubled jobs", "errors"], ["longest pause", "pause in a freeze"]
+    counts = ["jobs", "lost jobs", "doubled jobs", "errors"]
+    pauses = {"longest pause": "pause: killed process", "pause in a freeze": "pause: frozen leader"}
     header, _, *lines = chart.read_cells(document, "jobs-stores")
     rows = []
     for heading, *queues in zip(*[iter(lines)] * (1 + len(QUEUES))):
-        figures = {title: [chart.share(cells[header.index(title)])[0] for cells in queues] for title in counts + pauses}
+        figures = {title: [chart.share(cells[header.index(title)])[0] for cells in queues]
+                   for title in [*counts, *pauses]}
         rows.append([re.sub(r"\*| [\d.]+", "", heading[0]), *(f"{sum(figures[title]):,.0f}" for title in counts),
                      *(f"{max(figures[title])} s" for title in pauses)])
-    return markdown(["", *counts, *pauses], rows)
+    return markdown(["", *counts, *pauses.values()], rows)
 
 
 def ranges_of_applications(document: str) -> str:

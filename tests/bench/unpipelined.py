@@ -29,6 +29,7 @@ REPLY_LINES = {"AUTH": 1, "SET": 1, "GET": 2, "LPUSH": 1, "BRPOP": 5}
 COLUMNS = ["requests a second", "median", "99th percentile", "CPU time", "÷ Redis", f"÷ {PROXIED_REDIS}"]
 
 Script = Sequence[Sequence[str]]  # the commands of one connection
+Rows = dict[Entrance, list[str]]  # the cells of one load
 
 
 def key_name(key: int) -> str:
@@ -90,7 +91,7 @@ def ratio_cells(entrance: Entrance, cpu_us: dict[Entrance, list[float]]) -> list
     return ["", text] if entrance.proxied else [text, ""]
 
 
-def measure_load(name: str, callers: dict[Entrance, Callers], connections: int, plan: Plan) -> Iterator[list[str]]:
+def measure_load(name: str, callers: dict[Entrance, Callers], connections: int, plan: Plan) -> Rows:
     entrances, count = list(callers), max(REQUESTS[connections] // plan.scale, 2)
     stores = list({its.store for its in entrances if its.store})
     timings: dict[Entrance, list[load.Timing]] = {its: [] for its in entrances}
@@ -112,22 +113,35 @@ def measure_load(name: str, callers: dict[Entrance, Callers], connections: int, 
                 time.sleep(AFTER_S / plan.scale)
     finish_work(stores)
     cpu_us = {its: [ns / 1000 / len(timings[its][0].waits_us) for ns in turns] for its, turns in meter.finish().items()}
-    for entrance in entrances:
-        yield [entrance.title, *speed_cells(timings[entrance]), f"{digits(statistics.fmean(cpu_us[entrance]))} µs",
-               *ratio_cells(entrance, cpu_us)]
+    return {its: [its.title, *speed_cells(timings[its]), f"{digits(statistics.fmean(cpu_us[its]))} µs",
+                  *ratio_cells(its, cpu_us)] for its in entrances}
+
+
+def table(title: str, loads: dict[str, Rows], shown: Sequence[Entrance]) -> str:
+    lines = []
+    for name, rows in loads.items():
+        lines += [[f"**{name}**", *[""] * len(COLUMNS)], *(rows[its] for its in shown if its in rows)]
+    return markdown([title, *COLUMNS], lines)
+
+
+def measure_loads(names: Sequence[str], entrances: Sequence[Entrance], connections: int, plan: Plan) -> dict[str, Rows]:
+    loads, count = {}, min(connections, 5) if plan.quick else connections
+    for name in names:
+        with contextlib.ExitStack() as stack:
+            callers = {its: stack.enter_context(Callers(its, count))
+                       for its in entrances if name in its.loads and len(its.ports) <= connections}
+            loads[name] = measure_load(name, callers, connections, plan)
+    return loads
 
 
 def measure(ours: Setup, redis: Setup, plan: Plan, directory: Path) -> Iterator[tuple[str, str]]:
-    """Yields the name and the text of a table for each number of connections."""
+    """Yields the name and the text of each table."""
     with opened(ours, redis, directory, plan.quick) as entrances:
         fill(entrances, KEYS // plan.scale)
         if not plan.quick:
             measure_idle_parts(list({process for its in entrances for process in its.processes}), IDLE_PERIOD_S)
-        for connections in REQUESTS:
-            rows, count = [], min(connections, 5) if plan.quick else connections
-            for name in LOADS if connections > 1 else ["SET", "GET"]:  # applications.py has queues with one client
-                with contextlib.ExitStack() as stack:
-                    callers = {its: stack.enter_context(Callers(its, count))
-                               for its in entrances if name in its.loads and len(its.ports) <= connections}
-                    rows += [[f"**{name}**", *[""] * len(COLUMNS)], *measure_load(name, callers, connections, plan)]
-            yield f"cluster-{connections}", markdown([ours.title, *COLUMNS], rows)
+        loads = measure_loads(list(LOADS), entrances, 50, plan)
+        yield "cluster-50", table(ours.title, loads, [its for its in entrances if its.in_guide])
+        yield "cluster-50-more", table(ours.title, loads, [its for its in entrances if not its.in_guide])
+        loads = measure_loads(["SET", "GET"], entrances, 1, plan)  # applications.py has queues with one client
+        yield "cluster-1", table(ours.title, loads, entrances)

@@ -128,6 +128,17 @@ def test_the_readme_matches_the_tables(name):
     assert f"<!-- {name} -->\n\n{pages.SUMMARIES[name](pages.read())}\n" in pages.README.read_text()
 
 
+def test_the_sentences_of_the_readme_match_the_tables():
+    readme, document = pages.README.read_text(), pages.read()
+    _, rate, median, *_ = chart.read_table(document, "cluster-50")["SET through a gateway"]
+    assert f"{rate} writes a second, each in {chart.share(median)[0] / 1000:.1f} ms" in readme
+    header, _, *rows = chart.read_cells(document, "jobs-stores")
+    lost = {queue: sum(int(row[header.index("lost jobs")]) for row in rows if row[0] == queue)
+            for queue in pages.QUEUES}
+    assert f"{lost['Celery']} of the {sum(lost.values())} lost jobs are Celery's" in readme
+    assert ("Sidekiq lost none," in readme) == (lost["Sidekiq"] == 0)
+
+
 def test_the_readme_adds_up_the_jobs_of_each_store_and_takes_the_longest_pause():
     def figures(store, queue):
         return {column: store * 1000 + queue for column in jobs.COLUMNS}
