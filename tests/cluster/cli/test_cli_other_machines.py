@@ -1,4 +1,4 @@
-"""kv-cli.sh on a Mac, on systems that cannot build, and with only `docker compose`.
+"""kv-cli.sh on a Mac, on systems that cannot build or lack IPv6, and with only `docker compose`.
 
 Docker is imitated here. tests/docker/test_cli_mac.py has a real one.
 """
@@ -6,10 +6,12 @@ Docker is imitated here. tests/docker/test_cli_mac.py has a real one.
 import os
 import re
 import shutil
+import subprocess
 import time
 
 import pytest
 
+import netns
 from clitest import CLI, CONNECT, MISSING, USAGE, Cli, answering, fails, nodes_list, ports_for_up, rows
 from kvtest import REPOSITORY
 from oldshell import like_a_mac
@@ -140,3 +142,13 @@ def test_only_a_long_wait_for_a_node_is_explained():
                 assert time.monotonic() - began >= 2
             finally:
                 waiting.terminate()
+
+
+def test_a_closed_port_of_localhost_is_refused_in_a_container_without_ipv6(tmp_path):
+    if reason := netns.why_not():
+        pytest.skip(reason)
+    (tmp_path / "hosts").write_text("127.0.0.1 localhost\n::1 localhost\n")
+    script = 'ip link set lo up && ip -6 address flush lo && mount --bind "$1" /etc/hosts && exec "$2" get key'
+    done = subprocess.run(["unshare", "--net", "--mount", "sh", "-c", script, "sh", tmp_path / "hosts", CLI],
+                          env=Cli([], KV_NODES="localhost:8081").environment(), capture_output=True, timeout=120)
+    fails(done, CONNECT, "Connection refused", "no node runs there")
