@@ -30,11 +30,15 @@ static void warn_of_vacant_addresses(struct setup *s)
     }
 }
 
+struct listed_peer {
+    const char *name, *address;
+};
+
 /* Puts node9 before node10. */
 static int compare_names(const void *one, const void *other)
 {
-    const char *a = (*(const struct machine *const *)one)->name;
-    const char *b = (*(const struct machine *const *)other)->name;
+    const char *a = ((const struct listed_peer *)one)->name;
+    const char *b = ((const struct listed_peer *)other)->name;
     return strlen(a) != strlen(b) ? (strlen(a) < strlen(b) ? -1 : 1) : strcmp(a, b);
 }
 
@@ -42,22 +46,21 @@ static int compare_names(const void *one, const void *other)
  * Each address has its own line, because the length of a line is limited. */
 static const char *list_peers_by_name(struct setup *s)
 {
-    const struct machine *members[OPTIONS_PEERS_MAX];
+    struct listed_peer members[OPTIONS_PEERS_MAX];
     const char *list = "";
     size_t count = 0;
     bool all_have_names = true;
     for (const struct machine *m = s->machines; m < s->machines + s->machine_count; m++) {
         if (m->is_gone)
             continue;
-        members[count++] = m;
+        members[count++] =
+            (struct listed_peer){m->name, setup_address_text(s, m->address.host, m->address.port)};
         all_have_names &= m->name != NULL;
     }
     if (all_have_names)
         qsort(members, count, sizeof members[0], compare_names);
     for (size_t i = 0; i < count; i++)
-        list =
-            setup_text(s, "%s%s%s", list, i > 0 ? ",\n        " : "",
-                       setup_address_text(s, members[i]->address.host, members[i]->address.port));
+        list = setup_text(s, "%s%s%s", list, i > 0 ? ",\n        " : "", members[i].address);
     return list;
 }
 
