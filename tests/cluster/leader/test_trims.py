@@ -106,6 +106,7 @@ def test_a_rewind_undoes_a_trim(kv):
 
 def test_followers_of_0_7_0_apply_a_trim_and_keep_it(kv):
     nodes = prepare_nodes(kv)
+    nodes[0].options["leader_gives_way"] = "no"  # on a busy machine, only this one can count as late
     for node in nodes[1:]:
         node.binary = released_program("0.7.0")
         node.options["leader_priority"] = 0
