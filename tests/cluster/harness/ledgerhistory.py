@@ -210,9 +210,13 @@ class HistoryOperator(Rewinds):
     # -- partitions
 
     def run_only(self, nodes):
-        for node in self.nodes:
-            if node.running and node not in nodes:
-                node.kill()
+        """A follower journals a commit up to a tick late. If it is killed first, a catch-up brings the last write
+        together with later ones. Then only the leader's history is sure to have the last moment."""
+        doomed = [node for node in self.nodes if node.running and node not in nodes]
+        followers = [node for node in doomed if node.info()["leader"] != node.name]
+        self.moments[-1].witnesses.difference_update(followers)
+        for node in doomed:
+            node.kill()
         for node in nodes:
             if not node.running:
                 node.start()
