@@ -58,7 +58,7 @@ def begin_alone(machine: Machine, *words: str) -> str:
     return token
 
 
-@pytest.mark.parametrize("way", ["backup", "history", "new addresses"])
+@pytest.mark.parametrize("way", ["backup", "history", "new addresses", "no backup"])
 def test_the_url_outlives_all_members(site: Site, tmp_path: Path, way: str) -> None:
     lost, app = site.machine(1), site.machine(9)
     members_token = begin_alone(lost, "--tls")
@@ -84,6 +84,8 @@ def test_the_url_outlives_all_members(site: Site, tmp_path: Path, way: str) -> N
     if way == "history":
         new.tool("rewind", "--yes", "latest", "--from", f"{lost.home}/data", "--save", f"{tmp_path}/undo")
         assert new.client(username="metrics", password="figures").info()
+    elif way == "no backup":
+        new.run(*AGAIN, "--yes", token=token)
     else:
         assert "--again" in new.tool("restore", "--yes", backup)
     reprinted = new.run(*AGAIN, token=token).stdout
@@ -94,7 +96,7 @@ def test_the_url_outlives_all_members(site: Site, tmp_path: Path, way: str) -> N
     else:
         assert reprinted == token
     eventually(lambda: answers(client), 30, "the gateway serves again")
-    assert client.get("key") == b"value"
+    assert client.get("key") == (None if way == "no backup" else b"value")
     assert "only if `ACL USERS` lists" in app.join(new.token("--gateway"))
 
 
