@@ -32,11 +32,12 @@ static uint32_t holders(const struct sim *s, const struct hash_record *x)
     return count;
 }
 
+/* The time that a node has confirmed still counts after it has stopped. */
 static bool most_clocks_are_wrong(const struct sim *s)
 {
     uint32_t count = 0;
-    for (uint32_t i = 0; i < s->size; i++)
-        count += s->nodes[i].node != NULL && excuses_clock_is_wrong(s, &s->nodes[i]);
+    for (const struct sim_node *n = s->nodes; n < s->nodes + s->size; n++)
+        count += n->node != NULL ? excuses_clock_is_wrong(s, n) : n->stopped_with_wrong_clock;
     return 2 * count > s->size;
 }
 
@@ -225,6 +226,7 @@ void fields_turn(struct sim *s, struct sim_node *n)
 void fields_stopped(struct sim *s, struct sim_node *n)
 {
     fields_turn(s, n);
+    n->stopped_with_wrong_clock = excuses_clock_is_wrong(s, n);
     for (unsigned i = 0; i < fields_count(s); i++) {
         struct used_hash *h = fields_at(s, i);
         for (unsigned k = 0; k < h->write_count; k++)
