@@ -402,6 +402,15 @@ bool storage_history_awaits(const struct storage *s, const struct storage_file *
            f->number >= s->history.state->next;
 }
 
+bool storage_history_awaits_base(const struct storage *s)
+{
+    const struct history_state *h = s->history.state;
+    const struct disk_request *r = &s->history.request;
+    return history_is_linking(s) &&
+           (history_base_is_due(h) ||
+            (r->busy && r->operation == DISK_LINK && h->requested.name.is_base));
+}
+
 static void history_begin_link(struct storage *s, struct moment now)
 {
     struct history_state *h = s->history.state;

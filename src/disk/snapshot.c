@@ -138,7 +138,7 @@ static void publish_when_synced(struct storage *s, struct moment now)
         storage_begin_sync(s, now);
         return;
     }
-    if (history_lacks_covered(s))
+    if (history_lacks_covered(s) || storage_history_awaits_base(s))
         return;
     int objection = storage_history_objection(s, now);
     if (objection < 0)

@@ -47,6 +47,34 @@ static uint64_t count_segments(const struct memory_disk *d, const struct history
     return count;
 }
 
+/* Returns the position at which the walk of a complete snapshot has ended, or UINT64_MAX. */
+static uint64_t end_of_walk(struct bytes entries)
+{
+    struct segment_entry e;
+    for (int64_t size; (size = segment_entry_decode(&e, entries)) > 0;) {
+        if (e.kind == ENTRY_MARK && mark_ends(e.mark.type))
+            return e.mark.synced;
+        entries = bytes_after(entries, (size_t)size);
+    }
+    return UINT64_MAX;
+}
+
+/* On a full disk, older files give way at once, and the snapshot of the data directory becomes a base only afterwards.
+ * A rewind reads it in either place. */
+static bool has_snapshot_for(const struct memory_disk *d, uint64_t number, uint64_t position)
+{
+    for (uint32_t i = 0; i < d->file_count; i++) {
+        const struct memory_file *file = d->files[i];
+        struct segment_header h;
+        if ((file->name[0] != 0 || file->links > 0) &&
+            segment_header_decode(&h, memory_file_bytes(file)) > 0 && h.kind == SEGMENT_SNAPSHOT &&
+            h.number == number &&
+            end_of_walk(bytes_after(memory_file_bytes(file), SEGMENT_HEADER_BYTES)) <= position)
+            return true;
+    }
+    return false;
+}
+
 /* True if a chain has a state before the flush, and all segments from there to the flush. */
 static bool has_files_for(const struct memory_disk *d, const struct kept_flush *f)
 {
@@ -57,7 +85,8 @@ static bool has_files_for(const struct memory_disk *d, const struct kept_flush *
         bool begins = name.is_base
                           ? name.needed <= f->position
                           : name.number == 1 && (name.chain & 0xf) != HISTORY_CHAIN_HAS_BASE;
-        if (begins && count_segments(d, &name, f->segment) == f->segment - name.number + 1)
+        if ((begins || (f->is_kept && has_snapshot_for(d, name.number, f->position))) &&
+            count_segments(d, &name, f->segment) == f->segment - name.number + 1)
             return true;
     }
     return false;

@@ -947,6 +947,63 @@ TEST(storage_history_keeps_the_span_of_a_flush_if_the_link_of_its_next_base_fail
     stored_close(&t);
 }
 
+/* Ends all requests except the slow one. */
+static void settle_without(struct stored *t, const struct disk_request *slow)
+{
+    for (unsigned turn = 0; turn < 100; turn++) {
+        stored_turn(t);
+        for (uint32_t i = 0; i < MEMORY_DISK_REQUESTS_MAX; i++)
+            t->disk.requests[i].due_ms = t->now.mono_ms + (t->disk.requests[i].request == slow);
+        if (memory_disk_next(&t->disk) == t->now.mono_ms)
+            stored_finish(t);
+    }
+}
+
+/* The snapshot before a flush is no base yet. While the history measures the disk, the next one takes the room of older files. */
+static void crowd_out_span_before_base(struct stored *t)
+{
+    open_with_history(t, PERIOD_MS);
+    put_keys(t, 10);
+    assert_int_equal(storage_snapshot(t->storage), 0);
+    live_for(t, 2000);
+    put_value(t, "key", bytes_text("value"));
+    live_for(t, MINUTE_MS);
+    flush_database(t, 0);
+    assert_int_equal(storage_snapshot(t->storage), 0);
+    settle_without(t, &t->storage->snapshot.dump.request);
+    t->now.mono_ms += 5000;
+    storage_tick(t->storage, t->now);
+    assert_true(t->storage->history.request.busy);
+    t->disk.dials.capacity_bytes = memory_disk_used(&t->disk);
+    settle_without(t, &t->storage->history.request);
+    assert_int_equal(stored_told(t, "the history is shorter"), 1);
+    t->disk.dials.capacity_bytes = 0;
+}
+
+TEST(storage_history_links_the_base_of_a_flush_before_the_next_snapshot_replaces_it)
+{
+    struct stored t;
+    crowd_out_span_before_base(&t);
+    live_for(&t, 5000);
+    assert_int_equal(t.storage->snapshots, 2);
+    assert_int_equal(keys_before_flush(&t, 0), 11);
+    stored_close(&t);
+}
+
+TEST(storage_history_keeps_the_only_base_of_a_flush_if_its_slow_link_fails)
+{
+    struct stored t;
+    crowd_out_span_before_base(&t);
+    struct disk_request *r = &t.storage->history.request;
+    assert_true(stored_finish(&t));
+    settle_without(&t, r);
+    assert_true(r->busy && r->operation == DISK_LINK);
+    r->name[0] = '?';
+    live_for(&t, MINUTE_MS);
+    assert_int_equal(keys_before_flush(&t, 0), 11);
+    stored_close(&t);
+}
+
 TEST(storage_history_leaves_a_fifth_of_the_disk_free)
 {
     struct stored t;
