@@ -403,6 +403,7 @@ void faults_inject(struct sim *s)
 /* All clocks are right from now on. What they have stamped ahead of time is the nodes' business. */
 static void end_of_clocks(struct sim *s)
 {
+    (void)checker_latest_ms(s); /* notes the time before the step */
     for (uint32_t i = 0; i < SIM_NODES_MAX; i++)
         s->nodes[i].clock = (struct sim_clock){0};
 }

@@ -32,6 +32,7 @@ void operator_mend(struct sim *s)
     sim_tell(s, "the operator mends everything");
     network_heal(s);
     checker_upset_all(s);
+    (void)checker_latest_ms(s); /* notes the time before the clocks are corrected */
     for (uint32_t i = 0; i < s->size; i++) {
         struct sim_node *n = &s->nodes[i];
         n->failing_until_ms = 0;
