@@ -61,6 +61,8 @@
     X(UNAWARE, "writer unaware")                                                                   \
     /* This write is under the key's expiry, and its node knows no deadline of the field. */       \
     X(BLIND, "deadline unknown")                                                                   \
+    /* Two nodes have written the field with the same stamp, so either write may win. */           \
+    X(TIE, "equal stamps")                                                                         \
     /* A deadline has arrived between this increment and its HEXPIRE NX. */                        \
     X(LATE_NX, "late NX")                                                                          \
     /* The voters have changed, or one has failed, while the check waited. */                      \

@@ -48,11 +48,24 @@ static void put_command(struct buffer *to, const char *key, const struct hash_co
     buffer_append(to, bytes_of("", 1));
 }
 
+/* Nodes whose clocks are behind a stamp that they have seen can choose the same next one. */
+static bool renews_tied_write(const struct used_hash *h, const struct attempt *a)
+{
+    uint64_t since = a->mine.fields[a->c.field].since;
+    unsigned count = 0;
+    for (const struct field_write *w = h->writes; w < h->writes + a->first; w++) {
+        const struct hash_record *x = &w->record;
+        count += w->of_client && x->kind == RECORD_FIELD && x->share == 0 &&
+                 x->field == a->c.field && x->since == since && x->stamp == since;
+    }
+    return count > 1;
+}
+
 static void check_renewal(struct sim *s, struct used_hash *h, const struct attempt *a,
                           uint64_t stored)
 {
     const struct hash_record *deadline = hash_deadline(&a->mine, a->c.field);
-    unsigned limit = 0;
+    unsigned limit = renews_tied_write(h, a) ? EXCUSE_BIT(TIE) : 0;
     for (const struct field_write *w = h->writes; w < h->writes + a->first; w++) {
         if (w->is_blind && w->record.field == a->c.field &&
             w->record.since == a->mine.fields[a->c.field].since)
