@@ -146,7 +146,7 @@ uint32_t storage_current_flush_size(const struct storage *s);
 void storage_take_flush_size(struct storage *s);
 /* True if this file must not be removed yet. */
 bool storage_history_awaits(const struct storage *s, const struct storage_file *f);
-/* True if the snapshot of the data directory must not be replaced yet. On a full disk, the files before it may be gone already. */
+/* True if the snapshot of the data directory must not be replaced yet. A full disk may have cost the history its older files. */
 bool storage_history_awaits_base(const struct storage *s);
 /* Handles the end of a request. False if it belongs to another part. */
 bool storage_history_done(struct storage *s, struct disk_request *r, int status, struct moment now);

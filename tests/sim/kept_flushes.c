@@ -59,8 +59,8 @@ static uint64_t end_of_walk(struct bytes entries)
     return UINT64_MAX;
 }
 
-/* On a full disk, older files give way at once, and the snapshot of the data directory becomes a base only afterwards.
- * A rewind reads it in either place. */
+/* On a full disk, the node deletes older files first, and then links the snapshot of its data directory as a base.
+ * A rewind reads this snapshot in either place. */
 static bool has_snapshot_for(const struct memory_disk *d, uint64_t number, uint64_t position)
 {
     for (uint32_t i = 0; i < d->file_count; i++) {

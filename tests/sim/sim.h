@@ -251,7 +251,7 @@ struct sim_node {
     uint64_t wakes_ms; /* its monotonic clock stands still until then … */
     uint64_t suspended_ms; /* … and has then missed this much in all */
     uint64_t latest_wall_ms; /* that its clock has shown while it was not wrong: lives.c */
-    bool stopped_with_wrong_clock; /* fields_observers.c */
+    bool stopped_with_wrong_clock; /* at the end of its last run: fields_observers.c */
     struct sim_disk disk;
     struct sim_heap *heap; /* owned; NULL = the store uses the node's allocator: heaps.c */
     struct sim_mixed mixed;

@@ -947,7 +947,7 @@ TEST(storage_history_keeps_the_span_of_a_flush_if_the_link_of_its_next_base_fail
     stored_close(&t);
 }
 
-/* Ends all requests except the slow one. */
+/* Finishes all disk requests except the slow one. */
 static void settle_without(struct stored *t, const struct disk_request *slow)
 {
     for (unsigned turn = 0; turn < 100; turn++) {
@@ -959,7 +959,7 @@ static void settle_without(struct stored *t, const struct disk_request *slow)
     }
 }
 
-/* The snapshot before a flush is no base yet. While the history measures the disk, the next one takes the room of older files. */
+/* The snapshot before a flush is no base yet. While the history measures the disk, the next snapshot takes the room of older files. */
 static void crowd_out_span_before_base(struct stored *t)
 {
     open_with_history(t, PERIOD_MS);
