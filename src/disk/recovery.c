@@ -330,9 +330,7 @@ static int go_on_writing(struct storage *s)
         if (stays && files[i].number > number)
             number = files[i].number;
     }
-    if (r->torn && r->damaged_offset <= SEGMENT_HEADER_BYTES)
-        position = r->damaged_position - r->damaged_offset; /* the whole segment is removed */
-    else if (r->torn)
+    if (r->torn)
         position = r->damaged_position;
     else if (!trusted) /* leaves a gap: the history may have a file that this run has not loaded */
         position = r->position_max + 1;

@@ -93,6 +93,7 @@ static int cut_file(struct storage *s, struct storage_file *f, uint64_t size)
     return failed(s, error, "cutting the torn tail of", f->name);
 }
 
+/* A segment with a sound header stays, even if its first entry is torn: a snapshot may call that header synced. */
 bool recovery_is_surplus(const struct storage *s, uint32_t index)
 {
     const struct recovery *r = &s->recovery;
@@ -100,7 +101,7 @@ bool recovery_is_surplus(const struct storage *s, uint32_t index)
     CHECK(f != NULL && !r->tidied); /* later, s->files has other indexes */
     bool behind = r->torn && f->kind == STORAGE_JOURNAL &&
                   (index > r->damaged_index ||
-                   (index == r->damaged_index && r->damaged_offset <= SEGMENT_HEADER_BYTES));
+                   (index == r->damaged_index && r->damaged_offset < SEGMENT_HEADER_BYTES));
     return f->unused || behind;
 }
 
@@ -129,7 +130,7 @@ int recovery_repair(struct storage *s)
     struct recovery *r = &s->recovery;
     struct storage_file *f = r->torn ? recovery_file(s, r->damaged_index) : NULL;
     int error = 0;
-    if (f != NULL && r->damaged_offset > SEGMENT_HEADER_BYTES)
+    if (f != NULL && r->damaged_offset >= SEGMENT_HEADER_BYTES)
         error = cut_file(s, f, r->damaged_offset);
     return error != 0 ? error : remove_surplus(s);
 }

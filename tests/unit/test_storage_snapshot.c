@@ -419,6 +419,29 @@ TEST(storage_snapshot_shows_that_damage_during_its_walk_is_no_torn_tail)
     stored_close(&t);
 }
 
+/* The snapshot calls the header of its segment synced. A new file in its place would not be, until its first sync. */
+TEST(storage_snapshot_keeps_its_segment_if_the_first_entry_is_torn)
+{
+    static const uint8_t zeros[SEGMENT_HEADER_BYTES];
+    struct stored t;
+    start(&t);
+    write_some(&t, 3);
+    assert_int_equal(storage_snapshot(t.storage), 0);
+    stored_settle(&t);
+    stored_crash(&t, MEMORY_KILL);
+    memory_file_put(stored_file(&t, "journal", 2), SEGMENT_HEADER_BYTES + 1, bytes_text("torn"));
+    assert_int_equal(stored_start(&t), 0);
+    assert_true(t.storage->recovery.torn);
+    stored_write(&t, 0);
+    stored_turn(&t);
+    struct memory_file *unsynced = stored_file(&t, "journal", (unsigned)t.storage->current.number);
+    stored_crash(&t, MEMORY_KILL);
+    memory_file_put(unsynced, 0, bytes_of(zeros, sizeof zeros));
+    assert_int_equal(stored_start(&t), 0);
+    assert_false(t.node->replica.refilling);
+    stored_close(&t);
+}
+
 TEST(storage_snapshot_begins_no_history_if_the_journal_of_its_walk_is_lost)
 {
     struct stored t;
