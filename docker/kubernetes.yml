@@ -18,7 +18,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: simple-kv
     app.kubernetes.io/name: simple-kv
-    app.kubernetes.io/version: 0.10.0
+    app.kubernetes.io/version: 0.11.0
 spec:
   maxUnavailable: 1   # 0 with two nodes, because a leader needs both
   selector:
@@ -34,7 +34,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: simple-kv
     app.kubernetes.io/name: simple-kv
-    app.kubernetes.io/version: 0.10.0
+    app.kubernetes.io/version: 0.11.0
 data:
   count: "3"
 ---
@@ -46,7 +46,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: simple-kv
     app.kubernetes.io/name: simple-kv
-    app.kubernetes.io/version: 0.10.0
+    app.kubernetes.io/version: 0.11.0
 spec:
   selector:
     app: simple-kv
@@ -66,7 +66,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: simple-kv
     app.kubernetes.io/name: simple-kv
-    app.kubernetes.io/version: 0.10.0
+    app.kubernetes.io/version: 0.11.0
 spec:
   publishNotReadyAddresses: true
   selector:
@@ -85,7 +85,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: simple-kv
     app.kubernetes.io/name: simple-kv
-    app.kubernetes.io/version: 0.10.0
+    app.kubernetes.io/version: 0.11.0
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -106,7 +106,7 @@ metadata:
     app: simple-kv
     app.kubernetes.io/instance: simple-kv
     app.kubernetes.io/name: simple-kv
-    app.kubernetes.io/version: 0.10.0
+    app.kubernetes.io/version: 0.11.0
 spec:
   serviceName: simple-kv-nodes
   replicas: 3
@@ -140,7 +140,7 @@ spec:
               app: simple-kv
       containers:
         - name: simple-kv
-          image: simple-kv:0.10.0       # the name of the image in your registry
+          image: simple-kv:0.11.0       # the name of the image in your registry
           imagePullPolicy: IfNotPresent
           env:
             - name: KV_NAME
@@ -175,14 +175,14 @@ spec:
                     # Kubernetes may stop a pod while another one is down. So wait while the others would lose their leader.
                     # Kubernetes no longer updates the file of a pod that stops, so the node also checks that waiting can help.
                     is_needed() {
-                        [ "$(cat "$KV_BOOTSTRAP_FILE")" -ge 3 ] && answers /readyz/leader 200 && answers '/safe-to-stop?or-never' 503
+                        [ "$(cat "$KV_BOOTSTRAP_FILE")" -ge 3 ] && answers '/readyz?leader' 200 && answers '/safe-to-stop?or-never' 503
                     }
                     answers() {
                         printf 'GET %s HTTP/1.0\r\n\r\n' "$1" | nc -w 2 127.0.0.1 8090 | grep -q "^HTTP/1.. $2"
                     }
                     end=$(($(date +%s) + 240))
                     # Clients of shards find the next leader by its name. If that pod is new, DNS caches its old address for up to 30 s.
-                    if [ -n "${KV_SHARD-}" ] && [ "$(cat "$KV_BOOTSTRAP_FILE")" -ge 3 ] && answers /readyz/leader 200; then sleep 25; fi
+                    if [ -n "${KV_SHARD-}" ] && [ "$(cat "$KV_BOOTSTRAP_FILE")" -ge 3 ] && answers '/readyz?leader' 200; then sleep 25; fi
                     while [ "$(date +%s)" -lt "$end" ] && is_needed; do sleep 1; done
                     sleep 5 # the service stops sending new clients to this node
           livenessProbe:

@@ -630,6 +630,36 @@ tests:
       - eval_time: 20m
         alertname: SimpleKvNodeSlow
 
+  - name: the only gateway is refused, across a failover; other clusters serve one, or refuse briefly
+    interval: 1m
+    input_series:
+      - series: simplekv_leader_port_refused_gateways{job="simple-kv", instance="node1"}
+        values: 1x2 0x12
+      - series: simplekv_leader_port_refused_gateways{job="simple-kv", instance="node2"}
+        values: 0x3 1x10
+      - series: simplekv_leader_port_gateways{job="simple-kv", instance="node2"}
+        values: 0x9 1x4
+      - series: simplekv_leader_port_refused_gateways{job="simple-kv-serving", instance="a"}
+        values: 1x14
+      - series: simplekv_leader_port_gateways{job="simple-kv-serving", instance="a"}
+        values: 3x14
+      - series: simplekv_leader_port_gateways{job="simple-kv-serving", instance="b"}
+        values: 0x14
+      - series: simplekv_leader_port_refused_gateways{job="simple-kv-brief", instance="c"}
+        values: 0 1 1 0x11
+    alert_rule_test:
+      - eval_time: 4m
+        alertname: SimpleKvGatewayRefused
+      - eval_time: 6m
+        alertname: SimpleKvGatewayRefused
+        exp_alerts:
+          - exp_labels: {severity: warning, job: simple-kv}
+            exp_annotations:
+              summary: simple-kv refuses the login of a gateway, and no gateway is connected
+              runbook: docs/guide/runbook.md#a-gateway-is-refused
+      - eval_time: 11m
+        alertname: SimpleKvGatewayRefused
+
   - name: a gateway cannot reach a node, across a failover; it misses another only briefly
     interval: 1m
     input_series:

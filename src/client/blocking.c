@@ -82,7 +82,7 @@ static void blocked_answer(const struct job *j, struct reply *reply)
     else if (b->end == BLOCKING_ERROR)
         reply_coded_error(reply, "UNBLOCKED", "client unblocked via CLIENT UNBLOCK");
     else if (b->end == BLOCKING_MOVED)
-        shards_redirect(b->session->clients, reply, shard_slot_of(b->keys[0]));
+        shards_redirect(b->session, reply, shard_slot_of(b->keys[0]));
     else
         reply_missing_list(reply);
 }

@@ -299,17 +299,13 @@ static inline bool marks_before_flush(struct command_call *call)
 {
     const unsigned flushes = COMMAND_WRITE | COMMAND_ALL_KEYS;
     const struct replica *r = call->replica;
-    const struct session *s = call->session;
     /* Within a request, a failed write would refuse its rest. */
     if ((call->command->flags & (flushes | COMMAND_TAKES_OVER)) != flushes || call->in_exec ||
         call->clients->storage == NULL || call->clients->storage->config.history_ms == 0 ||
         r->request.open || r->loading)
         return true;
-    if (s->route != NULL && s->wrote_log && r->log.term != 0 &&
-        s->last_write >= oplog_tail_stamp(&r->log)) {
-        route_wait_for_step(call->session);
+    if (call->session->route != NULL && route_waits_for_commit(call->session))
         return false;
-    }
     (void)storage_write(call->clients->storage, call->now); /* state_allows() sees a failure */
     return true;
 }

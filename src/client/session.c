@@ -300,9 +300,17 @@ static bool can_receive(const struct session *s)
     return t != NULL && buffer_size(&t->in) > 0 && session_unsent_bytes(s) < TUNNEL_WINDOW_BYTES;
 }
 
+/* True if one piece of a long value waits for the quorum, and the next one is ready. route_output() then wakes the session. */
+static bool pieces_await_quorum(const struct session *s)
+{
+    return s->job != NULL && s->job->kind->sends_pieces && s->route != NULL &&
+           buffer_size(&s->route->held) > 0 && buffer_size(&s->out) > 0 &&
+           !session_input_is_long(s);
+}
+
 void session_ask_turn(struct session *s)
 {
-    if (can_resume(s) || can_receive(s))
+    if ((can_resume(s) && !pieces_await_quorum(s)) || can_receive(s))
         session_wake(s);
 }
 

@@ -58,6 +58,9 @@ bool elements_erase(struct db_elements *e, enum record_kind kind, struct bytes n
 /* Deletes the parts that began before `since`; 0 = all. Or replies with an error. */
 bool elements_delete(struct db_elements *e, uint64_t since);
 
+/* Like elements_delete(), but by a range drop, which deletes only what this node has: see replica_drops_removals(). */
+bool elements_drop(struct db_elements *e, uint64_t since);
+
 /* Returns true if a write has returned no error. Otherwise replaces the reply by one. */
 bool elements_written(struct db_elements *e, int error);
 

@@ -81,7 +81,7 @@ static bool write_range_tombstone(const struct trim_job *job, const struct trim_
                          "by their age; this can include elements that a local port has added, "
                          "and that have not arrived here yet");
     if (!rewrite_expiry(e, plan->bound) || !rewrite_kept(job, plan->bound) ||
-        !elements_delete(e, plan->bound))
+        !(plan->is_drop ? elements_drop : elements_delete)(e, plan->bound))
         return false;
     elements_counted(e); /* removes the old parts now, so that the next command need not wait */
     return elements_have_memory(e, !e->inside.failed);
@@ -133,6 +133,32 @@ bool db_elements_remove_range(struct db_elements *e, struct db_range range, enum
         return elements_delete(e, 0);
     struct trim_job job = trim_job_of(e, range);
     return trim_if_it_fits(&job, order);
+}
+
+/* Unlike a trim, a pop never drops the horizon: its client can ask for fewer items. And a node without peers has no horizon
+ * that could protect the items of a later peer. */
+static bool suits_pop(const struct db_elements *e, const struct trim_plan *plan)
+{
+    return plan->bound != 0 && plan->fits && !plan->drops_horizon &&
+           (plan->is_drop || e->call->replica->has_peers);
+}
+
+bool db_list_take_range(struct db_elements *e, struct db_range range)
+{
+    if (range.end - range.first >= TRIM_BOUNDED_MIN) {
+        struct trim_job job = trim_job_of(e, range);
+        struct trim_plan plan = trim_plan_of(&job);
+        if (suits_pop(e, &plan))
+            return trim_run(&job, &plan, DB_FORWARD);
+    }
+    if (!db_elements_admit_removal(e, db_elements_walk(e, range, DB_FORWARD)))
+        return false;
+    for (; range.first < range.end; range.end--) {
+        struct db_element item = db_elements_at(e, range.first);
+        if (!db_list_take(e, &item))
+            return false;
+    }
+    return true;
 }
 
 bool db_list_keep(struct db_elements *e, struct db_range kept)

@@ -130,12 +130,23 @@ bool elements_erase(struct db_elements *e, enum record_kind kind, struct bytes n
     return finish_removal(e, write_part(e, &rec));
 }
 
-bool elements_delete(struct db_elements *e, uint64_t since)
+static bool remove_older(struct db_elements *e, uint64_t since, bool drops)
 {
     struct record rec = record_of(e, RECORD_KEY, NOTHING);
     rec.tombstone = true;
+    rec.drop = drops;
     rec.since = since;
     return finish_removal(e, replica_write(e->call->replica, e->call->now, &rec));
+}
+
+bool elements_delete(struct db_elements *e, uint64_t since)
+{
+    return remove_older(e, since, false);
+}
+
+bool elements_drop(struct db_elements *e, uint64_t since)
+{
+    return remove_older(e, since, true);
 }
 
 /* A copy of an element that may be in the store. Most need no allocation. */

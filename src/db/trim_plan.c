@@ -8,9 +8,6 @@
 #include "kv/data/writers.h"
 #include "kv/peer/horizon.h"
 
-/* A shorter trim gets a range tombstone only if memory is short. */
-#define RANGE_ELEMENTS_MIN 128U
-
 /* The old members of a sorted set lie among all others, so a range tombstone makes each node read them all. That pays only if
  * at most so many members stay for each removed one. */
 #define RANGE_KEPT_MAX 16U
@@ -27,6 +24,8 @@ struct bound_search {
     uint64_t removed; /* elements */
     uint64_t element_bytes; /* the average memory of one */
     uint64_t oldest_kept; /* the least `since` that the search has seen of an element that stays */
+    bool seeks_drop;
+    uint64_t rewrite_since; /* older parts must not be written again */
     struct trim_plan best;
 };
 
@@ -103,7 +102,7 @@ static bool member_has_increments(const struct db_elements *e, struct bytes name
 }
 
 /* Counts the parts that must be written again. Returns false if they outnumber the records of a better plan, or if one has increments:
- * another node may be adding to them. */
+ * another node may be adding to them. Also if one is older than s->rewrite_since. */
 static bool count_rewrites(struct bound_search *s, struct trim_kept *kept, struct trim_plan *plan)
 {
     const struct db_elements *e = s->job->elements;
@@ -125,9 +124,19 @@ static bool count_rewrites(struct bound_search *s, struct trim_kept *kept, struc
         plan->writes.record_bytes += e->key.size + part.name.size + part.value.size;
         plan->writes.removed_bytes += PARTS_HEAD_BYTES + part.name.size + part.value.size;
         plan->writes.added_bytes += PARTS_HEAD_BYTES + POSITION_BYTES; /* it is no longer packed */
-        is_possible = is_possible && !(e->type == DB_ZSET && member_has_increments(e, part.name));
+        is_possible = is_possible && part.since >= s->rewrite_since &&
+                      !(e->type == DB_ZSET && member_has_increments(e, part.name));
     }
     return is_possible;
+}
+
+static bool may_keep_expiry(const struct bound_search *s, uint64_t bound)
+{
+    const struct db_elements *e = s->job->elements;
+    struct record key = trimmed_key(e);
+    struct expiry x;
+    return !store_find_expiry(e->call->replica->store, &key, &x) || x.since >= bound ||
+           x.since >= s->rewrite_since;
 }
 
 /* Until the commit, the leader keeps a copy of each old member that shares its page with one that stays. */
@@ -151,6 +160,8 @@ static bool count_records(struct bound_search *s, struct trim_plan *plan)
 {
     struct trim_kept kept;
     struct parts ranked = elements_ranked(s->job->elements);
+    if (!may_keep_expiry(s, plan->bound))
+        return false;
     for (unsigned i = 0; trim_kept_at(s->job, i, &kept); i++) {
         if (!count_rewrites(s, &kept, plan))
             return false;
@@ -186,7 +197,8 @@ static uint64_t bound_floor(const struct db_elements *e)
 
 static void try_bound(struct bound_search *s, uint64_t bound)
 {
-    struct trim_plan plan = {.bound = bound - bound % 2}; /* an odd `since` marks an orphan */
+    /* An odd `since` marks an orphan. */
+    struct trim_plan plan = {.bound = bound - bound % 2, .is_drop = s->seeks_drop};
     if (s->best.writes.records == 0 || plan.bound == s->best.bound ||
         plan.bound <= bound_floor(s->job->elements) || !count_records(s, &plan))
         return;
@@ -232,6 +244,18 @@ static void try_bounds_up_to(struct bound_search *s, uint64_t horizon)
         try_bound(s, s->oldest_kept);
 }
 
+/* A range drop needs no horizon. But a part that is written again would win against an earlier pop or change by a former
+ * peer, which may return. */
+static void try_drops(struct bound_search *s)
+{
+    const struct command_call *call = s->job->elements->call;
+    s->seeks_drop = true;
+    s->rewrite_since = horizon_private_since(call->clients->mesh);
+    try_bounds_up_to(s, stamp_following(call->replica->clock.stamps.last));
+    s->seeks_drop = false;
+    s->rewrite_since = 0;
+}
+
 /* Only the log makes sure that peers get a range tombstone together with the parts that were written again. */
 static bool may_drop_horizon(const struct db_elements *e)
 {
@@ -255,8 +279,11 @@ struct trim_plan trim_plan_of(const struct trim_job *job)
     count_tombstones(&s, &s.best);
     s.best.fits = bulk_fits(call, &s.best.writes);
     bool pays =
-        s.removed >= RANGE_ELEMENTS_MIN &&
+        s.removed >= TRIM_BOUNDED_MIN &&
         (e->type != DB_ZSET || db_elements_count(e) - s.removed <= RANGE_KEPT_MAX * s.removed);
+    if (pays && e->type != DB_ZSET && !call->replica->request.logged &&
+        replica_drops_removals(call->replica, call->now))
+        try_drops(&s);
     /* Even a lone node may have forgotten peers, which can return with old writes to the keys of the local port. */
     if (call->session->of_leader_port && (pays || !s.best.fits))
         try_bounds_up_to(&s, horizon_of_key(call->clients->mesh, call->now, &key));

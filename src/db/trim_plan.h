@@ -1,7 +1,8 @@
 /* Chooses the records with which a trim removes its elements: see "Trims" in docs/internals/replication.md.
  *
  * Each element needs a tombstone, unless one tombstone of the key deletes many. That is a *range tombstone*, and its `since` is
- * the *bound*. It deletes every older part, so the trim first writes the older parts that stay again. */
+ * the *bound*. It deletes every older part, so the trim first writes the older parts that stay again. On a node without peers,
+ * a *range drop* can take its place. */
 #ifndef KV_DB_TRIM_PLAN_H
 #define KV_DB_TRIM_PLAN_H
 
@@ -12,6 +13,9 @@
 
 /* Shorter trims are not planned: they take no more memory than a few pops. */
 #define TRIM_PLANNED_MIN 8U
+
+/* A shorter trim gets a bound only if memory is short. */
+#define TRIM_BOUNDED_MIN 128U
 
 /* Together, the ranges have all elements. Both arrays are in the order of the ranks, and any range can be empty. */
 struct trim_job {
@@ -25,6 +29,7 @@ struct trim_plan {
     uint64_t old[TRIM_RANGES]; /* how many elements of each removed range it deletes */
     struct bulk writes; /* all other records */
     bool fits; /* into the memory of all nodes */
+    bool is_drop; /* the bound is that of a range drop */
     bool drops_horizon; /* it may delete elements that this node has not received */
 };
 

@@ -34,7 +34,8 @@ void gateway_client_open(struct gateway_client *c, struct gateway *g, const char
     buffer_init(&c->out, g->allocator);
     snprintf(c->theirs, sizeof c->theirs, "%s", theirs);
     snprintf(c->ours, sizeof c->ours, "%s", ours);
-    c->is_refused = g->config.max_clients != 0 && g->client_count >= g->config.max_clients;
+    c->is_refused = g->config.max_clients != 0 &&
+                    g->client_count + g->other_client_count >= g->config.max_clients;
     g->client_count += !c->is_refused;
     g->counts.clients_opened += !c->is_refused;
     g->counts.clients_refused += c->is_refused;
@@ -47,6 +48,14 @@ static void client_end(struct gateway_client *c)
     buffer_close(&c->first);
     list_remove(&c->waiting);
     client_wake(c);
+}
+
+void client_end_if_astray(struct gateway_client *c)
+{
+    const struct passage *p = &c->passage;
+    if (c->is_astray && p->state != PASSAGE_ENDED && p->input == p->last.point.input &&
+        p->output >= p->last.point.output)
+        client_end(c);
 }
 
 static void client_fail(struct gateway_client *c)
@@ -65,6 +74,24 @@ void gateway_client_close(struct gateway_client *c)
     list_remove(&c->ready);
     list_remove(&c->waiting);
     c->gateway->client_count -= !c->is_refused;
+}
+
+void client_hand_over(struct gateway_client *c, struct gateway *to)
+{
+    const bool waits = !list_is_empty(&c->waiting);
+    list_remove(&c->all);
+    list_remove(&c->ready);
+    list_remove(&c->waiting);
+    c->gateway->client_count -= !c->is_refused;
+    c->gateway = to;
+    to->client_count += !c->is_refused;
+    c->passage.counts = &to->counts.resumes;
+    c->passage.id = ++to->last_id;
+    list_push_back(&to->clients, &c->all);
+    client_wake(c);
+    if (waits)
+        client_wait(c);
+    to->waiting_is_due = true;
 }
 
 static bool client_is_abandoned(const struct gateway_client *c)
@@ -239,6 +266,7 @@ static void client_receive(struct gateway_client *c, struct moment now)
         client_wait(c);
         c->gateway->waiting_is_due = true;
     }
+    client_end_if_astray(c); /* a client follows MOVED at once, so no tick would find it idle */
 }
 
 struct buffer *gateway_client_output(struct gateway_client *c, struct moment now)

@@ -14,6 +14,7 @@ struct gateway *gateway_new(const struct gateway_config *config, struct allocato
     g->config = *config;
     g->allocator = allocator;
     buffer_init(&g->memory, allocator);
+    buffer_init(&g->map, allocator);
     list_init(&g->clients);
     list_init(&g->ready);
     list_init(&g->waiting);
@@ -36,18 +37,20 @@ void gateway_free(struct gateway *g)
         buffer_close(&g->carriers[i].out);
     }
     buffer_close(&g->memory);
+    buffer_close(&g->map);
     allocator_free(g->allocator, g);
 }
 
 static void warn_of_no_leader(struct gateway *g, struct moment now)
 {
     char reason[NOTICE_TEXT_BYTES];
-    if (g->leader != NULL || g->has_warned || !carriers_are_hopeless(g, now, now.mono_ms))
+    if (g->leader != NULL || g->has_warned || g->is_spare ||
+        !carriers_are_hopeless(g, now, now.mono_ms))
         return;
     const struct gateway_carrier *worst = carriers_worst(g);
     carriers_describe(g, now, true, reason);
     notice_add(&g->notices, NOTICE_WARN, "no leader: %s. The gateway refuses clients", reason);
-    if (g->config.has_token && g->cluster[0] == 0 && worst != NULL &&
+    if (g->config.has_token && g->config.shard == NULL && g->cluster[0] == 0 && worst != NULL &&
         (worst->trouble == GATEWAY_UNREACHED ||
          (worst->trouble == GATEWAY_MISFIT && !worst->is_given)))
         notice_add(&g->notices, NOTICE_WARN,
@@ -59,6 +62,7 @@ uint64_t gateway_tick(struct gateway *g, struct moment now)
 {
     if (now.mono_ms - g->tick_mono_ms >= NODE_TICK_MS) {
         g->tick_mono_ms = now.mono_ms;
+        g->dial_mono_ms = 0;
         gateway_carriers_tick(g, now);
         if (ways_tick(g, now))
             carriers_hurry(g);

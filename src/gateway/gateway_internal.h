@@ -2,7 +2,7 @@
 #ifndef KV_GATEWAY_GATEWAY_INTERNAL_H
 #define KV_GATEWAY_GATEWAY_INTERNAL_H
 
-#include "kv/gateway/gateway.h"
+#include "kv/gateway/shards.h"
 
 #include "kv/base/check.h"
 #include "kv/data/config.h"
@@ -50,6 +50,10 @@ static inline bool carrier_is_twin(const struct gateway_carrier *c)
 struct gateway_carrier *carriers_find(struct gateway *g, struct bytes host, uint16_t port);
 /* Has all idle carriers dialled at once. */
 void carriers_hurry(struct gateway *g);
+/* Replaces the given addresses of a further shard. */
+void carriers_give(struct gateway *g, const struct greeting_shard *row);
+/* Without a leader: forgets all refusals, and dials at once. */
+void carriers_try_again(struct gateway *g, struct moment now);
 /* The leader has accepted the carrier. No other one may serve. */
 void carrier_serve(struct gateway_carrier *c, struct moment now);
 /* Its leader's term is over. */
@@ -72,7 +76,7 @@ void carriers_describe(const struct gateway *g, struct moment now, bool names,
                        char text[NOTICE_TEXT_BYTES]);
 void gateway_carriers_tick(struct gateway *g, struct moment now);
 /* Returns when the next dial is due. */
-uint64_t carriers_next_due(const struct gateway *g);
+uint64_t carriers_next_due(struct gateway *g);
 
 /* ways.c. news, term: the greeting that has just come; hinted_term is still that of the one before. */
 #define WAY_TEXT_BYTES 280u
@@ -87,7 +91,7 @@ bool ways_note_old_leader(struct gateway *g);
 bool ways_tick(struct gateway *g, struct moment now);
 /* A carrier has begun to serve, or is about to be finished. */
 void ways_note_taken(struct gateway *g, struct moment now);
-void ways_note_finished(const struct gateway_carrier *c, bool is_planned);
+void ways_note_finished(const struct gateway_carrier *c, struct moment now, bool is_planned);
 /* The way in use, or the one about to be taken, has brought a greeting. True if the nodes must be dialled at once. */
 bool ways_note_greeting(struct gateway *g, const struct greeting *news);
 /* True if the gateway has a relay that it does not want. There must be a leader. */
@@ -127,12 +131,25 @@ void memory_note(struct gateway *g, const struct greeting *news);
 uint64_t reach_dial_due(const struct gateway_carrier *c);
 /* The carrier is about to be finished, because its node does not answer. */
 void reach_note_miss(struct gateway_carrier *c, const char *reason);
-/* Answers a greeting of the leader, if there is something to report. */
+/* Answers a greeting of the leader with the unreached members and the version. news: NULL = only the version. */
 void reach_report(struct gateway *g, const struct greeting *news);
 
 /* clients.c */
 void gateway_clients_tick(struct gateway *g, struct moment now);
 /* Ends all connections that a leader has served. No carrier may have tunnels. */
 void gateway_clients_give_up(struct gateway *g, struct moment now);
+/* If it is astray and has all its replies, the connection ends once they have left. */
+void client_end_if_astray(struct gateway_client *c);
+/* Gives a client that has had no tunnel yet to another core. */
+void client_hand_over(struct gateway_client *c, struct gateway *to);
+
+/* shards.c */
+/* Returns the shard of this name, with a core. NULL if there is no room or memory. */
+struct gateway_shard *shards_add(struct gateway_shards *s, struct moment now, struct bytes name);
+void shard_list(struct gateway_shard *shard, struct moment now, bool has_slots);
+
+/* shard_clients.c */
+/* Moves or closes the clients whose port leads to another shard now. */
+void shard_clients_follow(struct gateway_shards *s);
 
 #endif

@@ -1,10 +1,11 @@
 /* What a gateway keeps of its cluster for its next start:
  *
  *     0   8  GATEWAY_MEMORY_MAGIC
- *     8   8  a hash of the given addresses and the user. With others, the operator may mean another cluster
- *    16   …  the leader's last MEMBERS frame, with its checksum, but without term and position
+ *     8   8  a hash of the given addresses and the user. With others, the operator may mean another cluster.
+ *           For a further shard, a hash of its name
+ *    16   …  the leader's last MEMBERS frame, with its checksum, but without term, position and map
  *
- * Bytes after the frame are ignored. */
+ * Bytes after the frame are those of shard_memory.c. */
 #include "gateway_internal.h"
 
 #include "kv/base/hash.h"
@@ -14,6 +15,8 @@
 
 static uint64_t memory_owner(const struct gateway *g)
 {
+    if (g->config.shard != NULL)
+        return hash_key(bytes_text(g->config.shard));
     const char *user = g->config.user != NULL ? g->config.user : "";
     uint64_t sum = hash_key(bytes_text(user));
     for (const struct gateway_carrier *c = g->carriers; c < g->carriers + g->carrier_count; c++) {
@@ -29,6 +32,8 @@ void memory_note(struct gateway *g, const struct greeting *news)
         return;
     struct greeting lasting = *news;
     lasting.term = 0;
+    lasting.is_stuck = false;
+    lasting.shard.size = 0;
     lasting.committed = (struct oplog_position){0, 0};
     buffer_close(&g->memory);
     frame_put_u64(&g->memory, GATEWAY_MEMORY_MAGIC);
@@ -49,6 +54,10 @@ bool gateway_recall(struct gateway *g, struct moment now, struct bytes memory)
         return false;
     if (g->cluster[0] != 0) /* a node has already answered */
         return true;
+    buffer_close(&g->memory);
+    buffer_append(&g->memory, bytes_of(memory.data, memory.size - file.rest.size));
+    if (buffer_failed(&g->memory))
+        buffer_close(&g->memory);
     snprintf(g->recalled_cluster, sizeof g->recalled_cluster, "%.*s", (int)old.cluster.size,
              (const char *)old.cluster.data);
     memcpy(g->marks, old.marks, old.mark_count * sizeof *g->marks);

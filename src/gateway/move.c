@@ -5,8 +5,17 @@
 #define HOLD_AGAIN_MS  UINT64_C(4000)
 #define HOLD_DOUBLINGS 7u
 
-/* A command that has just left may be one that cannot resume, such as CLIENT TRACKING. For a blocked one, a checkpoint has
- * said so by now. */
+/* An unanswered command may be one that cannot resume, such as CONFIG SET, and on a slow relay its checkpoint is late. So
+ * only a blocking command counts as blocked soon. No way that serves takes twice --leader-timeout. */
+static bool client_is_blocked(const struct gateway_client *c, struct moment now)
+{
+    const struct passage *p = &c->passage;
+    const uint64_t timeout_ms = c->gateway->leader_timeout_ms;
+    return buffer_size(&p->kept) == p->input - p->last.point.input &&
+           now.mono_ms >= p->waits_mono_ms + timeout_ms / 4 &&
+           (now.mono_ms >= p->waits_mono_ms + 2 * timeout_ms || passage_can_wait_again(p));
+}
+
 static bool client_can_resume(const struct gateway_client *c, struct moment now)
 {
     const struct passage *p = &c->passage;
@@ -17,9 +26,7 @@ static bool client_can_resume(const struct gateway_client *c, struct moment now)
         p->last.point.obstacle != OBSTACLE_NONE || p->tunnel->marked != 0 || p->input_ended;
     const bool has_all_replies =
         p->output == p->last.point.output && buffer_size(&p->tunnel->in) == 0;
-    const bool is_blocked = now.mono_ms >= p->waits_mono_ms + c->gateway->leader_timeout_ms / 4 &&
-                            buffer_size(&p->kept) == unanswered;
-    return !has_obstacle && has_all_replies && (unanswered == 0 || is_blocked);
+    return !has_obstacle && has_all_replies && (unanswered == 0 || client_is_blocked(c, now));
 }
 
 /* Its last input may still be unread, and a move would drop that. */
@@ -68,10 +75,10 @@ bool move_holds_input(const struct gateway_client *c)
 static void take_offer(struct gateway *g, struct moment now)
 {
     notice_add(&g->notices, NOTICE_INFO, "%s",
-               g->ways.offer->is_relayed   ? "taking the way through the nearest follower"
-               : g->ways.relay_stops       ? "the relay stops; taking the direct way"
-               : g->config.prefers_nearest ? "the direct way is better now; leaving the relay"
-                                           : "the direct way works again; leaving the relay");
+               g->ways.offer->is_relayed   ? "taking the route through the nearest follower"
+               : g->ways.relay_stops       ? "the relay stops; taking the direct route"
+               : g->config.prefers_nearest ? "the direct route is better now; leaving the relay"
+                                           : "the direct route works again; leaving the relay");
     carrier_finish(g->leader, now, GATEWAY_FOLLOWS, "");
     carrier_serve(g->ways.offer, now);
     g->ways.vain_holds = 0;
@@ -83,7 +90,7 @@ static void drop_offer(struct gateway *g, struct moment now)
         g->ways.hold_mono_ms = now.mono_ms + (HOLD_AGAIN_MS << g->ways.vain_holds);
         g->ways.vain_holds += g->ways.vain_holds < HOLD_DOUBLINGS;
     }
-    carrier_finish(g->ways.offer, now, GATEWAY_FOLLOWS, "the gateway cannot change its way now");
+    carrier_finish(g->ways.offer, now, GATEWAY_FOLLOWS, "the gateway cannot change its route now");
 }
 
 /* Returns true if the move waits only for clients that have ended, and must be read. */

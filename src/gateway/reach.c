@@ -44,15 +44,14 @@ static bool reach_misses(const struct gateway *g, struct bytes host, uint16_t po
     return false;
 }
 
-void reach_report(struct gateway *g, const struct greeting *news)
+/* missed: indexes into the places of `news`. */
+static void reach_put_report(struct gateway *g, const struct greeting *news, const size_t *missed,
+                             size_t count)
 {
     struct buffer *out = &g->leader->out;
-    size_t missed[GREETING_PLACES_MAX], count = 0;
-    for (size_t i = 0; i < news->place_count; i++) {
-        if (reach_misses(g, news->places[i].host, news->places[i].port))
-            missed[count++] = i;
-    }
-    if (count == 0 || reach_has_alias(g) || buffer_size(out) / 2 >= GREETING_UNSENT_BYTES)
+    const uint16_t *version = g->config.version;
+    const bool has_version = (version[0] | version[1] | version[2]) != 0;
+    if ((count == 0 && !has_version) || buffer_size(out) / 2 >= GREETING_UNSENT_BYTES)
         return;
     const size_t begun = frame_begin(out);
     frame_put_u16(out, (uint16_t)count);
@@ -60,5 +59,17 @@ void reach_report(struct gateway *g, const struct greeting *news)
         frame_put_text(out, news->places[missed[i]].host);
         frame_put_u16(out, news->places[missed[i]].port);
     }
+    for (size_t i = 0; has_version && i < 3; i++)
+        frame_put_u16(out, version[i]);
     frame_end(out, begun, FRAME_HEARTBEAT);
+}
+
+void reach_report(struct gateway *g, const struct greeting *news)
+{
+    size_t missed[GREETING_PLACES_MAX] = {0}, count = 0;
+    for (size_t i = 0; news != NULL && i < news->place_count; i++) {
+        if (reach_misses(g, news->places[i].host, news->places[i].port))
+            missed[count++] = i;
+    }
+    reach_put_report(g, news, missed, count > 0 && reach_has_alias(g) ? 0 : count);
 }

@@ -1,12 +1,11 @@
 /* Chooses the way to the leader: the direct one, or a follower as a relay. README.md has the rules. */
 #include "gateway_internal.h"
 
-/* After so many times --leader-timeout, the gateway looks for its best way again. */
-#define RETURN_AFTER_FAULT_TIMEOUTS 300u
-#define RETURN_SOON_TIMEOUTS        5u
-
-/* An offer waits only briefly, because a carrier without HELLO delays the fences of other gateways. */
-#define OFFER_MS NODE_TICK_MS
+/* After so many times --leader-timeout, the gateway looks for its best way again. Each further break of the direct way
+ * multiplies that time, up to the time for which a fault counts. */
+#define RETURN_TIMEOUTS 5u
+#define RETURN_FACTOR   4u
+#define FAULT_TIMEOUTS  300u
 
 static uint64_t patience_ms(const struct gateway *g)
 {
@@ -60,9 +59,36 @@ const char *ways_version(const struct gateway_carrier *c, struct moment now)
     return may_be_wanted || patience_is_over(c, now) ? GREETING_RELAYS : GREETING_VERSION;
 }
 
+static uint32_t breaks_in(const struct gateway *g, uint64_t term)
+{
+    return term == g->ways.break_term ? g->ways.breaks : 0;
+}
+
+static bool may_have_relay(const struct gateway_carrier *direct)
+{
+    const struct gateway *g = direct->gateway;
+    for (const struct gateway_carrier *c = g->carriers; c < g->carriers + g->carrier_count; c++) {
+        if ((c->is_named || c->is_given) && c->reach == GATEWAY_GREETS &&
+            !carriers_share_address(c, direct))
+            return g->ways.search != GATEWAY_LACKS_RELAYS;
+    }
+    return false;
+}
+
+/* A way can pass a greeting, and still lose the requests, as with a wrong MTU. */
+static bool lets_relays_go_first(const struct gateway_carrier *direct, struct moment now,
+                                 uint64_t term)
+{
+    const struct gateway *g = direct->gateway;
+    return breaks_in(g, term) > 1 && now.mono_ms < g->ways.break_mono_ms + patience_ms(g) &&
+           may_have_relay(direct);
+}
+
 bool ways_accept(const struct gateway_carrier *c, struct moment now, const struct greeting *news)
 {
-    return !c->is_relayed || relay_is_wanted(c, news) ||
+    if (!c->is_relayed)
+        return !lets_relays_go_first(c, now, news->term);
+    return relay_is_wanted(c, news) ||
            (news->term == c->gateway->hinted_term && patience_is_over(c, now));
 }
 
@@ -112,20 +138,42 @@ bool ways_is_detour(const struct gateway *g)
     return g->leader->is_relayed && !carriers_share_address(g->leader, g->ways.wanted);
 }
 
+static uint64_t detour_ms(const struct gateway *g)
+{
+    uint64_t timeouts = RETURN_TIMEOUTS;
+    for (uint32_t breaks = breaks_in(g, g->term); breaks > 1 && timeouts < FAULT_TIMEOUTS; breaks--)
+        timeouts *= RETURN_FACTOR;
+    return (timeouts < FAULT_TIMEOUTS ? timeouts : FAULT_TIMEOUTS) * g->leader_timeout_ms;
+}
+
 void ways_note_taken(struct gateway *g, struct moment now)
 {
-    const uint64_t timeouts =
-        g->ways.broken != NULL ? RETURN_AFTER_FAULT_TIMEOUTS : RETURN_SOON_TIMEOUTS;
     /* If the HELLO of the next way overtook this one's, the leader would close the wrong carrier. */
-    g->ways.return_mono_ms =
-        now.mono_ms + (ways_is_detour(g) ? timeouts * g->leader_timeout_ms : patience_ms(g));
+    g->ways.return_mono_ms = now.mono_ms + (ways_is_detour(g) ? detour_ms(g) : patience_ms(g));
+    g->ways.taken_mono_ms = now.mono_ms;
     g->ways.search = GATEWAY_UNANSWERED;
     g->ways.broken = NULL;
     if (g->ways.offer == g->leader)
         g->ways.offer = NULL;
 }
 
-void ways_note_finished(const struct gateway_carrier *c, bool is_planned)
+/* The time on a relay does not count, or the longest detour would make the gateway forget its cause. */
+static void note_break(const struct gateway_carrier *direct, struct moment now)
+{
+    struct gateway *g = direct->gateway;
+    struct gateway_ways *w = &g->ways;
+    const bool is_soon = now.mono_ms - w->taken_mono_ms < FAULT_TIMEOUTS * g->leader_timeout_ms;
+    w->breaks = 1 + (is_soon ? breaks_in(g, g->term) : 0);
+    w->break_term = g->term;
+    w->break_mono_ms = now.mono_ms;
+    if (!lets_relays_go_first(direct, now, g->term))
+        return;
+    w->search = GATEWAY_TAKES_ANY;
+    w->passed_mono_ms = now.mono_ms - patience_ms(g);
+    g->hinted_term = g->term;
+}
+
+void ways_note_finished(const struct gateway_carrier *c, struct moment now, bool is_planned)
 {
     struct gateway *g = c->gateway;
     if (c == g->ways.offer)
@@ -137,8 +185,9 @@ void ways_note_finished(const struct gateway_carrier *c, bool is_planned)
     g->ways.broken = is_fault ? c : NULL;
     if (is_fault && c->is_relayed) {
         g->ways.shunned_term = g->term;
-        g->ways.shunned_mono_ms =
-            g->tick_mono_ms + RETURN_AFTER_FAULT_TIMEOUTS * g->leader_timeout_ms;
+        g->ways.shunned_mono_ms = g->tick_mono_ms + FAULT_TIMEOUTS * g->leader_timeout_ms;
+    } else if (is_fault) {
+        note_break(c, now);
     }
 }
 
@@ -181,7 +230,13 @@ bool ways_keep_offer(struct gateway_carrier *c, struct moment now, const struct 
     return true;
 }
 
+/* An offer waits only briefly, because a carrier without HELLO delays the fences of other gateways. But the replies on a
+ * detour can be slow, and leaving it matters most then. */
 uint64_t ways_offer_due(const struct gateway *g)
 {
-    return g->ways.offer != NULL ? g->ways.offered_mono_ms + OFFER_MS + 1 : MOMENT_NEVER;
+    if (g->ways.offer == NULL)
+        return MOMENT_NEVER;
+    const bool is_patient = g->leader != NULL && ways_is_detour(g) && !g->ways.relay_stops;
+    const uint64_t patient_ms = is_patient ? 2 * patience_ms(g) : 0;
+    return g->ways.offered_mono_ms + (patient_ms > NODE_TICK_MS ? patient_ms : NODE_TICK_MS) + 1;
 }

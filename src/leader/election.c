@@ -4,6 +4,7 @@
 #include "kv/leader/voting.h"
 
 #include "kv/base/check.h"
+#include "kv/leader/stuck.h"
 #include "kv/peer/clocks.h"
 
 /* An idle leader asks its voters four times in each --leader-timeout, but at least this often. */
@@ -138,8 +139,8 @@ static bool is_alone(const struct mesh *mesh)
 {
     const struct replica *r = mesh->replica;
     return mesh->election.self.leader_port != 0 && !r->loading && !r->has_peers &&
-           r->config.bootstrap_expect <= 1 && r->log.now.promised == 0 &&
-           !oplog_knows_voters(&r->log);
+           r->config.bootstrap_expect <= 1 && !r->config.begins_no_cluster &&
+           r->log.now.promised == 0 && !oplog_knows_voters(&r->log);
 }
 
 static void refresh_voters_and_rank(struct mesh *mesh, struct moment now)
@@ -238,6 +239,7 @@ void election_tick(struct mesh *mesh, struct moment now)
     election_hurry(mesh);
     schedule_heartbeat(mesh, now);
     absent_subscribers_tick(mesh, now);
+    stuck_tick(mesh, now);
     /* The clocks were set back. A leader must not wait when they reach that time again. */
     if (e->led_ms > now.wall_ms + (uint64_t)clock_tolerance_ms(&mesh->replica->clock))
         e->led_ms = 0;

@@ -19,7 +19,7 @@ static bool has_fallen_behind(const struct mesh *mesh, const struct member *m, s
         return false;
     if (e->leader_link != NULL) /* only the leader sees the lag, and then counts a voter less */
         return e->leader_link->candidacy.request.healthy_voters + 1U < e->voters;
-    return mesh_lag_ms(mesh, m, now) > 2 * mesh->replica->config.leader_timeout_ms;
+    return m->sender->vote.is_far_behind;
 }
 
 /* A node without a leader port gets no votes, and has only heartbeats to go by. */

@@ -153,6 +153,15 @@ static void judge_follower(struct link *l, struct moment now, const struct tick_
     update_debt(&v->slow_ms, can_judge && !answers_promptly(l), t);
     v->has_late_link =
         !is_explained && (v->has_late_link ? v->slow_ms > 0 : v->slow_ms == t->timeout_ms);
+    /* Finding the lag walks through the log, which would be too slow for each turn. */
+    v->is_far_behind = lateness_of(l->mesh, l->member, now).late != LATE_NOT &&
+                       mesh_lag_ms(l->mesh, l->member, now) > 2 * t->timeout_ms;
+}
+
+bool lateness_has_slow_disk(const struct mesh *mesh)
+{
+    const struct lateness *own = &mesh->election.lateness;
+    return own->is_slow && own->cause == LATE_DISK;
 }
 
 unsigned lateness_flags(const struct lateness *own)
@@ -226,7 +235,7 @@ static void consider_giving_way(struct mesh *mesh, struct moment now)
     own->rests = own->cause;
     own->rest_mono_ms = now.mono_ms;
     notice_add(&mesh->replica->notices, NOTICE_WARN,
-               "giving up the lead, because only this node keeps clients waiting; check its %s",
+               "handing over the lead, because only this node keeps clients waiting; check its %s",
                own->cause == LATE_CPU ? "CPU" : late_cause_name(own->cause));
 }
 
@@ -240,7 +249,7 @@ static void continue_rest(struct mesh *mesh, struct moment now, unsigned leader_
         return;
     own->rests = LATE_NOT;
     notice_add(&mesh->replica->notices, NOTICE_INFO,
-               "this node and the leader have stayed prompt; this node may lead again");
+               "neither this node nor the leader is slow any more; this node may lead again");
 }
 
 void lateness_begin_term(struct lateness *own)

@@ -9,6 +9,7 @@
 
 #include "kv/leader/bypass.h"
 #include "kv/leader/election.h"
+#include "kv/leader/stuck.h"
 
 /* A spare voter gets its entries in batches: after this time, or at this size. */
 #define SPARE_BATCH_MS    4u
@@ -52,7 +53,8 @@ static struct vote_request request_for(const struct link *l)
                                  .rank = e->rank,
                                  .reach = e->reach,
                                  .healthy_voters =
-                                     (uint16_t)(e->healthy_voters - l->vote.is_healthy_voter)};
+                                     (uint16_t)(e->healthy_voters - l->vote.is_healthy_voter),
+                                 .is_stuck = election_is_leader(e) && stuck_leader(l->mesh)};
 }
 
 /* A follower that can commit by itself needs the news only ahead of replies and messages, or if its disk is slower than
@@ -138,7 +140,8 @@ static void send_request(struct link *l)
     frame_put_u64(&l->out, q.merged.stamp);
     frame_put_u64(&l->out, q.commits);
     frame_put_u64(&l->out, q.wall_ms);
-    frame_put_u16(&l->out, (uint16_t)(q.flags | (unsigned)q.reach << CANDIDATE_REACH_SHIFT));
+    const unsigned reach = q.is_stuck ? CANDIDATE_REACH_STUCK : q.reach;
+    frame_put_u16(&l->out, (uint16_t)(q.flags | reach << CANDIDATE_REACH_SHIFT));
     frame_put_u32(&l->out, q.rank);
     frame_put_u16(&l->out, q.healthy_voters);
     bypass_put_request(l);

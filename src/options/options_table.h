@@ -64,6 +64,8 @@ enum option_scope {
       "N", "number of nodes that a new cluster waits for; 0 = most of --peers")                    \
     X(BOOTSTRAP_FILE, "bootstrap-file", OWN, PATH, 0, 0, OPTION_AT(bootstrap_file), NULL, "FILE",  \
       "file whose number overrides --bootstrap-expect; read every 10 s")                           \
+    X(MEMBERS_FILE, "members-file", OWN, PATH, 0, 0, OPTION_AT(members_file), NULL, "FILE",        \
+      "file that keeps the present members; init and join create it")                              \
     X(PEERS, "peers", OWN, PEERS, 0, 0, OPTION_AT(peers), NULL, "HOST:PORT,…",                     \
       "nodes to join, which may include this one; srv:NAME uses SRV records")                      \
     X(DISCOVER, "discover", OWN, ETCD, 0, 0, OPTION_AT(discover), NULL, "etcd://HOST:PORT/PREFIX", \

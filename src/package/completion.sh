@@ -14,6 +14,11 @@ _simple_kv() {
         _simple_kv_offer "$commands"
         return
     elif [[ $'\n'$commands$'\n' == *$'\n'${words[1]}$'\n'* ]]; then
+        if [[ ${words[1]} == call ]]; then # the words of a command are neither options nor files
+            [[ $cword:$cur != 2:-* ]] || _simple_kv_offer '-n -u --help'
+            [[ $cword:$prev != 3:-n ]] || _simple_kv_offer "$(_kv_cli_nodes)"
+            return
+        fi
         case ${words[1]}:$cur in
             *:-*) _simple_kv_offer "$("$1" "${words[1]}" --help | grep -oP -- '--[a-z][-a-z]*')" ;;
             failover:* | forget:* | safe-to-stop:*) [[ ${KV_NODES-} != *=* ]] || _simple_kv_offer "$(_kv_cli_nodes)" ;;

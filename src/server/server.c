@@ -21,6 +21,7 @@
 #include "kv/server/probe.h"
 #include "kv/server/process.h"
 #include "load/persistence.h"
+#include "members/present.h"
 #include "net/bus_links.h"
 #include "net/conn.h"
 #include "net/dial.h"
@@ -83,6 +84,7 @@ struct server {
     struct offsite offsite;
     struct rdb_saver saver;
     struct credentials credentials;
+    struct present *present; /* owned; NULL = no --members-file */
     struct discover discover;
     uv_signal_t hangup; /* SIGHUP: read the credentials again */
     bool has_warned_of_merging;
@@ -182,10 +184,11 @@ static void server_compact(struct server *s, struct moment now)
     heap_compact(&s->heap, r->store, store_has_removed(r->store) ? 0 : COMPACT_NS);
 }
 
+/* An open store takes no steps. */
 static bool is_trimming(const struct server *s)
 {
     const struct replica *r = &s->loop.node->replica;
-    return store_is_trimming(r->store) && !r->loading;
+    return store_is_trimming(r->store) && !r->loading && !r->log.is_open;
 }
 
 static bool is_busy(const struct server *s)
@@ -338,6 +341,8 @@ static void on_tick(uv_timer_t *timer)
     rdb_saver_tick(&s->saver);
     offsite_tick(&s->offsite, &s->loop, now.mono_ms);
     discover_tick(&s->discover);
+    if (s->present != NULL)
+        present_tick(s->present, now);
     probes_tick(&s->loop);
     description_tick(&s->loop, now, &s->report_pace);
     list_for_each (dialing, &s->loop.dials) {
@@ -515,8 +520,11 @@ static void on_signal(uv_signal_t *handle, int number)
 
 static void on_hangup(uv_signal_t *handle, int number)
 {
+    struct server *s = container_of(handle, struct server, hangup);
     (void)number;
-    credentials_tick(&container_of(handle, struct server, hangup)->credentials, true);
+    credentials_tick(&s->credentials, true);
+    if (s->present != NULL)
+        present_note_reload(s->present);
 }
 
 /* --- the start ----------------------------------------------------------------------------- */
@@ -734,6 +742,8 @@ static int run_loop(struct server *s)
         log_write(&s->loop.log, LOG_LEVEL_ERROR, "cannot start: out of memory or of randomness");
         return 1;
     }
+    if (s->present != NULL)
+        present_begin(s->present);
     if (!persistence_restore_dump(&s->persistence) || !periodic_open(&s->periodic, &s->loop) ||
         !http_open(&s->http, &s->loop, paths_respond)) {
         listeners_close(&s->loop);
@@ -769,10 +779,20 @@ static int run_loop(struct server *s)
     daemon_close(&s->daemon);
     bool backups_closed = periodic_close(&s->periodic);
     if (!list_is_empty(&s->loop.dials) || !list_is_empty(&s->loop.probes) || !backups_closed ||
-        s->credentials.deriving || s->offsite.is_looking || !persistence_close(&s->persistence))
+        s->credentials.deriving || s->offsite.is_looking ||
+        (s->present != NULL && s->present->is_busy) || !persistence_close(&s->persistence))
         _exit(s->status); /* a thread still uses the memory */
     backlog_close(&s->loop.node->replica.backlog); /* a search for leaks would read all of it */
     exit(s->status); /* node_free() would free each key by itself: that takes seconds */
+}
+
+static void use_shards(struct credentials *c, struct shard_map *map)
+{
+    struct server *s = container_of(c, struct server, credentials);
+    if (s->present != NULL)
+        present_use_map(s->present, map);
+    else
+        migration_use_file(&s->loop.node->clients, map, loop_now(&s->loop));
 }
 
 /* Goes on after a failure, so that one start names all that must change. */
@@ -782,6 +802,11 @@ static bool may_start(struct server *s)
     daemon_open_log(&s->daemon); /* not as root: the file may be in the volume */
     loop_log_notes(&s->loop);
     listeners_make_room(&s->loop);
+    if (!present_open(&s->present, &s->loop, s->argv)) {
+        log_write(&s->loop.log, LOG_LEVEL_ERROR, "cannot start: out of memory");
+        return false;
+    }
+    s->credentials.use_shards = use_shards;
     const bool has_credentials = credentials_open(&s->credentials, &s->loop);
     if (has_user && !has_credentials)
         persistence_log_denial(&s->loop);
@@ -828,6 +853,7 @@ int server_run(const struct options *options, char **argv)
     heap_close(&s->heap);
     credentials_close(&s->credentials);
     uv_loop_close(&s->loop.uv);
+    present_close(s->present);
     free(s);
     return status;
 }

@@ -52,33 +52,44 @@ static void seed_resumes(uint8_t choices, const struct passage *p, struct moment
     buffer_close(&frames);
 }
 
-static void seed_gateway(uint8_t log)
+static void put_ports(struct buffer *out)
+{
+    const size_t begun = frame_begin(out);
+    greeting_put_port(out, (struct greeting_port){bytes_text("a"), 7000, true});
+    greeting_put_port(out, (struct greeting_port){bytes_text("b"), 7001, false});
+    frame_end(out, begun, FRAME_MEMBERS);
+}
+
+/* setting: ENDS_HAVE_LOG or ENDS_HAVE_MAP, or neither. */
+static void seed_gateway(uint8_t setting)
 {
     struct allocator allocator = allocator_of_c_library();
     struct tunnel_ends e;
     struct buffer up, down;
     buffer_init(&up, &allocator);
     buffer_init(&down, &allocator);
-    tunnel_ends_open(&e, END_GATEWAY | log);
+    tunnel_ends_open(&e, END_GATEWAY | setting);
     e.rig.to_leader = &up;
     e.rig.to_gateway = &down;
-    rig_ask(&e.rig, 1, COMMANDS);
+    if (setting == ENDS_HAVE_MAP)
+        put_ports(&up);
+    rig_ask(&e.rig, 1, setting == ENDS_HAVE_MAP ? "CLUSTER SLOTS\n" : COMMANDS);
     rig_ask(&e.rig, 2, "RPUSH jobs b\nPUBLISH news hi\nQUIT\n");
     rig_run(&e.rig, 1100);
-    seed_resumes(END_LEADER_OF_GATEWAY | log, &e.rig.apps[1].client.passage, e.pair.now);
+    seed_resumes(END_LEADER_OF_GATEWAY | setting, &e.rig.apps[1].client.passage, e.pair.now);
     node_begin_stop(e.pair.nodes[0].node, e.pair.now);
     rig_settle(&e.rig);
-    seeds_write("tunnels", END_LEADER_OF_GATEWAY | log, buffer_bytes(&up));
-    seeds_write("tunnels", END_GATEWAY | log, buffer_bytes(&down));
-    seeds_write("tunnels", END_GATEWAY | log | TIME_PASSES, buffer_bytes(&down));
+    seeds_write("tunnels", END_LEADER_OF_GATEWAY | setting, buffer_bytes(&up));
+    seeds_write("tunnels", END_GATEWAY | setting, buffer_bytes(&down));
+    seeds_write("tunnels", END_GATEWAY | setting | TIME_PASSES, buffer_bytes(&down));
     tunnel_ends_close(&e);
 
     buffer_close(&down);
-    tunnel_ends_open(&e, END_ASKING_GATEWAY | log);
+    tunnel_ends_open(&e, END_ASKING_GATEWAY | setting);
     e.rig.to_gateway = &down;
     e.rig.stalled[0] = false;
     rig_run(&e.rig, 200);
-    seeds_write("tunnels", END_ASKING_GATEWAY | log, buffer_bytes(&down));
+    seeds_write("tunnels", END_ASKING_GATEWAY | setting, buffer_bytes(&down));
     tunnel_ends_close(&e);
     buffer_close(&up);
     buffer_close(&down);
@@ -111,5 +122,6 @@ void seeds_of_tunnels(void)
         seeds_write("tunnels", END_ASKING_GATEWAY, bytes_text(errors[i]));
     seed_gateway(0);
     seed_gateway(ENDS_HAVE_LOG);
+    seed_gateway(ENDS_HAVE_MAP);
     seed_links();
 }

@@ -17,6 +17,7 @@ enum tunnel_end {
 /* In the choices of an input. The lower bits are the end. */
 #define ENDS_MASK     7u
 #define ENDS_HAVE_LOG 8u /* two nodes; peers always have it */
+#define ENDS_HAVE_MAP 16u /* the leader is a shard, so it greets with a map, and takes ports */
 
 struct tunnel_ends {
     enum tunnel_end end;

@@ -3,8 +3,13 @@ add_library(memory_disk STATIC memory_disk.c memory_file.c memory_links.c)
 target_include_directories(memory_disk PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
 target_link_libraries(memory_disk PUBLIC kv_base)
 
+# The unit tests compare exports, too.
+add_library(export_check STATIC export_check.c)
+target_link_libraries(export_check PUBLIC kv_server)
+
 # A library, so that mutations.py can replace some of its files.
-add_library(sim STATIC bank.c bank_audit.c evictions.c excuses.c lives.c port_client.c queues.c trims.c visits.c
+add_library(sim STATIC announced.c caches.c exports.c
+                       bank.c bank_audit.c evictions.c excuses.c lives.c port_client.c queues.c trims.c visits.c
                        checker.c checker_bounds.c checker_disk.c checker_end.c checker_join.c checker_reload.c
                        choice_stories.c disks.c faults.c late_stories.c
                        fields.c fields_observers.c fields_reads.c fields_writes.c hash_model.c heaps.c libraries.c
@@ -16,9 +21,11 @@ add_library(sim STATIC bank.c bank_audit.c evictions.c excuses.c lives.c port_cl
                        operator_chance.c operator_steps.c operator_stories.c round_trip_stories.c
                        messages.c mixed.c names.c network.c omissions.c parts.c parts_applications.c parts_excuses.c
                        parts_commands.c parts_order.c parts_writes.c run.c shrink.c stories.c users.c watch_stories.c
+                       sharded.c sharded_clients.c sharded_gateway.c sharded_ledger.c sharded_lines.c sharded_nodes.c
+                       sharded_reshard.c
                        time_faults.c workload.c world.c)
-# Of the server, it takes only the heap.
-target_link_libraries(sim PUBLIC kv_server memory_disk)
+# Of the server, it takes only the heap and the exports.
+target_link_libraries(sim PUBLIC export_check kv_server memory_disk)
 target_link_options(sim INTERFACE -Wl,--wrap=renewals_report_contacts,--wrap=membership_check
                                   -Wl,--wrap=membership_time_out) # for omissions.c
 

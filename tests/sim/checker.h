@@ -51,6 +51,9 @@
  *  55 a trim removes its range, and loses, doubles or brings back nothing that other nodes have written: trims.h
  *  56 a deleted job does not come back; on the leader port, a job stays until all groups have acknowledged it, and SET with
  *     IFNE reports each change once: queues.h
+ *  57 each kind of export has the keys, types, values and expiries that clients see: exports.h
+ *  58 a node announces the expiry of a string once: announced.h
+ *  59 a tracking client keeps no stale key, and drops its cache when it loses its leader: caches.c
  *
  * With a history (keeping.h):
  *  48 a rewind gives a state that the node had, with whole requests, also from files with gaps; before a flush, one without it

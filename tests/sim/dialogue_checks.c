@@ -222,12 +222,14 @@ static void learn(struct sim *s, struct dialogue *d, const struct awaited_reply 
         doom(all, all->all[a->subject]);
     else if (a->kind == AWAITS_PASSWORD)
         all->all[a->subject]->password_term = greatest_term(s);
+    else if (a->kind == AWAITS_PRICE)
+        caches_note_price(s, d, number, a->subject != 0);
 }
 
 static bool fits(const struct awaited_reply *a, const struct parsed_reply *r)
 {
     bool is_number = a->kind == AWAITS_ID || a->kind == AWAITS_PUSH || a->kind == AWAITS_PUBLISH ||
-                     a->kind == AWAITS_ACKS || a->kind == AWAITS_END;
+                     a->kind == AWAITS_ACKS || a->kind == AWAITS_END || a->kind == AWAITS_PRICE;
     if (a->kind == AWAITS_TEXT)
         return hash_key(r->all) == a->hash;
     return r->error.size == 0 && is_number == (r->all.data[0] == ':');
@@ -264,6 +266,12 @@ static bool check_reply(struct sim *s, struct dialogue *d, const struct parsed_r
     return true;
 }
 
+static void take_invalidation(struct sim *s, struct dialogue *d, const struct parsed_reply *r)
+{
+    if (r->last.size == 0 || bytes_equal(r->last, bytes_text("price")))
+        caches_invalidate(s, d, r->last.size == 0);
+}
+
 bool dialogue_check_replies(struct sim *s, struct dialogue *d)
 {
     struct parsed_reply r;
@@ -273,6 +281,8 @@ bool dialogue_check_replies(struct sim *s, struct dialogue *d)
         if (bytes_equal(r.first, bytes_text("message")) ||
             bytes_equal(r.first, bytes_text("pmessage")))
             hear(s, d, r.last);
+        else if (bytes_equal(r.first, bytes_text("invalidate")) && d->tracks)
+            take_invalidation(s, d, &r);
         else if (!check_reply(s, d, &r))
             return false;
         buffer_consume(&d->arrived, r.all.size);

@@ -85,11 +85,23 @@ static struct awaited_reply first_unanswered(const struct dialogue *d)
     return first;
 }
 
+static const struct passage *passage_of_dialogue(const struct dialogue *d)
+{
+    return d->seat < GATEWAY_SEAT ? &d->session.route->passage : &d->client.passage;
+}
+
+/* No checkpoint leaves while a silent write is unconfirmed, so the entrance cannot tell where a push has ended. */
+bool dialogue_has_push_in_silence(const struct dialogue *d)
+{
+    const struct passage *p = passage_of_dialogue(d);
+    return p->last.point.tracks && p->output != p->last.point.output &&
+           first_unanswered(d).sent.has_unseen_write;
+}
+
 /* Silent commands can stand before a BRPOP. */
 bool dialogue_has_lost_two_leaders(const struct dialogues *all, const struct dialogue *d)
 {
-    const struct passage *p =
-        d->seat < GATEWAY_SEAT ? &d->session.route->passage : &d->client.passage;
+    const struct passage *p = passage_of_dialogue(d);
     struct awaited_reply first = first_unanswered(d);
     bool is_blocked = first.kind == AWAITS_POP && !first.sent.has_unseen_write;
     return p->crashes == 2 && !is_blocked && first.sent.first_ms != 0 &&

@@ -10,6 +10,8 @@
 #define LOGINS_MAX  60u
 #define SCRIPT_LOOP 96u /* with so many commands, a script can pause */
 
+enum { TRACKING_OPTIN, TRACKING_MODES = 4 };
+
 /* A tab is a blank to Lua, but does not end a word for requests_encode(). The comment gives it a digest of its own. */
 #define SCRIPT                                                                                     \
     "redis.call('APPEND',KEYS[1],ARGV[1])for\ti=1,ARGV[3]\tdo\tredis.call('ECHO',0)end\t"          \
@@ -143,8 +145,31 @@ static void write_unseen(struct sim *s, struct dialogue *d)
     d->sent.has_unseen_write = true;
 }
 
+/* The price is the length of a key that all dialogues share: caches.c. */
+static bool uses_price(const struct sim *s, const struct dialogue *d)
+{
+    return plan_uses(&s->plan, FEATURE_TRACKING) && d->diary == 0;
+}
+
+static void ask_price(struct sim *s, struct dialogue *d)
+{
+    if (d->tracks && d->number % TRACKING_MODES == TRACKING_OPTIN) {
+        say(s, d, "CLIENT CACHING YES");
+        await_ok(s, d);
+    }
+    say(s, d, "STRLEN price");
+    await(s, d, AWAITS_PRICE, d->tracks);
+}
+
 static void ask_write(struct sim *s, struct dialogue *d)
 {
+    if (uses_price(s, d)) { /* the replies can come from a receipt */
+        ask_price(s, d);
+        if (!d->tracks) {
+            say(s, d, "APPEND price 1");
+            await(s, d, AWAITS_PRICE, false);
+        }
+    }
     size_t size = add_entry(d, ',');
     say(s, d, "APPEND diary%u %u,", d->number, d->entries);
     await_text(s, d, ":%zu\r\n", size);
@@ -152,6 +177,8 @@ static void ask_write(struct sim *s, struct dialogue *d)
 
 static void ask_read(struct sim *s, struct dialogue *d)
 {
+    if (uses_price(s, d))
+        ask_price(s, d);
     say(s, d, "STRLEN diary%u", d->number);
     await_text(s, d, ":%zu\r\n", diary_size(d));
 }
@@ -328,9 +355,16 @@ static void ask_name(struct sim *s, struct dialogue *d)
 
 static void ask_protocol(struct sim *s, struct dialogue *d)
 {
-    d->speaks_3 = !d->speaks_3 || d->subscribes;
+    static const char *const MODES[TRACKING_MODES] = {
+        [TRACKING_OPTIN] = "OPTIN", "NOLOOP", "OPTOUT", "BCAST PREFIX pri"};
+    d->speaks_3 = !d->speaks_3 || d->subscribes || d->tracks;
     say(s, d, "HELLO %u", d->speaks_3 ? 3u : 2u);
     await(s, d, AWAITS_ANY, 0);
+    if (!plan_uses(&s->plan, FEATURE_TRACKING) || d->tracks)
+        return;
+    d->tracks = true;
+    say(s, d, "CLIENT TRACKING ON %s", MODES[d->number % TRACKING_MODES]);
+    await_ok(s, d);
 }
 
 static void ask_load(struct sim *s, struct dialogue *d)

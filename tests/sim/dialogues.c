@@ -234,9 +234,12 @@ static void read_output(struct sim *s, struct dialogue *d)
 {
     bool goes_on = dialogue_check_replies(s, d);
     if (goes_on && !(d->seat < GATEWAY_SEAT ? session_finished(&d->session)
-                                            : gateway_client_is_finished(&d->client)))
+                                            : gateway_client_is_finished(&d->client))) {
+        caches_check_cut(s, d);
         return;
-    if (d->must_stay && !dialogue_has_lost_two_leaders(dialogues_of(s), d))
+    }
+    if (d->must_stay && !dialogue_has_lost_two_leaders(dialogues_of(s), d) &&
+        !dialogue_has_push_in_silence(d))
         fail_closed(s, d);
     dialogue_close(s, d);
 }

@@ -64,7 +64,8 @@ enum awaited_kind {
     AWAITS_LOGIN,
     AWAITS_ACKS,
     AWAITS_END, /* of another dialogue */
-    AWAITS_PASSWORD
+    AWAITS_PASSWORD,
+    AWAITS_PRICE /* subject: 1 = the dialogue caches it */
 };
 
 /* What a dialogue has sent since its last command that gets a reply. */
@@ -119,7 +120,7 @@ struct dialogue {
     /* as one Redis would have it after all that the dialogue has sent */
     struct diary diaries[DIARIES];
     uint32_t entries, diary, name;
-    bool speaks_3, is_silent, subscribes, has_user;
+    bool speaks_3, is_silent, subscribes, has_user, tracks;
     bool watches, has_changed; /* the diary, since its WATCH */
     uint32_t watched;
 
@@ -130,6 +131,8 @@ struct dialogue {
     uint32_t jobs_pushed, jobs_taken, pops_open;
     uint32_t subscribe_beat, subscribed_beat; /* when it asked; when it got the reply */
     uint32_t first_unheard;
+    bool has_price;
+    uint64_t price; /* in its cache */
     uint8_t heard[ITEMS_MAX / 8];
 
     /* what others have done to it */
@@ -157,6 +160,7 @@ struct dialogues {
     bool has_acted[ITEMS_MAX]; /* the commands outside the log */
     uint32_t count, job_count, message_count, outside_count, logins, beat;
     uint32_t asks; /* bits of enum ask: what dialogues draw. 0 = they only finish */
+    uint64_t price; /* the greatest that a dialogue has seen: caches.c */
     uint32_t think_ms, pipeline;
     uint32_t pop_ms; /* the timeout of the next BRPOP; 0 = drawn */
     uint32_t acks_most; /* that the next WAIT may count */
@@ -232,6 +236,14 @@ void dialogues_check_run(struct sim *s, const struct command_call *call);
 /* Once the nodes have converged: checks diaries and queues. */
 void dialogues_audit(struct sim *s, struct sim_node *n);
 
+/* caches.c */
+void caches_note_price(struct sim *s, struct dialogue *d, uint64_t price, bool keeps);
+void caches_invalidate(struct sim *s, struct dialogue *d, bool drops_all);
+/* Call it when the dialogue has read all that has arrived. */
+void caches_check_cut(struct sim *s, const struct dialogue *d);
+/* Waits until no open dialogue caches an old price. */
+void caches_await_fresh(struct sim *s);
+
 /* dialogue_excuses.c */
 /* Call it after each turn of a node. */
 void dialogues_note_trouble(struct sim *s, const struct sim_node *n);
@@ -244,6 +256,8 @@ unsigned dialogue_excuses(const struct sim *s, const struct dialogue *d,
 void dialogue_note_unanswered(struct dialogues *all, struct dialogue *d);
 /* True if rule 15 has closed the dialogue, and two leaders have really died with one of its requests. */
 bool dialogue_has_lost_two_leaders(const struct dialogues *all, const struct dialogue *d);
+/* True if rule 16 has closed a tracker that got a push while one of its writes without a reply was under way. */
+bool dialogue_has_push_in_silence(const struct dialogue *d);
 
 /* memo_stories.c */
 #define MEMO_SEED 44u /* of FAILOVER_SEEDS: its first story */

@@ -66,6 +66,18 @@ static bool all_have_heard(struct sim *s)
     return first_deaf(s) == NULL;
 }
 
+/* The trackers keep what they have read before. */
+static void raise_price(struct sim *s)
+{
+    for (uint32_t seat = 0; seat < ALL_SEATS; seat++) {
+        struct dialogue *d = dialogues_of(s)->seats[seat];
+        if (d != NULL && !d->tracks)
+            ask(s, d, ASK_WRITE);
+    }
+    await_replies(s);
+    caches_await_fresh(s);
+}
+
 void finish(struct sim *s)
 {
     struct dialogues *all = dialogues_of(s);
@@ -78,6 +90,8 @@ void finish(struct sim *s)
     ask_all(s, ASK_USER);
     ask_all(s, ASK_SCRIPT);
     await_replies(s);
+    if (plan_uses(&s->plan, FEATURE_TRACKING))
+        raise_price(s);
     ask_all(s, ASK_PUBLISH);
     await_replies(s);
     if (!callers_await(s, all_have_heard, FINISH_MS) && !all_have_heard(s))

@@ -5,6 +5,7 @@
 #include "leader.h"
 #include "parts.h"
 #include "port_client.h"
+#include "sharded.h"
 #include "stories.h"
 #include "time_faults.h"
 
@@ -62,6 +63,7 @@ void plan_draw(struct sim_plan *plan, uint64_t seed, uint32_t parts)
     }
     parts_plan(plan);
     leader_plan(plan);
+    sharded_draw_plan(plan);
 }
 
 static uint32_t pick(struct sim *s, uint32_t bound)

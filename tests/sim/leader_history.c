@@ -318,7 +318,20 @@ static uint32_t last_watch(const struct history *h, const struct request *r)
     return here != 0 ? here : last_run(h, r->watch, false);
 }
 
-static void run_in_model(struct history *h, struct request *r, struct model_call *call)
+/* A hidden tail takes effect after the WATCH. If it writes a key that has expired by then, EXEC may abort or run. */
+static bool tail_writes_watched(struct history *h, const struct request *r,
+                                const struct request *watch)
+{
+    const char *key = history_text(h, watch->commands) + strlen("WATCH ");
+    uint32_t last = r->parent;
+    while (h->requests[last].place > watch->place)
+        last = h->requests[last].parent;
+    return watch->hides_tail && model_changes(history_model(h, last), key) !=
+                                    model_changes(history_model(h, watch->parent), key);
+}
+
+static void run_in_model(struct history *h, struct request *r, struct model_call *call,
+                         bool has_aborted)
 {
     const struct request *watch = &h->requests[last_watch(h, r)];
     const char *commands = history_text(h, r->commands);
@@ -326,7 +339,8 @@ static void run_in_model(struct history *h, struct request *r, struct model_call
     if (strstr(commands, "WATCH ") == commands)
         r->watched = model_watch(call, commands + strlen("WATCH "));
     if (watch->place != 0 &&
-        watch->watched != model_watch(call, history_text(h, watch->commands) + strlen("WATCH ")))
+        (watch->watched != model_watch(call, history_text(h, watch->commands) + strlen("WATCH ")) ||
+         (has_aborted && tail_writes_watched(h, r, watch))))
         buffer_append_text(&h->texts, "nil ");
     else
         model_run(call, commands);
@@ -430,7 +444,7 @@ static void run_request(struct sim *s, struct command_call *call,
         return;
     if (strcmp(call->command->name, "XADD") == 0)
         modelled.id = buffer_failed(out) ? XID_ZERO : id_in_reply(reply);
-    run_in_model(h, r, &modelled);
+    run_in_model(h, r, &modelled, bytes_equal(reply, bytes_text("*-1\r\n")));
     if (call->replica->request.written != 0 ||
         model.version != history_model(h, r->parent)->version ||
         memcmp(model.changes, history_model(h, r->parent)->changes, sizeof model.changes) != 0)

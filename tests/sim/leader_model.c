@@ -490,3 +490,8 @@ uint32_t model_watch(const struct model_call *call, const char *key)
     const uint32_t *counts = size == 0 ? call->model->additions : call->model->changes;
     return counts[key_of(key)] * MODEL_CELLS + size;
 }
+
+uint32_t model_changes(const struct model *m, const char *key)
+{
+    return m->changes[key_of(key)];
+}

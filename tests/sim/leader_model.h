@@ -53,4 +53,7 @@ void model_run(struct model_call *call, const char *commands);
 /* Returns a number that changes if and only if a WATCH of the key must abort EXEC. */
 uint32_t model_watch(const struct model_call *call, const char *key);
 
+/* Counts the writes of the key, even if it has expired since. */
+uint32_t model_changes(const struct model *m, const char *key);
+
 #endif

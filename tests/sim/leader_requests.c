@@ -200,12 +200,13 @@ size_t requests_parse_reply(struct bytes from, struct buffer *text)
             return 0;
         uint8_t type = from.data[at];
         struct bytes item = bytes_of(from.data + at + 1, (size_t)(end - from.data) - at - 2);
-        long size = type == '$' || type == '*' ? strtol((const char *)item.data, NULL, 10) : 0;
+        bool is_list = type == '*' || type == '>' || type == '%';
+        long size = type == '$' || is_list ? strtol((const char *)item.data, NULL, 10) : 0;
         at = (size_t)(end - from.data) + 1;
-        left += type == '*' && size > 0 ? size : 0;
-        if (type == '*' && size >= 0)
+        left += is_list && size > 0 ? (type == '%' ? 2 * size : size) : 0;
+        if (is_list && size >= 0)
             continue;
-        if (size < 0) {
+        if (size < 0 || type == '_') {
             item = bytes_text("nil");
         } else if (type == '$') {
             item = bytes_of(from.data + at, (size_t)size);

@@ -1,6 +1,7 @@
 /* simple-kv-sim: runs seeds, and tells what it found. */
 #include "names.h"
 #include "parts.h"
+#include "sharded.h"
 #include "shrink.h"
 #include "sim.h"
 #include "stories.h"
@@ -51,6 +52,7 @@ static int usage(void)
           "      leader-fields   the same on the leader port\n"
           "      users           clients of the leader port create, change and delete users\n"
           "      failover        clients of nodes and gateways keep their connections\n"
+          "      shards          Cluster clients of a gateway, while slots move and leaders fail\n"
           "  --with NAME,…     what the nodes also do, in any mode; fails if several seeds never "
           "did\n"
           "      compaction      keep their keys in the server's heap, and compact it\n"
@@ -59,6 +61,9 @@ static int usage(void)
           "      time            sleep, boot with a wrong clock, and get all clocks stepped\n"
           "      splits          split even small entries of the log into frames, for elections\n"
           "      slowness        get a slow disk, network or CPU, in the modes with a leader\n"
+          "      exports         export their data, which must be what clients see\n"
+          "      events          announce expired keys, in the mode strings\n"
+          "      tracking        serve clients that cache keys, in the mode failover\n"
           "  --without NAME,…  frames to leave out, so that an older seed keeps its story\n"
           "      contact-reports the contacts in MEMBERS\n"
           "      missed-members  the missed names, in MEMBERS and on the disk\n"
@@ -99,6 +104,7 @@ static struct sim_plan plan_of(const struct options *o, uint64_t seed)
     if (plan_uses(&plan, FEATURE_TIME))
         time_faults_plan(&plan);
     plan.omissions = o->given.omissions;
+    sharded_limit_plan(&plan);
     return plan;
 }
 
@@ -159,8 +165,11 @@ static double seconds_now(void)
 static bool print_uses(const struct sim_plan *given, const struct tally *t)
 {
     static const char *const what[FEATURE_COUNT] = {
-        "blocks were moved", "frames were compressed", "rewinds were checked",
-        "clocks were set",   "pieces were skipped",    "slow nodes have rested"};
+        "blocks were moved",           "frames were compressed",
+        "rewinds were checked",        "clocks were set",
+        "pieces were skipped",         "slow nodes have rested",
+        "exported keys were compared", "expiries were announced",
+        "caches were dropped"};
     bool all_used = true;
     for (uint32_t f = 0; f < FEATURE_COUNT; f++) {
         if (!plan_uses(given, f))

@@ -2,6 +2,8 @@
 
     mutations.py SIMULATOR [NAME…]          prints a table. Exits with 1 if a mutation is not caught, if an
                                             invariant has caught none, or if a mutation no longer fits the sources
+    mutations.py --changed SIMULATOR        the same, but runs a mutation only if it, its source file or its test has
+                                            changed since the last release. All must still fit the sources
     mutations.py --lines SIMULATOR [NAME…]  instead prints lines for the list of regressions: for each mutation
                                             the first seed that is caught and passes with the rule whole, shrunk
     mutations.py --drifted SIMULATOR [NAME…]  prints the table only for mutations that rely on seeds, and never searches
@@ -31,7 +33,11 @@ import subprocess
 import sys
 import time
 
-INVARIANTS = range(1, 57)
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[1]))
+
+from changed import has_changed, released_text  # noqa: E402
+
+INVARIANTS = range(1, 64)
 LIMIT_S = 300  # for one search
 FAILED = re.compile(r"seed (\d+) FAILED, invariant (\d+): (.*)")
 SHRUNK = re.compile(r"shrunk: invariant (\d+): (.*)")
@@ -39,10 +45,14 @@ HERE = pathlib.Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
 
 
-def read_mutations():
+def todays_text(path):
+    return (ROOT / path).read_text(encoding="utf-8")
+
+
+def read_mutations(text_of=todays_text):
     """{name: [(path, old text, new text)]}"""
     mutations = {}
-    for line in (HERE / "mutations").read_text(encoding="utf-8").splitlines():
+    for line in text_of("tests/sim/mutations").splitlines():
         if re.match("[A-Z_]+: ", line):
             places = mutations[line.partition(":")[0]] = []
         elif line.startswith("- "):
@@ -55,9 +65,9 @@ def read_mutations():
             for name, places in mutations.items()}
 
 
-def read_unit_tests():
+def read_unit_tests(text_of=todays_text):
     """{name: the unit test that shows it}"""
-    return dict(re.findall(r"^([A-Z_]+): .*\n= (\w+)$", (HERE / "mutations").read_text(encoding="utf-8"), re.M))
+    return dict(re.findall(r"^([A-Z_]+): .*\n= (\w+)$", text_of("tests/sim/mutations"), re.M))
 
 
 def mutate(places):
@@ -117,10 +127,10 @@ def build(simulator, commands, name, places, optimization="-O1"):
     return folder / simulator.name
 
 
-def known_lines():
+def known_lines(text_of=todays_text):
     """Returns for each mutation the options that are known to show it."""
     known = {}
-    for line in (HERE / "regressions").read_text(encoding="utf-8").splitlines():
+    for line in text_of("tests/sim/regressions").splitlines():
         options, _, told = line.partition("#")
         name = told.strip().partition(":")[0]
         if options.strip() and re.fullmatch("[A-Z_]+", name):
@@ -216,6 +226,30 @@ def catch_in_unit_test(simulator, name, places, test):
     return None if passes(mutant, test) else ("-", "-", f"the unit test {test} fails")
 
 
+def descriptions(text_of) -> dict[str, tuple]:
+    """{name: (places, unit test, lines of the regressions)}"""
+    tests, known = read_unit_tests(text_of), known_lines(text_of)
+    return {name: (places, tests.get(name), known.get(name)) for name, places in read_mutations(text_of).items()}
+
+
+def files_of_test(unit_test: str | None) -> list[str]:
+    """Without a unit test, the whole simulator is the test."""
+    if unit_test is None:
+        return [f"tests/sim/{path.name}" for path in HERE.glob("*.[ch]")]
+    return [f"tests/unit/{file.removesuffix('.o')}" for file, source in unit_sources().items() if unit_test in source]
+
+
+def changed_names() -> list[str]:
+    released, names = descriptions(released_text), []
+    for name, description in descriptions(todays_text).items():
+        places, unit_test, _ = description
+        tests = files_of_test(unit_test)  # none if the test was deleted, which the run must report
+        files = [path for path, _, _ in places] + tests
+        if description != released.get(name) or not tests or any(map(has_changed, files)):
+            names.append(name)
+    return names
+
+
 def line_for(simulator, mutant, name):
     found = search(simulator, mutant, LIMIT_S)
     if found is None:
@@ -255,11 +289,13 @@ def print_table(names, every, results):
 
 def main():
     words = sys.argv[1:]
-    lines, drifted = words[0] == "--lines", words[0] == "--drifted"
-    simulator, *names = words[lines or drifted:]
+    lines, drifted, changed = (words[0] == option for option in ("--lines", "--drifted", "--changed"))
+    simulator, *names = words[lines or drifted or changed:]
     simulator = pathlib.Path(simulator).resolve().with_name("simple-kv-sim")
-    every, known, mutations = not names, known_lines(), read_mutations()
-    names = names or list(mutations)
+    known, mutations = known_lines(), read_mutations()
+    names = changed_names() if changed else names or list(mutations)
+    by_seed = mutations.keys() - read_unit_tests().keys()
+    every = by_seed <= set(names)  # only then must each invariant catch one
     messages = misfits(mutations)
     if messages:
         print("\n".join(messages), file=sys.stderr)

@@ -15,7 +15,7 @@ const char *const mode_names[PARTS_KINDS + 1] = {
     [PARTS_OPERATOR] = "operator", [PARTS_FIELDS] = "fields",
     [PARTS_USERS] = "users",       [PARTS_LEADER_FIELDS] = "leader-fields",
     [PARTS_FAILOVER] = "failover", [PARTS_TRIMS] = "trims",
-    [PARTS_QUEUES] = "queues"};
+    [PARTS_QUEUES] = "queues",     [PARTS_SHARDS] = "shards"};
 
 const char *const story_names[STORY_COUNT + 1] = {
     "none",     "overtaken", "third", "late",   "forced",  "walked", "ahead",        "behind",
@@ -26,7 +26,8 @@ const char *const story_names[STORY_COUNT + 1] = {
 const char *const fault_names[FAULT_COUNT + 1] = {FAULTS(FAULT_TEXT)};
 
 const char *const feature_names[FEATURE_COUNT + 1] = {"compaction", "compression", "history",
-                                                      "time",       "splits",      "slowness"};
+                                                      "time",       "splits",      "slowness",
+                                                      "exports",    "events",      "tracking"};
 const char *const omission_names[] = {"contact-reports", "missed-members", NULL};
 
 bool names_find(const char *option, const char *const *names, const char *name, uint32_t *place)

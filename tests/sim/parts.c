@@ -321,6 +321,7 @@ void parts_step(struct sim *s, struct sim_node *n)
     if (n->node == NULL || !n->counts || s->plan.story >= STORY_SHARE ||
         random_below(&s->work, 2) != 0)
         return;
+    parts_note_clock(s, n); /* it may have been set since the node's last turn */
     if (s->plan.parts == PARTS_APPLICATIONS) {
         applications_step(s, n);
         return;

@@ -22,6 +22,7 @@ enum parts_kinds {
     PARTS_WINDOWS, /* PARTS_LIVES with keys whose writers all set an expiry; only with --mode */
     PARTS_TRIMS, /* trims.h, instead of all other requests; only with --mode */
     PARTS_QUEUES, /* queues.h, instead of all other requests; only with --mode */
+    PARTS_SHARDS, /* sharded.h, instead of everything else; only with --mode */
     PARTS_KINDS
 };
 

@@ -61,8 +61,10 @@ static void note_drops(struct sim *s, const struct sim_node *n, bool is_unawaite
 }
 
 /* A key is also excused if a clock that is behind keeps it alive. */
-static void note_wrong_clock(struct sim *s, const struct sim_node *n)
+void parts_note_clock(struct sim *s, const struct sim_node *n)
 {
+    if (!excuses_clock_is_wrong(s, n))
+        return;
     uint64_t right_ms = SIM_START_WALL_MS + s->now_ms, own_ms = sim_now(s, n).wall_ms;
     for (uint32_t i = 0; i < s->parts->count; i++) {
         const struct part_write *w = &s->parts->list[i];
@@ -80,8 +82,7 @@ void parts_note_turn(struct sim *s, struct sim_node *n)
             note_drops(s, n, is_unawaited, now->expired_forced != before->expired_forced);
     }
     n->counted = *now;
-    if (excuses_clock_is_wrong(s, n))
-        note_wrong_clock(s, n);
+    parts_note_clock(s, n);
 }
 
 void parts_note_write(struct sim *s, const struct sim_node *n, const struct part_write *w)

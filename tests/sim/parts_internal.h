@@ -78,8 +78,9 @@ enum record_kind parts_kind(uint32_t key);
 /* Returns what has happened to the key so far: bits of enum excuse. */
 unsigned parts_excuses(const struct sim *s, uint32_t key);
 
-/* Call them after each turn of a node, and before a new write is checked. */
+/* Call them after each turn of a node, before a client reads, and before a new write is checked. */
 void parts_note_turn(struct sim *s, struct sim_node *n);
+void parts_note_clock(struct sim *s, const struct sim_node *n);
 void parts_note_write(struct sim *s, const struct sim_node *n, const struct part_write *w);
 
 /* --- parts_writes.c ------------------------------------------------------------------------ */

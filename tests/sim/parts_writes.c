@@ -332,16 +332,37 @@ struct shown part_writes_shown(const struct sim *s, const struct sim_node *n, ui
 
 /* --- what a node writes -------------------------------------------------------------------- */
 
+/* True if the node has dropped this record of a key, or one that has replaced it. */
+static bool has_dropped(const struct sim *s, const struct sim_node *n, const struct part_write *w)
+{
+    for (const struct part_write *x = s->parts->list; x < s->parts->list + s->parts->count; x++) {
+        if (x->identity == w->identity && part_writes_compare(x, w) >= 0 &&
+            vector_covers(&n->node->replica.dropped, x->origin, x->stamp))
+            return true;
+    }
+    return false;
+}
+
 /* The writer of a new key repeats another node's delete of the expiry, or of the expired life. The key may have been deleted
  * since. A node can have the older tombstone of the key only if the later one was dropped. */
 static bool repeats_clearing(const struct sim *s, const struct sim_node *n,
                              const struct part_write *w, const struct part_write *later)
 {
-    bool is_dropped = vector_covers(&n->node->replica.dropped, later->origin, later->stamp);
     for (const struct part_write *x = s->parts->list; x < s->parts->list + s->parts->count; x++) {
         if (x->identity == w->identity && x->tombstone && x->since == w->since)
-            return w->tombstone &&
-                   (w->kind == RECORD_EXPIRY || (w->kind == RECORD_KEY && is_dropped));
+            return w->tombstone && (w->kind == RECORD_EXPIRY ||
+                                    (w->kind == RECORD_KEY && has_dropped(s, n, later)));
+    }
+    return false;
+}
+
+/* The frame that makes a part an orphan can also bring its later removal. */
+static bool is_removed_later(const struct sim *s, const struct sim_node *n,
+                             const struct part_write *w)
+{
+    for (const struct part_write *x = s->parts->list; x < s->parts->list + s->parts->count; x++) {
+        if (covers(n, x) && x->tombstone && x->identity == w->of && x->since > w->since)
+            return w->since % 2 != 0;
     }
     return false;
 }
@@ -374,7 +395,7 @@ void part_writes_check_new(struct sim *s, const struct sim_node *n, const struct
     }
     if (w->kind != RECORD_KEY && w->kind != RECORD_EXPIRY && w->tombstone && sure) {
         struct shown had = part_writes_shown(s, n, w->key, w->of);
-        if (had.sure && !had.may_exist)
+        if (had.sure && !had.may_exist && (of_client || !is_removed_later(s, n, w)))
             sim_fail(s, 23, "%s has removed from %s what was not there", n->name,
                      parts_name(w->key));
     }

@@ -2,6 +2,7 @@
 #include "port_client.h"
 
 #include "leader_internal.h"
+#include "trims.h"
 
 #include "kv/base/check.h"
 #include "kv/client/route.h"
@@ -14,9 +15,9 @@ void port_clients_set_up(struct sim *s)
         s->nodes[i].config.leader_port = SIM_LEADER_PORT;
         s->nodes[i].config.leader_timeout_ms = 1000;
         s->nodes[i].config.bootstrap_expect = (uint16_t)s->size;
-        if (s->plan.parts == PARTS_TRIMS) /* so that its short keys repeat their expiries, too */
-            s->nodes[i].config.large_request_records = 256;
     }
+    if (s->plan.parts == PARTS_TRIMS)
+        trims_set_up(s);
 }
 
 bool port_client_run(struct port_client *c, const char *command)

@@ -4,6 +4,7 @@
 #include "leader.h"
 #include "omissions.h"
 #include "parts.h"
+#include "sharded.h"
 #include "sim.h"
 #include "stories.h"
 
@@ -176,11 +177,13 @@ struct sim_result sim_run(const struct sim_plan *plan, FILE *story)
     static struct sim s; /* large; one at a time */
     omissions_set(plan->omissions);
     sim_open(&s, plan, story);
-    if (parts_have_leader(plan))
+    if (plan->parts == PARTS_SHARDS)
+        sharded_run(&s);
+    else if (parts_have_leader(plan))
         leader_run(&s);
     else
         run_faults(&s);
-    if (!failed(&s))
+    if (!failed(&s) && plan->parts != PARTS_SHARDS)
         run_calm(&s);
     struct sim_result result = {.trace = s.trace, .events = s.events, .excuses = s.excuses};
     memcpy(result.uses, s.uses, sizeof result.uses);

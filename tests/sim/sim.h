@@ -80,6 +80,9 @@ enum feature {
     FEATURE_TIME,
     FEATURE_SPLITS,
     FEATURE_SLOWNESS,
+    FEATURE_EXPORTS,
+    FEATURE_EVENTS,
+    FEATURE_TRACKING,
     FEATURE_COUNT
 };
 
@@ -255,6 +258,7 @@ struct sim_node {
     struct sim_disk disk;
     struct sim_heap *heap; /* owned; NULL = the store uses the node's allocator: heaps.c */
     struct sim_mixed mixed;
+    struct announced *announced; /* owned; NULL = its events are not checked: announced.h */
     struct sim_bank bank;
     struct sim_history history;
     struct sim_client clients[SIM_CLIENTS_MAX];
@@ -320,6 +324,7 @@ struct sim {
     struct checker *checker;
     struct part_writes *parts; /* owned; what was written to keys with parts */
     struct leader_run *leader; /* owned; NULL = no node has a leader port */
+    struct sharded_run *sharded; /* owned; NULL = all nodes are one cluster */
     struct buffer visits; /* that clients have noted: visits.c */
     struct buffer trims; /* trims.c */
     uint32_t trimmed_numbers; /* the last number that an element has got there */

@@ -5,6 +5,8 @@
 #include "port_client.h"
 
 #include "kv/base/check.h"
+#include "kv/base/hash.h"
+#include "kv/client/evict.h"
 
 #include <stdlib.h>
 
@@ -22,6 +24,8 @@
 #define READ_MAX    8192U
 #define STEP_ONE_IN 3U
 
+#define EVICTION_ONE_IN 64U
+
 /* A change adds this to the score of a member, or to the value of an item. The rest is the element's number. */
 #define CHANGE 1000000U
 
@@ -30,7 +34,7 @@ enum deed_kind { DEED_ADD, DEED_CHANGE, DEED_REMOVE, DEED_KINDS };
 /* What a request has done to one element. */
 struct deed {
     enum deed_kind kind;
-    uint32_t number;
+    uint32_t number, key;
     uint64_t origin, stamp;
 };
 
@@ -54,6 +58,55 @@ static bool is_list(uint32_t key)
 static bool is_stream(uint32_t key)
 {
     return key % 3 == 2;
+}
+
+/* --- kinds of runs ----------------------------------------------------------------------------- */
+
+/* In the first half of such a run, no node has peers. */
+static bool begins_alone(const struct sim *s)
+{
+    return hash_mix(s->plan.seed, 20) % 3 == 0;
+}
+
+/* Only the first node has clients in that half. Otherwise all nodes bring elements of the same keys. */
+static bool others_join_empty(const struct sim *s)
+{
+    return hash_mix(s->plan.seed, 21) % 3 == 0;
+}
+
+static bool evicts(const struct sim *s)
+{
+    return hash_mix(s->plan.seed, 22) % 4 == 0;
+}
+
+void trims_set_up(struct sim *s)
+{
+    if (begins_alone(s))
+        s->plan.faults &= ~(1U << FAULT_JOIN);
+    for (uint32_t i = 0; i < s->size; i++) {
+        struct sim_node *n = &s->nodes[i];
+        n->config.large_request_records = 256; /* so that short keys repeat their expiries, too */
+        if (evicts(s)) {
+            n->config.eviction_policy = EVICTION_VOLATILE_LRU;
+            n->config.max_memory_bytes = UINT32_MAX;
+        }
+        if (begins_alone(s))
+            n->peers = n->config.bootstrap_expect = 0;
+    }
+}
+
+static void link_all(struct sim *s)
+{
+    sim_tell(s, "the nodes get peers");
+    for (uint32_t i = 0; i < s->size; i++) {
+        struct sim_node *n = &s->nodes[i];
+        n->peers = ((1U << s->size) - 1) & ~(1U << i);
+        for (uint32_t k = 0; n->node != NULL && k < s->size; k++) {
+            while (k != i &&
+                   mesh_add_peer(&n->node->mesh, bytes_text(s->nodes[k].host), SIM_PORT) == NULL) {
+            }
+        }
+    }
 }
 
 /* --- requests ---------------------------------------------------------------------------------- */
@@ -113,7 +166,7 @@ static bool read_content(struct port_client *c, struct content *content)
 
 static void note(const struct port_client *c, enum deed_kind kind, uint32_t value)
 {
-    struct deed deed = {kind, value % CHANGE, c->origin, c->stamp};
+    struct deed deed = {kind, value % CHANGE, c->key, c->origin, c->stamp};
     if (c->stamp != 0)
         buffer_append(&c->sim->trims, bytes_of(&deed, sizeof deed));
 }
@@ -221,6 +274,19 @@ static void put_small(struct port_client *c, const struct content *content, stru
         buffer_printf(command, "ZINCRBY t%u %u %u", c->key, CHANGE, value % CHANGE);
 }
 
+/* left: the rank of the first item that stays. A lone node would take a trim of all items as a DEL, which also deletes what
+ * other nodes bring later. */
+static void print_list_trim(const struct port_client *c, uint32_t left, uint32_t kept,
+                            uint32_t removed, char *command)
+{
+    bool pops = kept % 2 == 1 || (kept == 0 && !c->node->node->replica.has_peers);
+    if (pops && (left == 0 || left == removed))
+        sprintf(command, "%s t%u %u", left == 0 ? "RPOP" : "LPOP", c->key, removed);
+    else
+        sprintf(command, "LTRIM t%u %u %d", c->key, kept == 0 ? 1 : left,
+                kept == 0 ? 0 : (int)(left + kept - 1));
+}
+
 /* Even a trim that fails must keep what is outside of its range. */
 static void trim(struct port_client *c, const struct content *before)
 {
@@ -236,8 +302,7 @@ static void trim(struct port_client *c, const struct content *before)
         snprintf(command, sizeof command, "XTRIM t%u MAXLEN %u", c->key, kept - before->pending);
     } else if (is_list(c->key)) {
         left = left == 0 ? 0 : left == kept ? removed : draw(s, removed);
-        snprintf(command, sizeof command, "LTRIM t%u %u %d", c->key, kept == 0 ? 1 : left,
-                 kept == 0 ? 0 : (int)(left + kept - 1));
+        print_list_trim(c, left, kept, removed, command);
     } else if (c->of_leader && s->allocator.fail_one_in == 0 && draw(s, 4) == 0) {
         /* If only the increment stayed, the member would leave the range. */
         snprintf(command, sizeof command,
@@ -280,11 +345,29 @@ static void write_beside(const struct port_client *of_leader)
     buffer_close(&command);
 }
 
+/* The node evicts one of the keys with an expiry. */
+static void evict_one(struct sim *s, struct sim_node *n)
+{
+    struct replica *r = &n->node->replica;
+    sim_tell(s, "%s: evicts", n->name);
+    r->config.max_memory_bytes = store_data_bytes(r->store) - 1;
+    r->eviction.owed_bytes = 0;
+    if (replica_take_store(r))
+        evict_some(&n->node->clients, sim_now(s, n));
+    r->config.max_memory_bytes = UINT32_MAX;
+}
+
 void trims_step(struct sim *s, struct sim_node *n)
 {
     struct content before;
     struct content after;
     struct buffer command;
+    if (n->peers == 0 && s->events > s->plan.events / 2)
+        link_all(s);
+    if (n->peers == 0 && n->index != 0 && others_join_empty(s))
+        return;
+    if (evicts(s) && draw(s, EVICTION_ONE_IN) == 0)
+        evict_one(s, n);
     struct port_client c = {.sim = s, .node = n, .key = draw(s, KEYS)};
     c.of_leader = n->node->replica.log.term != 0 && draw(s, 8) != 0;
     if ((!c.of_leader && draw(s, STEP_ONE_IN) != 0) || !read_content(&c, &before))
@@ -316,6 +399,7 @@ void trims_step(struct sim *s, struct sim_node *n)
 struct fate {
     uint32_t done[DEED_KINDS], covered[DEED_KINDS];
     uint32_t found, changes;
+    bool is_evictable;
 };
 
 static void find_elements(struct sim *s, struct sim_node *n, struct fate *fates)
@@ -334,7 +418,7 @@ static void find_elements(struct sim *s, struct sim_node *n, struct fate *fates)
 /* A change can outlive a removal that it has not seen. Returns NULL if all is right. */
 static const char *wrong_with(const struct fate *f)
 {
-    bool must_stay = f->covered[DEED_ADD] > 0 && f->done[DEED_REMOVE] == 0;
+    bool must_stay = f->covered[DEED_ADD] > 0 && f->done[DEED_REMOVE] == 0 && !f->is_evictable;
     if (f->found > 1)
         return "twice";
     if (must_stay && f->found == 0)
@@ -354,6 +438,7 @@ static void check_node(struct sim *s, struct sim_node *n)
     for (struct deed d; all.size > 0; all = bytes_after(all, sizeof d)) {
         memcpy(&d, all.data, sizeof d);
         fates[d.number].done[d.kind]++;
+        fates[d.number].is_evictable = evicts(s) && d.key >= EXPIRING;
         fates[d.number].covered[d.kind] +=
             vector_covers(&n->node->replica.vector, d.origin, d.stamp);
     }

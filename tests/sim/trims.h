@@ -1,9 +1,12 @@
 /* Trims: clients of all nodes add to, change, pop from and trim long lists and sorted sets. In half of the runs, clients of the
- * leader port write to the same keys. Invariant 55. */
+ * leader port write to the same keys. In some runs, the nodes begin without peers, or evict keys. Invariant 55. */
 #ifndef TRIMS_H
 #define TRIMS_H
 
 #include "sim.h"
+
+/* Call it before the nodes start. */
+void trims_set_up(struct sim *s);
 
 /* A client of the node writes now and then. */
 void trims_step(struct sim *s, struct sim_node *n);

@@ -182,6 +182,9 @@ static size_t put_write(struct sim *s, struct sim_node *n, struct sim_client *c,
     if (kind < 35) {
         c->write_kind = WRITE_DELETE;
         size = (size_t)sprintf(line, deletes(s, n, key) ? "DEL %s" : "GETDEL %s", key);
+    } else if (kind < 90 && expiry && plan_uses(&s->plan, FEATURE_EVENTS)) {
+        begun = (size_t)sprintf(line, "SETEX %s 1 ", key); /* often expires on its way */
+        size = begun + put_value(s, line + begun);
     } else if (kind < 50 && expiry) {
         begun =
             (size_t)sprintf(line, "SETEX %s %u ", key, (unsigned)random_below(&s->work, 30) + 1);

@@ -1,13 +1,16 @@
 /* The world: nodes and their clocks, and what happens next. */
 #include "sim.h"
 
+#include "announced.h"
 #include "bank.h"
 #include "checker.h"
+#include "exports.h"
 #include "fields.h"
 #include "keeping.h"
 #include "leader.h"
 #include "lives.h"
 #include "parts.h"
+#include "sharded.h"
 #include "time_faults.h"
 
 #include "kv/base/check.h"
@@ -97,6 +100,7 @@ static void free_node(struct sim_node *n)
     node_free(n->node);
     n->node = NULL;
     heaps_close(n);
+    announced_close(n);
 }
 
 bool sim_start_node(struct sim *s, struct sim_node *n)
@@ -105,6 +109,7 @@ bool sim_start_node(struct sim *s, struct sim_node *n)
     time_faults_wake(s, n);
     n->config.origin = oplog_run_origin(hash_mix(s->plan.seed, n->index * 1000 + n->runs) | 1);
     n->config.random_seed = hash_mix(n->config.origin, 1);
+    n->config.events |= announced_classes(s);
     n->config.link_compression = network_compression(s, n);
     n->node = node_new(&n->config, &s->allocator.allocator, sim_now(s, n));
     if (n->node == NULL) {
@@ -113,6 +118,9 @@ bool sim_start_node(struct sim *s, struct sim_node *n)
         return false;
     }
     heaps_open(s, n);
+    announced_open(s, n);
+    if (s->sharded != NULL)
+        sharded_give_file(s, n);
     /* At the first pop, this allocation could draw a random number, and so change the run of a known seed. */
     n->node->replica.wrong_port.taken =
         allocator_zalloc(&s->allocator.allocator, WRONG_PORT_SLOTS * sizeof(uint64_t));
@@ -134,6 +142,8 @@ bool sim_start_node(struct sim *s, struct sim_node *n)
              : n->node->replica.refilling  ? "its disk is damaged"
              : n->disk.storage->error != 0 ? "from its disk, which takes no writes"
                                            : "from its disk");
+    if (s->sharded != NULL)
+        return true;
     checker_started(s, n);
     keeping_started(s, n);
     workload_open(s, n);
@@ -148,6 +158,8 @@ void sim_stop_node(struct sim *s, struct sim_node *n, enum memory_crash how)
     checker_stopped(s, n);
     fields_stopped(s, n);
     leader_stopped(s, n);
+    if (s->sharded != NULL)
+        sharded_stopped(s, n);
     workload_close(n);
     network_drop_node(s, n);
     disk_stop(s, n, how);
@@ -182,7 +194,9 @@ static void send_replies(struct sim *s, struct sim_node *n, struct moment now)
     while (!list_is_empty(&clients->ready) && (!holds_sessions(n->node) || left-- > 0)) {
         struct session *session = container_of(clients->ready.next, struct session, ready);
         list_remove(&session->ready);
-        if (session->of_leader_port)
+        if (s->sharded != NULL)
+            sharded_reply(s, n, session);
+        else if (session->of_leader_port)
             leader_reply(s, n, session);
         else
             workload_serve(s, n, session, now);
@@ -249,10 +263,13 @@ void sim_turn(struct sim *s, struct sim_node *n)
     if (n->disk.storage != NULL && storage_is_busy(n->disk.storage) && n->tick_ms > s->now_ms + 1)
         n->tick_ms = s->now_ms + 1;
     tell_notices(s, n);
+    if (s->sharded != NULL)
+        return;
     checker_look(s, n);
     bank_audit(s, n);
     keeping_look(s, n);
     fields_turn(s, n);
+    exports_turn(s, n);
     if (n->node->mesh.wiped.sets_aside)
         leader_set_aside(s, n);
     else

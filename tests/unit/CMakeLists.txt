@@ -4,7 +4,7 @@ pkg_check_modules(CMOCKA REQUIRED IMPORTED_TARGET cmocka)
 
 file(GLOB sources CONFIGURE_DEPENDS *.c)
 add_executable(unit_tests ${sources})
-target_link_libraries(unit_tests PRIVATE kv_server memory_disk PkgConfig::CMOCKA)
+target_link_libraries(unit_tests PRIVATE export_check kv_server memory_disk PkgConfig::CMOCKA)
 # Optimizing the tests themselves takes longer than it saves. Their helpers run more often, and stay optimized.
 list(FILTER sources INCLUDE REGEX "/test_[^/]*$")
 set_source_files_properties(${sources} PROPERTIES COMPILE_OPTIONS -O0)

@@ -241,7 +241,8 @@ struct vote_answer scene_request(struct scene *s, uint32_t peer, struct vote_req
     put_position(&out, q.merged);
     frame_put_u64(&out, q.commits);
     frame_put_u64(&out, q.wall_ms);
-    frame_put_u16(&out, (uint16_t)q.flags);
+    const unsigned reach = q.is_stuck ? CANDIDATE_REACH_STUCK : 0;
+    frame_put_u16(&out, (uint16_t)(q.flags | reach << CANDIDATE_REACH_SHIFT));
     frame_put_u32(&out, UINT32_MAX); /* the best rank */
     frame_put_u16(&out, q.healthy_voters);
     put_position(&out, s->bypass);

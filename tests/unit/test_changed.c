@@ -2,6 +2,7 @@
 #include "client.h"
 
 #include "kv/db/changed.h"
+#include "kv/peer/clocks.h"
 
 /* Hears what node 0 reports, as one more listener would. */
 struct listener {
@@ -54,6 +55,32 @@ PAIR_TEST(2, changed_reports_clients_peers_expiry_and_flushes)
     assert_heard(p, &l, "expired 3:s;");
     pair_command(p, 1, "FLUSHDB");
     assert_heard(p, &l, "flushed 3:;");
+}
+
+/* A heartbeat that was long on its way makes its sender's clock look behind, so the time of the sweep goes back. */
+PAIR_TEST(2, changed_reports_one_expiry_if_two_peers_send_the_key)
+{
+    struct pair *p = *state;
+    struct listener l;
+    start_linked(p);
+    listen_to(p, &l);
+    struct node *n = p->nodes[0].node;
+    const uint64_t written_ms = p->now.wall_ms;
+    const struct record key = {.key = bytes_text("k"),
+                               .value = bytes_text("v"),
+                               .stamp = stamp_of_wall(written_ms),
+                               .origin = 7, /* which no vector covers, as during a delta */
+                               .expires_ms = written_ms + 900};
+    pair_cut(p, 0, 1);
+    pair_run(p, 1000);
+    assert_int_equal(replica_receive(&n->replica, &key), 0);
+    pair_run(p, 200);
+    assert_heard(p, &l, "written 0:k;expired 0:k;");
+    clocks_told(&n->mesh, pair_link(p, 0, 1, LINK_SENDER)->member, p->now, written_ms, 0);
+    pair_run(p, 200);
+    assert_int_equal(replica_receive(&n->replica, &key), 0);
+    pair_run(p, 1500);
+    assert_heard(p, &l, "");
 }
 
 CLIENT_TEST(changed_reports_an_eviction)

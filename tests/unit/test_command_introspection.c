@@ -16,7 +16,8 @@ CLIENT_TEST(command_info_has_the_shape_of_redis)
     client_send(p, "HELLO 3");
     assert_resp(p, "COMMAND INFO PING x",
                 "*2\r\n*10\r\n$4\r\nping\r\n:-1\r\n~1\r\n+fast\r\n:0\r\n:0\r\n:0\r\n~2\r\n"
-                "+@fast\r\n+@connection\r\n~0\r\n~0\r\n~0\r\n_");
+                "+@fast\r\n+@connection\r\n~2\r\n$25\r\nrequest_policy:all_shards\r\n"
+                "$29\r\nresponse_policy:all_succeeded\r\n~0\r\n~0\r\n_");
 }
 
 CLIENT_TEST(command_docs_cut_the_usage_into_arguments)

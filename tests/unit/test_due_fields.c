@@ -299,3 +299,23 @@ PAIR_TEST(1, due_fields_are_freed_in_small_steps)
         assert_true(asks_for_more || parts_at(p, A) == 0);
     }
 }
+
+/* B gets the counter's new deadline before the HSET that has replaced the old one in time. */
+PAIR_TEST(3, due_fields_keep_a_timely_write_that_a_later_deadline_overtakes)
+{
+    enum { C = B + 1 };
+    struct pair *p = started(state);
+    assert_at(p, A, "HSETEX h PX 400 FIELDS 1 f 1", "1");
+    pair_run(p, 100);
+    pair_cut(p, B, C);
+    pair_command(p, C, "HSET h f 10");
+    pair_run(p, 500);
+    assert_at(p, A, "HINCRBY h f 5", "15");
+    pair_command(p, A, "HEXPIRE h 100 FIELDS 1 f");
+    pair_run(p, 100);
+    assert_at(p, B, "HGET h f", "5");
+    pair_heal(p, B, C);
+    pair_run(p, 1000);
+    for (uint32_t node = A; node <= C; node++)
+        assert_at(p, node, "HGET h f", "15");
+}

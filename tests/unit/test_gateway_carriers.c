@@ -322,6 +322,8 @@ LOBBY_TEST(gateway_believes_in_a_new_start_only_without_a_leader_and_at_a_proven
     l->news.term++;
     assert_false(accepts_new_marks(l, l->b));
     lobby_break(l, l->a);
+    lobby_connect(l, l->a);
+    lobby_break(l, l->a);
     assert_false(accepts_new_marks(l, named));
     assert_true(accepts_new_marks(l, l->c));
 }
@@ -342,11 +344,13 @@ LOBBY_TEST(failover_rule_7_a_new_start_of_the_cluster_closes_only_the_clients_of
     l->is_leader_silent = true;
     lobby_pass(l, LOBBY_TIMEOUT_MS / 2);
     struct gateway_client *waiting = lobby_client(l, "PING\n");
-    lobby_connect(l, l->b);
+    for (struct gateway_carrier *c = l->b; c <= l->c; c++) {
+        lobby_connect(l, c);
+        lobby_break(l, c);
+    }
     assert_true(accepts_new_marks(l, last_carrier(l))); /* the twin of a */
     assert_true(gateway_client_is_finished(old));
     assert_int_equal(waiting->passage.state, PASSAGE_OPEN);
-    assert_int_equal(l->b->state, GATEWAY_CARRIER_ASKS);
 }
 
 /* --- the leader --- */

@@ -135,3 +135,55 @@ LOBBY_TEST(gateway_behind_a_balancer_neither_tries_nor_reports_members)
     lobby_break(l, hidden);
     assert_false(reports(l));
 }
+
+/* --- a stranger at a member's address --- */
+
+/* a has led, and has died. b has answered for our cluster, and now has another one. */
+static void lose_leader_beside_stranger(struct lobby *l)
+{
+    lobby_lead(l, l->a);
+    lobby_hint(l, l->b);
+    lobby_hint(l, l->c);
+    lobby_break(l, l->a);
+    lobby_connect(l, l->a);
+    lobby_break(l, l->a);
+    l->news.marks[0]++;
+}
+
+LOBBY_TEST(gateway_stays_with_its_cluster_while_another_address_may_lead_there)
+{
+    enum { UNTRIED, WAITS, HAS_NO_LEADER, LOADS, CASES };
+    for (int c = 0; c < CASES; c++) {
+        lobby_reset(l);
+        lose_leader_beside_stranger(l);
+        if (c == WAITS)
+            lobby_connect(l, l->c);
+        if (c >= HAS_NO_LEADER)
+            lobby_say(l, l->c, c == LOADS ? "-LOADING data\r\n" : "-LOADING no leader: few\r\n");
+        lobby_lead(l, l->b);
+        assert_null(l->gateway->leader);
+        l->news.marks[0]--;
+        lobby_lead(l, l->c);
+        assert_ptr_equal(l->gateway->leader, l->c);
+        assert_false(l->b->vouches); /* so the stranger stays out if the whole cluster stops */
+    }
+}
+
+LOBBY_TEST(gateway_takes_a_new_cluster_once_no_address_has_the_old_one)
+{
+    enum { DEAD, REBUILT, REFUSES, CASES };
+    for (int c = 0; c < CASES; c++) {
+        lobby_reset(l);
+        lose_leader_beside_stranger(l);
+        lobby_connect(l, l->c);
+        if (c == DEAD)
+            lobby_break(l, l->c);
+        else if (c == REBUILT)
+            lobby_hint(l, l->c);
+        else
+            lobby_say(l, l->c, "-WRONGPASS no\r\n");
+        lobby_lead(l, l->b);
+        assert_ptr_equal(l->gateway->leader, l->b);
+        assert_true(l->c->vouches);
+    }
+}

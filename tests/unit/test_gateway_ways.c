@@ -132,14 +132,56 @@ static void assert_return_after(struct lobby *l, uint64_t ms)
     assert_int_equal(unit_notices(&l->gateway->notices, "lost the leader"), 0);
 }
 
-LOBBY_TEST(gateway_returns_soon_after_its_start_or_a_handover_and_late_after_a_fault)
+static void break_and_assert_return_after(struct lobby *l, uint64_t ms)
 {
-    assert_return_after(l, SOON_MS);
     lobby_break(l, l->a);
-    assert_return_after(l, QUIET_MS);
+    assert_return_after(l, ms);
+}
+
+LOBBY_TEST(gateway_returns_soon_and_later_after_each_new_break_in_the_term)
+{
+    static const uint64_t detours_ms[] = {SOON_MS, 4 * SOON_MS, 16 * SOON_MS, QUIET_MS, QUIET_MS};
+    assert_return_after(l, SOON_MS);
+    for (size_t i = 0; i < sizeof detours_ms / sizeof *detours_ms; i++)
+        break_and_assert_return_after(l, detours_ms[i]);
+    lobby_pass(l, QUIET_MS);
+    break_and_assert_return_after(l, SOON_MS);
+    break_and_assert_return_after(l, 4 * SOON_MS);
     lobby_send_frame(l, l->a, FRAME_REFUSED, bytes_of(NULL, 0));
     l->news.term++;
     assert_return_after(l, SOON_MS);
+}
+
+static void break_twice(struct lobby *l)
+{
+    for (int i = 0; i < 2; i++) {
+        assert_true(takes(l, l->a));
+        if (l->b->reach == GATEWAY_UNKNOWN)
+            lobby_hint(l, l->b);
+        lobby_break(l, l->a);
+    }
+}
+
+LOBBY_TEST(gateway_lets_relays_go_first_after_a_second_break)
+{
+    break_twice(l);
+    assert_false(takes(l, l->a));
+    assert_true(asks_for_relay(l, l->c) && takes(l, l->c));
+}
+
+LOBBY_TEST(gateway_takes_a_way_that_keeps_breaking_if_it_has_no_other)
+{
+    enum { UNREACHED, OLD, NEXT_TERM, NO_ANSWER, CASES };
+    for (int c = 0; c < CASES; c++) {
+        lobby_reset(l);
+        l->b->reach = c == UNREACHED ? GATEWAY_MISSED : GATEWAY_UNKNOWN;
+        break_twice(l);
+        if (c == OLD)
+            lobby_say(l, l->b, OLD_LEADER);
+        l->news.term += c == NEXT_TERM;
+        lobby_pass(l, c == NO_ANSWER ? PATIENCE_MS : 0);
+        assert_true(takes(l, l->a));
+    }
 }
 
 static uint32_t fail_due_dials(struct lobby *l)
@@ -194,6 +236,28 @@ LOBBY_TEST(gateway_returns_only_while_each_connection_can_resume)
     }
 }
 
+/* On a slow relay, the checkpoint that names an obstacle comes late. */
+LOBBY_TEST(gateway_leaves_only_a_blocking_command_unanswered_when_it_returns)
+{
+    static const struct {
+        const char *input;
+        uint64_t waited_ms;
+        bool is_seen, moves;
+    } cases[] = {{"CONFIG SET timeout 9\n", PATIENCE_MS, false, false},
+                 {"XREAD BLOCK 0 STREAMS s $\n", PATIENCE_MS, false, false},
+                 {"XREAD BLOCK 0 STREAMS s +\n", PATIENCE_MS, false, false},
+                 {"XREAD BLOCK 0 STREAMS s $\n", PATIENCE_MS, true, true},
+                 {"XREAD BLOCK 0 STREAMS s 1-1\n", PATIENCE_MS, false, true},
+                 {"GET half", 2 * LOBBY_TIMEOUT_MS, false, true}};
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        lobby_reset(l);
+        relay_for(l, SOON_MS);
+        lobby_client(l, cases[i].input)->passage.is_seen = cases[i].is_seen;
+        lobby_pass(l, cases[i].waited_ms);
+        assert_int_equal(takes(l, l->a), cases[i].moves);
+    }
+}
+
 LOBBY_TEST(gateway_keeps_the_direct_way_open_briefly_while_its_term_lasts)
 {
     enum { IN_TIME, TOO_LATE, TERM_ENDS, BREAKS, RELAY_BREAKS, CASES };
@@ -207,7 +271,7 @@ LOBBY_TEST(gateway_keeps_the_direct_way_open_briefly_while_its_term_lasts)
                          bytes_of(NULL, 0));
         if (c == BREAKS || c == RELAY_BREAKS)
             lobby_break(l, c == BREAKS ? l->a : l->b);
-        lobby_pass(l, c == TOO_LATE ? 2 * NODE_TICK_MS : NODE_TICK_MS);
+        lobby_pass(l, 2 * PATIENCE_MS + (c == TOO_LATE ? NODE_TICK_MS : 0));
         gateway_client_close(client);
         l->client_count--;
         gateway_turn(l->gateway, l->now);

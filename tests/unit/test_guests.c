@@ -102,10 +102,6 @@ STAGE_TEST(failover_rule_3_a_checkpoint_names_a_transaction_that_no_other_leader
     assert_int_equal(obstacle_after(g, "MULTI\nNONSENSE\n"), OBSTACLE_TRANSACTION);
     assert_int_equal(obstacle_after(g, "MULTI\nCONFIG RESETSTAT\n"), OBSTACLE_TRANSACTION);
     assert_int_equal(obstacle_after(g, strcat(large, "\n")), OBSTACLE_TRANSACTION);
-
-    obstacle_after(g, "MULTI\n");
-    stage_route(g)->session->is_sharded = true;
-    assert_int_equal(session_state_obstacle(stage_route(g)->session), OBSTACLE_TRANSACTION);
 }
 
 STAGE_TEST(failover_rule_3_a_blocked_command_can_resume_while_all_replies_are_off)
@@ -224,7 +220,7 @@ STAGE_TEST(failover_rule_9_a_leader_refuses_a_state_with_a_malformed_item)
     static const struct {
         unsigned type, detail;
         size_t size;
-    } items[] = {{ITEM_UNWATCH + 1, 0, 0},
+    } items[] = {{ITEM_PREFIXES + 1, 0, 0},
                  {ITEM_LOGOUT, ACCESS_BY_PASSWORD + 1, 0},
                  {ITEM_LABEL, SESSION_LABELS, 0},
                  {ITEM_LABEL, 0, 1},

@@ -252,6 +252,9 @@ PAIR_TEST(3, lateness_makes_a_voter_unreliable_only_if_it_falls_behind)
     assert_false(health_of(mesh_of(p, A), p->now).is_safe_to_stop);
     assert_false(health_of(mesh_of(p, B), p->now).is_safe_to_stop);
     assert_true(health_of(mesh_of(p, C), p->now).is_safe_to_stop);
+    /* Only a tick measures the lag, because a turn must not walk through the log. */
+    member_of(p, A, C)->sender->vote.is_far_behind = false;
+    assert_true(health_of(mesh_of(p, A), p->now).is_safe_to_stop);
 }
 
 /* --- giving way ------------------------------------------------------------------------------ */

@@ -505,7 +505,7 @@ STAGE_TEST(failover_rule_3_the_ids_of_xread_outlast_a_read_without_a_command)
 /* --- shards --- */
 
 /* The keys of its commands may have moved before the next leader queues them again. */
-STAGE_TEST(failover_rule_3_a_transaction_in_a_shard_cannot_resume)
+STAGE_TEST(failover_rule_3_a_transaction_in_a_shard_can_resume)
 {
     struct shard_map *map = allocator_zalloc(g->s.replica->allocator, sizeof *map);
     shard_map_init_whole(map, "a");
@@ -513,5 +513,7 @@ STAGE_TEST(failover_rule_3_a_transaction_in_a_shard_cannot_resume)
     migration_use_file(g->clients, map, g->s.pair->now);
     stage_reconnect(g);
     assert_string_equal(stage_ask(g, "MULTI\n"), "OK\n");
-    assert_int_equal(g->e.passage.last.point.obstacle, OBSTACLE_TRANSACTION);
+    stage_ask(g, "INCR n\n");
+    stage_resume(g);
+    assert_string_equal(stage_ask(g, "EXEC\n"), "1\n1\n");
 }

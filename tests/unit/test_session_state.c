@@ -232,7 +232,7 @@ TEST(state_that_no_leader_could_restore_closes_the_connection)
         enum obstacle obstacle;
     } cases[] = {{"MULTI\nNONSENSE\n", OBSTACLE_TRANSACTION},
                  {"MULTI\nCONFIG RESETSTAT\n", OBSTACLE_TRANSACTION},
-                 {"HELLO 3\nCLIENT TRACKING ON\r\n", OBSTACLE_OBSERVER},
+                 {"HELLO 2\nCLIENT TRACKING ON\r\n", OBSTACLE_OBSERVER},
                  {"MONITOR\n", OBSTACLE_OBSERVER},
                  {"CLIENT PAUSE 100000 WRITE\n", OBSTACLE_STATE},
                  {"TRANSFER USERS\n", OBSTACLE_STATE},
@@ -366,8 +366,11 @@ PAIR_TEST(3, state_has_no_room_for_thousands_of_watches)
 {
     struct visitor v;
     struct pair *p = begin_on(state, &v, ENTRANCE, "PING\n");
-    for (unsigned i = 0; i < 200; i++)
-        visitor_ask(&v, "WATCH a b c d e f g h i j\n");
+    char line[32];
+    for (unsigned i = 0; i < 1000; i++) {
+        (void)snprintf(line, sizeof line, "WATCH a%u b%u\n", i, i);
+        visitor_ask(&v, line);
+    }
     fail_over(p);
     assert_closed(&v, OBSTACLE_TRANSACTION);
 }
@@ -637,4 +640,21 @@ TEST(state_is_whole_or_the_connection_ends_whichever_allocation_fails)
         session_close(&v.session);
         pair_close(&p);
     }
+}
+
+PAIR_TEST(3, state_counts_a_repeated_watch_once)
+{
+    struct visitor v;
+    char line[32];
+    struct pair *p = begin_on(state, &v, ENTRANCE, "PING\n");
+    for (unsigned i = 0; i < 4000; i++) {
+        (void)snprintf(line, sizeof line, "WATCH k%u\n", i % 20);
+        visitor_ask(&v, line);
+    }
+    visitor_ask(&v, "SELECT 1\nWATCH k0 k19\n");
+    assert_int_equal(transaction_watch_count(guest_of(p, OLD)->transaction), 22);
+    fail_over(p);
+    assert_string_equal(visitor_ask(&v, "WATCH k0 k19\n"), "OK\n");
+    assert_int_equal(transaction_watch_count(guest_of(p, NEXT)->transaction), 22);
+    session_close(&v.session);
 }

@@ -84,7 +84,7 @@ NEW_LEADER_TEST(failover_rule_7_new_input_does_not_overtake_the_ticket_of_the_le
     struct route *r = v->session.route;
     struct checkpoint_news last = {.point.position = g->s.start};
     r->state = ROUTE_PASSED;
-    passage_take_over(&r->passage, g->s.pair->now, g->s.start.term, &last);
+    passage_take_over(&r->passage, g->s.pair->now, g->s.start.term, &last, NULL);
     assert_string_equal(visitor_ask(v, "INCR n\n"), "");
     assert_int_equal(r->state, ROUTE_PASSED);
     stage_commit(g);

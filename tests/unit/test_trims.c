@@ -331,11 +331,14 @@ PAIR_TEST(2, trim_warns_if_it_deletes_the_elements_of_a_joined_cluster)
     pair_start_all(p);
     pair_run(p, 1000);
     assert_string_equal(pair_command(p, 1, "RPUSH l x"), "1");
+    assert_string_equal(pair_command(p, 1, "ZADD z 0 x"), "1");
     pair_run(p, CONFIRM_MS);
     add(p, 0);
-    assert_int_equal(trim(p, "LTRIM l -2 -1"), 1);
+    assert_int_equal(trim(p, "LTRIM l -2 -1"), 1); /* a range drop */
+    assert_int_equal(trim(p, "ZREMRANGEBYRANK z 0 -3"), 1);
     mesh_add_peer(&p->nodes[1].node->mesh, bytes_text("10.0.0.1"), 8080);
-    assert_everywhere(p, "LLEN l", "2");
+    assert_everywhere(p, "LLEN l", "3");
+    assert_everywhere(p, "ZCARD z", "2");
     assert_true(has_warned(p, 0) || has_warned(p, 1));
 }
 
@@ -636,6 +639,194 @@ PAIR_TEST(1, trim_of_a_stream_stops_at_its_first_error)
     assert_string_equal(pair_command(p, 0, "XLEN s"), "0");
 }
 
+/* --- pops -------------------------------------------------------------------------------------- */
+
+/* The reply of a long pop would not fit into the visitor. */
+#define POP(words) "EVAL \"return #redis.call(" words ")\" 0"
+
+PAIR_TEST(3, trim_by_a_pop_of_the_oldest_items_is_one_record)
+{
+    struct pair *p = start(state, true);
+    stall(p, true);
+    pair_command(p, 1, "LPUSH l other");
+    pair_run(p, 1500);
+    assert_int_equal(trim(p, POP("'LPOP', 'l', 127")), 127);
+    assert_int_equal(trim(p, POP("'LPOP', 'l', 128")), 1);
+    assert_int_equal(trim(p, POP("'RPOP', 'l', 200")), 200);
+    assert_int_equal(trim(p, POP("'LMPOP', 1, 'l', 'RIGHT', 'COUNT', 1543")), 2 + 1);
+    stall(p, false);
+    assert_everywhere(p, "LRANGE l 0 -1", "3 other 255 256");
+}
+
+/* Otherwise the command would ask again in each turn, until the followers answer. */
+PAIR_TEST(3, trim_is_finished_when_the_leader_opens_it_again)
+{
+    struct pair *p = start(state, true);
+    struct visitor *v = visitor_new(p, 0);
+    assert_string_equal(visitor_ask(v, "LLEN l\n"), "2000\n");
+    p->stalled[0][1] = p->stalled[0][2] = true;
+    visitor_ask(v, "LTRIM l 900 -1\n");
+    assert_string_equal(pair_command(p, 0, "LLEN l"), "2000"); /* rolls the trim back */
+    uint64_t hits = replica_of(p, 0)->counters.hits;
+    visitor_ask(v, "LLEN l\n");
+    assert_int_equal(replica_of(p, 0)->counters.hits, hits + 1);
+    assert_false(store_is_trimming(replica_of(p, 0)->store));
+    p->stalled[0][1] = p->stalled[0][2] = false;
+    assert_everywhere(p, "LLEN l", "1100");
+}
+
+/* --- on a lone node ---------------------------------------------------------------------------- */
+
+static void start_with_disks(struct pair *p)
+{
+    pair_add_disks(p);
+    p->nodes[0].storage.sync = p->nodes[1].storage.sync = STORAGE_SYNC_EVERYSEC;
+    pair_start_all(p);
+}
+
+/* The second node has pushed an item before all those of the first one. Neither has peers. */
+static struct pair *start_apart(void **state)
+{
+    struct pair *p = *state;
+    p->nodes[0].peers = p->nodes[1].peers = 0;
+    start_with_disks(p);
+    pair_run(p, CONFIRM_MS);
+    pair_command(p, 1, "RPUSH l other");
+    pair_command(p, 1, "XADD s 1-0 f v");
+    pair_run(p, PAIR_STEP_MS);
+    add(p, 0);
+    return p;
+}
+
+static void link_the_two(struct pair *p)
+{
+    p->nodes[1].peers = 1;
+    mesh_add_peer(&p->nodes[1].node->mesh, bytes_text("10.0.0.1"), 8080);
+}
+
+PAIR_TEST(2, trim_on_a_lone_node_keeps_the_older_elements_of_a_later_peer)
+{
+    struct pair *p = start_apart(state);
+    repeat(p, COUNT, "'XADD', 's', '1-' .. i, 'f', 'v'");
+    assert_int_equal(trim(p, POP("'LPOP', 'l', 1000")), 1);
+    assert_int_equal(trim(p, "LTRIM l -2 -1"), 1);
+    assert_int_equal(trim(p, "XTRIM s MAXLEN 1"), 1 + 1);
+    link_the_two(p);
+    assert_everywhere(p, "LRANGE l 0 -1", "3 other 1998 1999");
+    assert_everywhere(p, "XLEN s", "2");
+}
+
+/* A start reads these two records in a row. */
+PAIR_TEST(1, trim_by_a_replayed_drop_spares_an_older_item_that_follows)
+{
+    struct pair *p = start(state, false);
+    struct replica *r = replica_of(p, 0);
+    uint8_t position[POSITION_BYTES];
+    struct record drop = {.key = bytes_text("l"), .origin = 77, .tombstone = true, .drop = true};
+    struct record item = {.key = drop.key, .origin = 78, .kind = RECORD_ITEM};
+    item.stamp = stamp_of_wall(r->started.wall_ms);
+    item.part = position_of_push(POSITION_LEFT, item.stamp, item.origin, position);
+    drop.stamp = stamp_of_wall(p->now.wall_ms - 1000);
+    trim(p, "RPUSH l young");
+    assert_int_equal(replica_replay(r->store, &drop), 0);
+    assert_int_equal(replica_replay(r->store, &item), STORE_MERGED);
+    assert_everywhere(p, "LLEN l", "2");
+}
+
+PAIR_TEST(2, trim_on_a_lone_node_writes_the_groups_and_the_expiry_again)
+{
+    struct pair *p = start_apart(state);
+    trim(p, "XGROUP CREATE s g 0 MKSTREAM");
+    repeat(p, 3, "'XADD', 's', '1-' .. i, 'f', 'v'");
+    trim(p, "XREADGROUP GROUP g c STREAMS s >");
+    repeat(p, COUNT, "'XADD', 's', '2-' .. i, 'f', 'v'");
+    trim(p, "PEXPIREAT l " FAR);
+    trim(p, "RENAME l copy");
+    assert_int_equal(trim(p, "XTRIM s MAXLEN 1"), 1 + 2 + 3 + 1);
+    assert_int_equal(trim(p, "LTRIM copy -2 -1"), 1 + 2 + 1);
+    link_the_two(p);
+    assert_everywhere(p, PENDING_OF_CONSUMER, "3");
+    assert_everywhere(p, "PEXPIRETIME copy", FAR);
+}
+
+/* The item that stays is of an earlier run, so a range drop must not write it again. */
+PAIR_TEST(2, trim_by_a_pop_on_a_lone_leader_keeps_the_older_item_of_a_later_peer)
+{
+    struct pair *p = start_apart(state);
+    pair_run(p, CONFIRM_MS);
+    pair_stop(p, 0);
+    p->nodes[0].config.leader_port = 6379;
+    p->nodes[0].config.leader_timeout_ms = 1000;
+    pair_start(p, 0);
+    pair_run(p, CONFIRM_MS);
+    assert_int_equal(trim(p, POP("'RPOP', 'l', 1999")), 1999);
+    link_the_two(p);
+    assert_everywhere(p, "LRANGE l 0 -1", "2 other 0");
+}
+
+/* Both nodes have the list. The first one forgets the second one, and starts again without peers. */
+static struct pair *start_after_a_peer(void **state, bool remembers)
+{
+    struct pair *p = *state;
+    start_with_disks(p);
+    pair_run(p, 2000);
+    trim(p, "DEL l");
+    add(p, 0);
+    pair_run(p, CONFIRM_MS);
+    pair_cut(p, 0, 1);
+    pair_run(p, 2 * (uint64_t)CONFIRM_MS);
+    trim(p, "FORGET b");
+    trim(p, "FORGET 10.0.0.2:8080");
+    pair_run(p, CONFIRM_MS);
+    pair_stop(p, 0);
+    p->nodes[0].peers = 0;
+    pair_start(p, 0);
+    pair_run(p, CONFIRM_MS);
+    assert_false(replica_of(p, 0)->has_peers);
+    if (!remembers) /* as after a restore */
+        p->nodes[0].node->mesh.members.familiar_count = 0;
+    return p;
+}
+
+PAIR_TEST(2, trim_on_a_lone_node_reaches_a_forgotten_peer_and_keeps_its_push)
+{
+    struct pair *p = start_after_a_peer(state, true);
+    pair_command(p, 1, "RPUSH l other");
+    pair_run(p, PAIR_STEP_MS);
+    add(p, COUNT);
+    assert_int_equal(trim(p, "LTRIM l -2 -1"), 1);
+    pair_heal(p, 0, 1);
+    pair_run(p, 2 * (uint64_t)CONFIRM_MS);
+    assert_everywhere(p, "LRANGE l 0 -1", "3 other 3998 3999");
+    assert_int_equal(replica_of(p, 1)->counters.divergence_repaired, 0);
+}
+
+PAIR_TEST(2, trim_on_a_lone_node_undoes_no_pop_of_a_forgotten_peer)
+{
+    struct pair *p = start_after_a_peer(state, true);
+    trim(p, "LSET l 0 changed");
+    pair_run(p, PAIR_STEP_MS);
+    assert_string_equal(pair_command(p, 1, "LPOP l"), "0");
+    pair_run(p, PAIR_STEP_MS);
+    add(p, COUNT);
+    trim(p, "LTRIM l 0 0");
+    pair_heal(p, 0, 1);
+    pair_run(p, 2 * (uint64_t)CONFIRM_MS);
+    assert_everywhere(p, "LLEN l", "0");
+}
+
+PAIR_TEST(2, trim_on_a_lone_node_undoes_no_pop_of_an_unknown_peer)
+{
+    struct pair *p = start_after_a_peer(state, false);
+    assert_string_equal(pair_command(p, 1, "LPOP l"), "0");
+    pair_run(p, PAIR_STEP_MS);
+    add(p, COUNT);
+    trim(p, "LTRIM l 0 1");
+    pair_heal(p, 0, 1);
+    pair_run(p, 2 * (uint64_t)CONFIRM_MS);
+    assert_everywhere(p, "LRANGE l 0 -1", "1 1");
+}
+
 /* --- without memory for the tombstones --------------------------------------------------------- */
 
 /* Their tombstones are too many to pass unchecked. */
@@ -669,6 +860,18 @@ PAIR_TEST(3, trim_without_memory_drops_the_horizon)
     assert_everywhere(p, "LRANGE l 0 -1", "2 11999 12000");
     assert_everywhere(p, "PEXPIRETIME l", FAR);
     assert_everywhere(p, "XLEN s", "1"); /* it is younger than all that the trim has removed */
+}
+
+PAIR_TEST(3, trim_by_a_pop_without_memory_is_refused)
+{
+    struct pair *p = start(state, true);
+    struct visitor v;
+    cut_off_the_third(p);
+    fill_the_memory(p);
+    assert_true(visitor_open(&v, p, 0));
+    assert_non_null(strstr(visitor_ask(&v, "LPOP l 13000\n"), "count"));
+    session_close(&v.session);
+    assert_string_equal(pair_command(p, 0, "LLEN l"), "14000");
 }
 
 /* Without the log, a peer could get the cut before the elements that stay. */

@@ -130,7 +130,7 @@ groups:
           summary: "If one more voter fails, the leader port of {{ $labels.job }} stops"
           runbook: docs/guide/runbook.md#no-more-voters-may-fail
 
-      # A sick machine is often late only on and off, and several nodes report it.
+      # A sick machine is often slow only on and off, and several nodes report it.
       - alert: SimpleKvNodeSlow
         expr: max by (job, member, cause) (avg_over_time(simplekv_member_slow[3m])) > 0.3
         for: 5m
@@ -149,6 +149,19 @@ groups:
         annotations:
           summary: "The gateway at {{ $labels.gateway }} cannot reach {{ $labels.member }}"
           runbook: docs/guide/runbook.md#a-gateway-cannot-reach-a-node
+
+      # Strangers and revoked machines cannot raise this on a cluster that serves gateways. Only the
+      # leader reports both numbers, and a new one needs some seconds.
+      - alert: SimpleKvGatewayRefused
+        expr: >-
+          max by (job) (max_over_time(simplekv_leader_port_refused_gateways[2m])) > 0
+          unless max by (job) (max_over_time(simplekv_leader_port_gateways[2m])) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.job }} refuses the login of a gateway, and no gateway is connected"
+          runbook: docs/guide/runbook.md#a-gateway-is-refused
 
       # The node stays linked to the peers that it knows.
       - alert: SimpleKvLookUpFails

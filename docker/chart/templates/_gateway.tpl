@@ -16,7 +16,8 @@ user gateway-sidecar on {{ range regexSplit "\r?\n" (include "simple-kv.gatewayP
 {{- if and $files (not (get $files "ca.crt")) }}tls.crt{{ else }}ca.crt{{ end -}}
 {{- end -}}
 
-{{/* The lines for the spec of an application's pod. It gets neither the cluster password nor the nodes' private key. */}}
+{{/* The lines for the spec of an application's pod. It gets neither the cluster password nor the nodes' private key.
+With shards, they name only shard "a", so they stay the same when shards come and go. */}}
 {{- define "simple-kv.gatewaySidecar" -}}
 {{- $name := include "simple-kv.name" . -}}
 {{- $tls := .Values.tls -}}

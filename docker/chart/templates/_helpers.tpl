@@ -161,6 +161,13 @@ percentage up. */}}
 {{- define "simple-kv.options" -}}
 {{- $values := .root.Values -}}
 {{- $options := $values.options | default dict | deepCopy -}}
+{{- /* YAML reads yes, no, on and off as booleans. */ -}}
+{{- range $option, $value := $options -}}
+{{- if kindIs "bool" $value -}}
+{{- $words := eq $option "link-compression" | ternary (list "on" "off") (list "yes" "no") -}}
+{{- $_ := set $options $option (ternary (first $words) (last $words) $value) -}}
+{{- end -}}
+{{- end -}}
 {{- /* Pods get each other's old addresses. Nodes refuse the nodes of a cluster with another name. */ -}}
 {{- if ne .name "simple-kv" -}}
 {{- $_ := set $options "cluster" .name -}}

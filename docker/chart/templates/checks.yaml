@@ -11,9 +11,6 @@
 {{- if and .tls.clientCertificates (not .tls.existingSecret) }}
 {{- fail "tls.clientCertificates needs tls.existingSecret" }}
 {{- end }}
-{{- if and .shards (include "simple-kv.gatewayPassword" $) }}
-{{- fail "a gateway cannot serve shards: remove gateway.password, and use a client for Redis Cluster" }}
-{{- end }}
 {{- range $key := list "podLabels" "commonLabels" }}
 {{- if hasKey (get $.Values $key | default dict) "app" }}
 {{- fail (print $key " cannot change the label app, because the services select the nodes by it") }}

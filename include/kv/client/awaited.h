@@ -47,6 +47,9 @@ struct awaited_watch {
 void awaited_init(struct awaited *a, struct allocator *allocator, struct key_changes *changes,
                   uint64_t seed);
 
+/* Returns NULL if no client watches the key, or waits for it. */
+struct awaited_key *awaited_find(const struct awaited *a, uint8_t database, struct bytes key);
+
 /* Begins a watch, which may be copied. Returns 0 or -ENOMEM.
  * outlives: a tombstone of the key with at most this `since` deletes nothing of what the client sees. */
 int awaited_watch(struct awaited *a, struct awaited_watch *watch, uint8_t database,

@@ -36,13 +36,28 @@ struct bus_target {
     const char *failure; /* of the last connection, a static text; NULL = none */
 };
 
+/* A shard's leader names its members in each greeting. Probes cannot, because they are not authenticated. */
+struct bus_announcement {
+    struct bytes shard;
+    struct bytes addresses; /* leader ports, with blanks between them */
+    uint64_t id; /* the stamp of its first map, so a successor has a greater one; 0 = none yet */
+};
+
+struct bus_announcements {
+    const char *own; /* the addresses; borrowed. NULL = this node names none */
+    uint64_t own_id;
+    void (*hear)(void *owner, const struct bus_announcement *a); /* NULL = it ignores them */
+    void *owner;
+};
+
 struct bus {
+    struct bus_announcements announcements; /* set by the server */
     uint64_t sender; /* identifies this run; 0 = it has not sent yet */
     uint64_t number; /* of the last message */
     struct bus_entry *first, *last, *largest; /* the backlog */
     uint64_t bytes; /* of the backlog */
     uint64_t dropped; /* messages, once for each target that had not confirmed them */
-    struct list targets; /* empty until the first message */
+    struct list targets; /* empty until the first message or announcement */
     uint64_t map_mark; /* of the map from which the targets are */
     struct buffer senders; /* the last number of each: bus_in.c */
 };

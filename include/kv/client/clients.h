@@ -16,6 +16,7 @@
 #include "kv/client/migration.h"
 #include "kv/client/pause.h"
 #include "kv/client/rdb_saves.h"
+#include "kv/client/refused_gateways.h"
 #include "kv/client/resp.h"
 #include "kv/client/route.h"
 #include "kv/client/save_round.h"
@@ -125,6 +126,7 @@ struct clients {
     struct migration migration;
     struct rdb_saves rdb_saves;
     struct save_round save_round;
+    struct refused_gateways refused_gateways;
     char event_channel[TOPIC_NAME_BYTES_MAX]; /* of the event that is being sent */
     struct known_estimate estimates[CLIENTS_ESTIMATES]; /* by their digests */
 };

@@ -15,6 +15,8 @@ struct clients;
 struct migration {
     struct shard_map *file; /* owned; can be clients.shards itself; NULL = there are no shards */
     bool file_is_new;
+    uint64_t
+        past_slots; /* set by the server: the digest of the file's slots when they last counted */
     uint64_t seen; /* cluster_records_changes(), when clients.shards was made */
     bool is_outdated; /* the node could not make it again */
     struct shard_version planned; /* epoch 0 = no map is planned */
@@ -71,6 +73,12 @@ static inline bool migration_waits(const struct migration *m)
     return m->wait.obstacle != CONSENT_GIVEN;
 }
 
+/* True if the file has other slots than the map in force, and no move explains that. */
+bool migration_file_is_edited(const struct migration *m, const struct shard_map *in_force);
+
+/* True if this shard has no slots, but has had some. */
+bool migration_is_emptied(const struct clients *clients);
+
 /* For the answer to a probe. */
 enum shard_stance migration_stance(const struct clients *clients);
 enum shard_past migration_past(const struct clients *clients);
@@ -80,8 +88,8 @@ enum shard_past migration_past(const struct clients *clients);
 bool migration_lacks_file(struct clients *clients);
 
 #define MIGRATION_LACKS_FILE                                                                       \
-    "this node runs without --shards, but other shards have slots of its cluster; restart it "     \
-    "with --shards and --shard"
+    "this node runs without --shards, but other shards have slots of its cluster; repeat init "    \
+    "--shard here, or restart it with --shards and --shard"
 
 /* For a node with shards. Call the first before election_seal(). */
 void migration_turn(struct clients *clients, struct moment now);

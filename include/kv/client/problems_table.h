@@ -47,8 +47,12 @@
       "this node, and start it empty with `--peers`.")                                             \
     X(NO_LEADER, ERRORS, BOTH, "there-is-no-leader", "There is no leader", "no leader: {detail}",  \
       "The leader port ({n}) refuses clients: {detail}. The local port is not affected. Start "    \
-      "the missing nodes, or repair the network. If a node is gone for good, keep it switched "    \
-      "off, and run `simple-kv forget NAME`.")                                                     \
+      "the missing nodes, or repair the network. If they are gone for good, keep them "            \
+      "switched off, run `simple-kv forget NAME` for each, and then replace them.")                \
+    X(STUCK, ERRORS, BOTH, "there-is-no-leader", "The leader is stuck", "{detail}",                \
+      "Clients of the leader port ({n}) wait: {detail}. Its quorum needs a follower that is far "  \
+      "behind. Start the missing nodes, and check the disk and network of that follower. Do not "  \
+      "stop the leader, because it may have the only current copy.")                               \
     X(ELECTION, WARNING, STATUS, "there-is-no-leader", "", "no leader: {detail}",                  \
       "If the status page shows no problem, wait for the election.")                               \
     X(PAUSED, WARNING, BOTH, "other-warnings", "A client has paused this node",                    \
@@ -102,7 +106,8 @@
     X(EXPECTS_MORE, WARNING, BOTH, "remove-a-node-for-good", "This node expects too many nodes",   \
       "--bootstrap-expect is {limit}, but the cluster has shrunk: lower it to {n}",                \
       "If this node loses its disk, an election can wait for {limit} nodes. Set "                  \
-      "`--bootstrap-expect {n}`, the present number of nodes, and restart the node.")              \
+      "`--bootstrap-expect {n}`, the present number of nodes, or run `simple-kv init --update`. "  \
+      "Then restart the node.")                                                                    \
     X(OLD_MEMBERS, WARNING, BOTH, "other-warnings", "The members have changed",                    \
       "the members have changed: on this node's machine, run {detail}",                            \
       "The configuration still has the old list. Run `simple-kv init --update` on this node's "    \
@@ -113,11 +118,30 @@
       "The gateway is at {address} (gateways affected: {n}). While that node leads, requests "     \
       "take an extra hop through a follower. Open its leader port to the gateway's machine, or "   \
       "see the gateway's log for another cause.")                                                  \
+    X(SHARD_UNREACHED, WARNING, BOTH, "a-gateway-cannot-reach-a-node",                             \
+      "A gateway cannot reach shard {detail}",                                                     \
+      "the gateway at {address} cannot reach shard {detail}: open its leader ports to that "       \
+      "machine, or read the gateway's log (gateways affected: {n})",                               \
+      "The gateway is at {address} (gateways affected: {n}). Its applications get errors for the " \
+      "keys of that shard. Open the shard's leader ports to that machine, and upgrade a gateway "  \
+      "that is older than 0.11.0.")                                                                \
+    X(GATEWAY_REFUSED, WARNING, BOTH, "a-gateway-is-refused", "A gateway is refused",              \
+      "the gateway at {address} is refused (machines affected: {n}): after a restore, run "        \
+      "simple-kv init --token --gateway --again; if you have revoked its token, stop that "        \
+      "gateway",                                                                                   \
+      "The gateway is at {address} (machines affected: {n}). The leader refuses its login, so "    \
+      "its applications get errors. After a restore, run `sudo simple-kv init --token --gateway "  \
+      "--again` on a member. If you have revoked its token, stop that gateway.")                   \
+    X(TWO_VOTERS, WARNING, BOTH, "no-more-voters-may-fail", "Only two nodes vote",                 \
+      "only two nodes vote: if either fails, the leader port stops; add a third node",             \
+      "If either fails, the leader port stops. Add a third node: run `sudo simple-kv join --add` " \
+      "on a new machine, or start an empty node with `--peers`.")                                  \
     X(TIMED_OUT, WARNING, BOTH, "remove-a-node-for-good", "Nodes have timed out",                  \
-      "timed out, but not removed:{detail}. If they are gone for good, forget them",               \
+      "timed out, but not removed:{detail}. If they are gone for good, replace them, or forget "   \
+      "them to shrink the cluster",                                                                \
       "These nodes can still count for a majority:{detail}. The nodes have been away for longer "  \
-      "than `--forget-after`. Start them. If they are gone for good, run `simple-kv forget "       \
-      "NAME`.")                                                                                    \
+      "than `--forget-after`. Start them, or replace them if their machines are lost. Only to "    \
+      "shrink the cluster, run `simple-kv forget NAME`.")                                          \
     X(FEW_ACKS, ERRORS, BOTH, "writes-fail-with-noreplicas",                                       \
       "Clients get an error for each write", "",                                                   \
       "{limit} peers must confirm a write (`--min-acks`), but only {n} are connected. The writes " \
@@ -248,17 +272,17 @@
       "names the client. Start the nodes with `--inline redis` (`KV_INLINE=redis`), and write "    \
       "these keys again.")                                                                         \
     X(STAYS_LATE, WARNING, BOTH, "a-node-is-slow",                                                 \
-      "{node} is late, probably because of its {detail}",                                          \
-      "node {node} is late: its {detail} is the likely cause",                                     \
-      "It keeps answering late, or its disk hangs. Check its {detail}. Repair or replace the "     \
+      "{node} is slow, probably because of its {detail}",                                          \
+      "node {node} is slow: its {detail} is the likely cause",                                     \
+      "It keeps answering slowly, or its disk hangs. Check its {detail}. Repair or replace the "   \
       "machine.")                                                                                  \
-    X(RESTS, WARNING, BOTH, "a-node-is-slow", "{node} rests, probably because of its {detail}",    \
-      "node {node} rests: it was late, and gave up the lead; its {detail} is the likely cause",    \
-      "It was late as the leader, and now leads only if no other node can. Check its {detail}. "   \
-      "After the repair, wait ten minutes, or run `simple-kv failover NAME`.")                     \
+    X(RESTS, WARNING, BOTH, "a-node-is-slow", "{node} was slow, probably because of its {detail}", \
+      "node {node} was slow (likely its {detail}), and has handed over the lead",                  \
+      "It has handed over the lead, and leads only if no other node can. Check its {detail}. "     \
+      "It may lead again ten minutes after the repair, or with `simple-kv failover NAME`.")        \
     X(OVERLOAD, WARNING, BOTH, "a-node-is-slow", "The load is probably too high",                  \
-      "the load is probably too high: more than one node has been late; now: {detail}",            \
-      "Most nodes are late, or a new leader has not helped. Late now: {detail}. Reduce the load, " \
+      "the load is probably too high: more than one node has been slow; now: {detail}",            \
+      "Most nodes are slow, or a new leader has not helped. Slow now: {detail}. Reduce the load, " \
       "or give all nodes faster machines.")                                                        \
     X(HOLDS_BACK, WARNING, BOTH, "a-node-is-slow", "{node} holds back the writes",                 \
       "node {node} holds back the writes: it is slow, and the memory is limited; stop it if "      \
@@ -276,12 +300,13 @@
     X(PEER_DOWN, ERRORS, PAGE, "a-node-does-not-answer", "{node} is not reachable", "",            \
       "Connecting to {address} fails: {detail}. If the node does not run, start it. If it runs "   \
       "but does not answer, restart it. Otherwise check the network. It then fetches what it "     \
-      "has missed. If it is gone for good, run `simple-kv forget {node}`, so that "                \
-      "no node waits for it.")                                                                     \
+      "has missed. If its machine is lost, replace it: on a new machine, run `sudo simple-kv "     \
+      "join --replace HOST` with the old host, or start an empty node with `--name {node}`.")      \
     X(PEER_UNMET, ERRORS, PAGE, "a-new-node-waits-for-its-peers", "There is no node at {address}", \
       "",                                                                                          \
-      "This node expects one there, but connecting fails: {detail}. Start it, or correct "         \
-      "`--peers`. If no node belongs there, run `simple-kv forget {address}` on each node.")       \
+      "This node expects one there, but connecting fails: {detail}. Start it, replace its "        \
+      "machine, or correct `--peers`. If no node belongs there, run `simple-kv forget {address}` " \
+      "on each node.")                                                                             \
     X(PEER_APART, WARNING, PAGE, "two-nodes-are-not-linked",                                       \
       "This node and {node} cannot reach each other", "",                                          \
       "Connecting to {address} fails: {detail}. But {other} still gets its writes, so {node} is"   \
@@ -289,9 +314,9 @@
       " exchange their data through other nodes.")                                                 \
     X(PEER_REFUSES, ERRORS, PAGE, "two-nodes-are-not-linked", "{node} does not accept this node",  \
       "",                                                                                          \
-      "Both run, but their settings do not fit together: {detail}. All nodes need the same "       \
-      "version, `--cluster` and `--password-file`, and each its own `--name`. Until then, the "    \
-      "two do not get each other's writes.")                                                       \
+      "Both run, but their settings do not fit together: {detail}. All nodes need compatible "     \
+      "versions, the same `--cluster` and `--password-file`, and each its own `--name`. Until "    \
+      "then, the two do not get each other's writes.")                                             \
     X(STRANGER, ERRORS, BOTH, "an-unknown-node-has-a-members-address",                             \
       "An unknown node answers at {address}", "{detail}",                                          \
       "This node exchanges no data with it: {detail}. If it belongs to another cluster, leave "    \

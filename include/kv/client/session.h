@@ -89,6 +89,8 @@ struct session {
     bool is_tool; /* it has sent TRANSFER, so it may read while the cluster is closed: closing.h */
     uint64_t transfer_token; /* it has begun a run of TRANSFER; 0 = it has not */
     struct route *route; /* of a client of the leader port: route.h; owned; NULL = the local port */
+    const char *
+        gateway; /* a guest's: where its client has reached its gateway, as that claims. NULL = it has none */
     bool of_leader_port; /* also true for the session of such a client's script */
     bool is_guest; /* its client is connected to another node: guests.h */
     bool waits_for_leader; /* its next command waits for a step of the election */
@@ -99,6 +101,7 @@ struct session {
     bool closing; /* reads no more; close after all replies are sent */
     bool failed; /* close at once: out of memory, or over --max-output-total */
     bool is_target; /* CLIENT TRACKING REDIRECT has named it */
+    bool asked_master_address; /* it has sent SENTINEL GET-MASTER-ADDR-BY-NAME */
     uint64_t reshard_run; /* RESHARD RUN or JOIN; 0 = none */
     struct tracker *tracker; /* CLIENT TRACKING: tracking.h; owned; NULL = off */
 };

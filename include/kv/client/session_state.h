@@ -1,4 +1,4 @@
-/* The state of a session of the leader port, for the next leader: its login, settings, scripts, subscriptions and
+/* The state of a session of the leader port, for the next leader: its login, settings, scripts, subscriptions, tracking and
  * watched keys, and the commands after MULTI.
  *
  * The entrance keeps the bytes, and does not read them. state_news.h notes the changes. */
@@ -15,6 +15,9 @@ void session_state_close(struct session_state *state);
 
 /* Returns what no checkpoint could carry. An obstacle that a later command cannot remove comes first. */
 enum obstacle session_state_obstacle(const struct session *s);
+
+/* True if the session has CLIENT TRACKING on, in a form that another leader can continue. */
+bool session_state_tracks(const struct session *s);
 
 /* Adds what has changed since the last call. The first call, and that after a restore or a reset, replaces the state. All news
  * since the last replacement take at most CHECKPOINT_STATE_BYTES_MAX together. */

@@ -15,7 +15,7 @@ bool shards_delay(const struct command_call *call);
 bool shards_is_at_replica(const struct session *s);
 
 /* Replies with MOVED for a slot of another shard. */
-void shards_redirect(const struct clients *clients, struct reply *reply, uint16_t slot);
+void shards_redirect(const struct session *s, struct reply *reply, uint16_t slot);
 
 /* True if all keys of a well-formed call are in one slot of this shard. Otherwise replies with an error.
  * For any session of a node with shards: the local port must only not write where a live move would lose it. */

@@ -23,6 +23,7 @@ struct session_state {
     struct buffer public_news; /* the latest items without a secret, each after its number (4) */
     size_t told_bytes, told_bytes_max; /* that the entrance has; at which they are replaced */
     size_t topic_bytes; /* of the items for its subscriptions */
+    size_t prefix_bytes; /* of the text of the item for its tracked prefixes */
     uint32_t sentinel_topics; /* subscriptions to Sentinel's news */
     bool is_told; /* `news` continues what the entrance has. Otherwise that must be replaced */
     bool is_logged_in; /* by AUTH or HELLO */
@@ -38,6 +39,8 @@ void state_news_of_login(struct session *s, const struct bytes *password);
 void state_news_of_logout(struct session *s);
 void state_news_of_label(struct session *s, enum session_label which);
 void state_news_of_topic(struct session *s, const struct topic *topic, bool is_subscribed);
+/* CLIENT TRACKING may have added prefixes, or has ended. */
+void state_news_of_prefixes(struct session *s);
 /* The client has learned that this node has the script. */
 void state_news_of_script(struct session *s, uint64_t id);
 

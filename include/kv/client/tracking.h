@@ -22,6 +22,9 @@ struct session;
 /* RESP2 connections subscribe to this channel to get the messages of other connections. */
 #define TRACKING_CHANNEL "__redis__:invalidate"
 
+/* Of one client. Each is compared with all others. */
+#define TRACKER_PREFIXES_MAX 1024u
+
 struct tracking_mode {
     bool bcast, optin, optout, noloop;
     uint64_t redirect; /* the id of the connection that gets the messages; 0 = the client's own */
@@ -81,7 +84,12 @@ static inline size_t tracker_prefix_count(const struct tracker *t)
 {
     return buffer_size(&t->prefixes) / sizeof(struct tracked_prefix *);
 }
-struct tracked_prefix *tracker_prefix(const struct tracker *t, size_t index);
+
+static inline struct tracked_prefix *tracker_prefix(const struct tracker *t, size_t index)
+{
+    /* The buffer contains only pointers, so it is aligned. */
+    return ((struct tracked_prefix *const *)(const void *)buffer_bytes(&t->prefixes).data)[index];
+}
 
 /* --- commands --- */
 

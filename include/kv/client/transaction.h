@@ -4,6 +4,7 @@
 #define KV_CLIENT_TRANSACTION_H
 
 #include "kv/base/buffer.h"
+#include "kv/base/hash_set.h"
 #include "kv/client/awaited.h"
 #include "kv/client/command.h"
 
@@ -35,6 +36,7 @@ struct transaction {
     uint64_t large_bytes; /* large_words_bytes() of those that may write */
     struct buffer queue; /* per command: word count, then size and bytes of each word */
     struct buffer watches; /* struct watch, one after another */
+    struct hash_set watched; /* the keys of all but the first few */
     uint64_t watched_bytes; /* the same with their keys, for --max-query */
 
     /* for the next leader */
@@ -53,7 +55,7 @@ void transaction_close(struct session *s, struct transaction *t);
 /* Forgets the session's queued commands and watched keys. */
 void transaction_free(struct session *s);
 
-/* Watches a key of the call's database. Returns false if out of memory. */
+/* Watches a key of the call's database, unless it is watched already. Returns false if out of memory. */
 bool transaction_watch(struct transaction *t, const struct command_call *call, struct bytes key);
 void transaction_unwatch(struct transaction *t, struct clients *clients);
 

@@ -65,6 +65,7 @@ struct node_config {
     uint16_t leader_priority; /* the greater one is preferred */
     bool keeps_lead; /* also if it alone is late */
     uint16_t bootstrap_expect; /* nodes that begin a cluster; 0 = a majority of the listed ones */
+    bool begins_no_cluster; /* that number may be outdated, so a node without data only joins */
     uint64_t login_timeout_ms; /* for guests; the server closes its own clients */
     uint64_t origin; /* > 0, random, new at every start */
     uint64_t boot; /* changes with each start of the machine; 0 = unknown */

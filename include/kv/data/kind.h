@@ -61,6 +61,15 @@ struct kind {
 /* By enum record_kind. The row of an unknown kind is all zeros. */
 extern const struct kind record_kinds[RECORD_CLUSTER + 1];
 
+/* Returns what a key holds if it holds `held`, and gets a part of this kind. The store gets the same from its last cell,
+ * which for a sorted set beside later kinds is a rank. */
+static inline uint8_t kind_held_with(uint8_t held, uint8_t kind)
+{
+    const struct kind *had = &record_kinds[record_kinds[held].is_sorted ? RECORD_RANK : held];
+    const struct kind *gets = &record_kinds[record_kinds[kind].is_sorted ? RECORD_RANK : kind];
+    return gets->place > had->place ? gets->holds : held;
+}
+
 /* The place that RECORD_EXPIRY has left free. It lies before the entries of a stream, so these stay at the end of their
  * key, where adding is cheapest. */
 #define KIND_PLACE_OF_XOWNER RECORD_EXPIRY

@@ -308,6 +308,11 @@ int replica_life_arrives(struct replica *r, struct moment now, const struct reco
  * older writes that have arrived since the drop. Can also return -ENOSPC. */
 int replica_drop(struct replica *r, const struct record *tombstone);
 
+/* True if the node keeps no tombstones of parts, because it has no peers. Outside the log, the caller may then give
+ * replica_write() a *range drop*: a tombstone of a key with `drop` set. It removes the parts that began before its `since`,
+ * and leaves nothing that could delete the parts of another node. */
+bool replica_drops_removals(const struct replica *r, struct moment now);
+
 /* True if --max-memory allows the record: it fits, or is no larger than the one it replaces. */
 bool replica_fits_memory(const struct replica *r, const struct record *rec);
 

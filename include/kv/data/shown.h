@@ -18,6 +18,7 @@ struct shown {
     struct buffer key; /* whose records are being read: database and key; empty = none yet */
     uint64_t expires_ms; /* of this key; 0 = never */
     uint64_t expiry_stamp; /* of its own record, if that has an expiry; else 0 */
+    uint8_t holds; /* what it holds by its records so far: enum record_kind */
     bool after_expiry; /* the last record was an expiry part */
 };
 
@@ -26,7 +27,8 @@ void shown_close(struct shown *s);
 
 enum shown_step { SHOWN_SAME_KEY, SHOWN_NEW_KEY };
 
-/* Takes each record of a backup first, and keeps s->expires_ms up to date. Returns enum shown_step, or -ENOMEM. */
+/* Takes each record of a backup first, and keeps s->expires_ms and s->holds up to date.
+ * Returns enum shown_step, or -ENOMEM. */
 int shown_follow(struct shown *s, const struct record *rec);
 
 /* Returns true if clients see the record that shown_follow() has just taken. */

@@ -198,6 +198,9 @@ bool db_elements_remove(struct db_elements *e, const struct db_element *element)
 /* The same for an item that the client gets. The node warns the operator if a client of a peer gets it, too. */
 bool db_list_take(struct db_elements *e, const struct db_element *item);
 
+/* The same for all items of a range, if the memory allows it. Otherwise replaces the reply by OOM. range: within the count. */
+bool db_list_take_range(struct db_elements *e, struct db_range range);
+
 /* Removes the elements of a range, in this order. range: within the count. */
 bool db_elements_remove_range(struct db_elements *e, struct db_range range, enum db_order order);
 

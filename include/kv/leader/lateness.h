@@ -22,6 +22,9 @@ void lateness_tick(struct mesh *mesh, struct moment now, struct time_spent spent
 struct lateness_report lateness_of(const struct mesh *mesh, const struct member *m,
                                    struct moment now);
 
+/* True if this node has lately missed ticks because of its disk. */
+bool lateness_has_slow_disk(const struct mesh *mesh);
+
 /* True if this leader finds the follower slow, although a quorum is prompt. m: may be NULL. */
 bool lateness_bars_relay(const struct member *m);
 

@@ -135,7 +135,7 @@ uint32_t rank_of_member(const struct member *m, struct moment now);
 /* Returns the member with the best rank, or NULL. */
 const struct member *rank_best_member(const struct mesh *mesh, struct moment now);
 /* True if only this leader's disk keeps the log from being committed, and another node could lead. */
-bool rank_leader_is_stuck(const struct mesh *mesh, struct moment now);
+bool rank_leader_is_stalled(const struct mesh *mesh, struct moment now);
 
 /* --- lateness.c --- */
 

@@ -101,6 +101,7 @@ struct options {
     enum link_compression link_compression;
     uint16_t bootstrap_expect; /* 0 = it is not set */
     char bootstrap_file[OPTIONS_TEXT_MAX]; /* overrides it; "" = none */
+    char members_file[OPTIONS_TEXT_MAX]; /* see kv/server/present_file.h; "" = none */
     struct options_address leader_publish; /* host "" and port 0 = not set */
     bool publishes_to_all; /* it comes from cluster-announce-…, and may lack the host or the port */
     char shards_file[OPTIONS_TEXT_MAX], shard[OPTIONS_TEXT_MAX]; /* both or none */

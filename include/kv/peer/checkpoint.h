@@ -18,7 +18,7 @@ enum obstacle {
     OBSTACLE_TRANSACTION, /* the state lacks it, or a watched key may have changed */
     OBSTACLE_UNFINISHED, /* a command has run, and its reply is not complete */
     OBSTACLE_NEWEST_ENTRY, /* XREAD waits with $ or + */
-    OBSTACLE_OBSERVER, /* a tracker, its target, a monitor, or a subscriber of Sentinel's news */
+    OBSTACLE_OBSERVER, /* a tracker with RESP2 or REDIRECT, its target, a monitor, or a subscriber of Sentinel's news */
     OBSTACLE_STATE, /* the state is too large, has not arrived, or is that of a tool */
     OBSTACLE_INPUT, /* the entrance has not kept all unanswered input */
     OBSTACLE_REPLY, /* the client has a part of a reply, and the log lacks the rest */
@@ -50,7 +50,11 @@ struct checkpoint {
     uint32_t state; /* the number of the session's state; 0 = that of a new connection */
     enum obstacle obstacle;
     bool is_final; /* the leader runs no more of the input */
+    bool tracks; /* the client caches keys, so it must hear when it may miss an invalidation */
 };
+
+/* The push of RESP3 with which a client drops its whole cache. */
+#define CHECKPOINT_DROP_CACHE ">2\r\n$10\r\ninvalidate\r\n_\r\n"
 
 void checkpoint_put(struct buffer *out, const struct checkpoint *point);
 struct checkpoint checkpoint_read(struct frame_reader *from);

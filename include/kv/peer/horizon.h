@@ -23,6 +23,10 @@ struct vector;
  * key: only its key and database are used. The result is valid for the request that runs. */
 uint64_t horizon_of_key(struct mesh *mesh, struct moment now, const struct record *key);
 
+/* For a node without peers: returns a `since` from which on no other node has had the parts, and none is expected to
+ * change them. Returns STAMP_MAX if the node remembers a former peer. */
+uint64_t horizon_private_since(const struct mesh *mesh);
+
 /* No horizon knows the writes of a removed node, or of a cluster that joins later. Returns true if a trim deletes such an element
  * when this record of a peer is merged. The record can be the element, or the tombstone of the trim. */
 bool horizon_is_broken(const struct replica *r, const struct record *rec,

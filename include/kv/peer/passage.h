@@ -38,6 +38,7 @@ struct passage {
     uint64_t opened_mono_ms, cut_mono_ms; /* of the last tunnel */
     uint64_t suspect; /* the input before this offset was sent to a leader that has died */
     uint8_t crashes; /* so many leaders have died with the same request */
+    bool is_seen; /* since waits_mono_ms, a checkpoint has come that has not answered it */
     bool was_lost; /* tunnel.is_lost of the last tunnel, until the next leader is known */
     bool is_resuming; /* since the cut, no leader has accepted it */
     bool has_yielded; /* the leader has said that `term` is over */
@@ -53,9 +54,9 @@ void passage_init(struct passage *p, struct allocator *allocator, struct resume_
 void passage_close(struct passage *p, bool drops_input);
 
 /* Makes a new passage a cut one: for a client whom this node has served as the leader of the term. last: final; emptied.
- * The caller then sends the input after it. */
+ * The caller then sends the input after it. out: as for passage_receive(). */
 void passage_take_over(struct passage *p, struct moment now, uint64_t term,
-                       struct checkpoint_news *last);
+                       struct checkpoint_news *last, struct buffer *out);
 
 /* --- the client --- */
 
@@ -71,10 +72,13 @@ void passage_end_input(struct passage *p);
 bool passage_wants_input(const struct passage *p);
 
 /* Call it when the tunnel of an open passage has changed, and when the client has taken replies. Appends replies to `out`
- * if it has room, and in any case when the tunnel has ended. */
+ * if it has room, and in any case when the tunnel has ended. A tracker that loses its leader also gets CHECKPOINT_DROP_CACHE. */
 void passage_receive(struct passage *p, struct moment now, struct buffer *out, bool has_room);
 
 /* --- the next leader --- */
+
+/* True if the unanswered input begins with a blocking command with which another tunnel can go on. */
+bool passage_can_wait_again(const struct passage *p);
 
 /* True if a cut passage may go to the leader of this term. If not, it waits for another leader, or has ended.
  * The caller must also make sure that the client is still there. */

@@ -81,6 +81,8 @@ struct tunnels {
     struct allocator *allocator; /* of the tunnels */
     struct list *changed; /* for tunnels_next_changed() */
     struct link *link; /* NULL = the connection of a gateway */
+    struct bytes
+        ports; /* at the leader: a gateway's port for each shard; the caller's. greeting.h */
     bool at_leader;
     struct tunnel *all; /* uthash head */
     struct list sending; /* those that have something to send, in turn */

@@ -19,6 +19,7 @@
  * A gateway has only bind, config, the tls_ fields, and these. It has no `port`, so that no tool takes it for a node:
  *
  *     gateway_port           for its clients
+ *     shard_port             one line for each further port, added when it opens
  *     user, password_file    its login at the nodes
  *
  * The file never has a password that a user has chosen. */

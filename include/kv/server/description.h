@@ -11,6 +11,7 @@
 #include "kv/base/moment.h"
 
 struct loop;
+struct node;
 
 /* Begins zeroed. */
 struct report_pace {
@@ -24,6 +25,9 @@ void description_tick(struct loop *l, struct moment now, struct report_pace *pac
 /* Appends the description, and asks the peers for fresh reports. Check buffer_failed(). */
 void description_print(struct loop *l, struct buffer *out);
 
+/* Appends lines that include the leader's fields of kv/client/gateway_list.h, if this node knows them. */
+void description_print_gateways(const struct node *n, struct moment now, struct buffer *out);
+
 /* Takes the lines of the next member from `rest`. False if there is none. */
 bool description_take_member(struct bytes *rest, struct bytes *member);
 
@@ -32,5 +36,15 @@ const char *description_role(struct bytes member);
 
 /* Returns a numbered field such as "problem0"; empty after the last one. */
 struct bytes description_item(struct bytes text, const char *field, unsigned index);
+
+/* Takes the next pair of a value such as "ip=10.0.0.9,connections=3". False if there is none. */
+bool description_take_pair(struct bytes *rest, struct bytes *name, struct bytes *value);
+
+/* Return the value of such a pair; empty or 0 if there is none. */
+struct bytes description_pair(struct bytes pairs, const char *name);
+uint64_t description_pair_number(struct bytes pairs, const char *name);
+
+/* Appends a text such as "300 with 4100 connections; 2 relayed; 0.11.0 (298), older (2)". */
+void description_sum_up_gateways(struct bytes leader, struct buffer *out);
 
 #endif

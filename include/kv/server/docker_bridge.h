@@ -8,6 +8,9 @@
 
 #define DOCKER_BRIDGE "docker0"
 
+/* The containers of Swarm's overlay networks reach their machine through this one. */
+#define DOCKER_SWARM_BRIDGE "docker_gwbridge"
+
 /* Writes the IPv4 address of DOCKER_BRIDGE, at which the containers of all bridges reach this machine. False if there is none. */
 bool docker_bridge_address(char ip[INET_ADDRSTRLEN]);
 

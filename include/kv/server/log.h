@@ -26,6 +26,8 @@ struct log {
 __attribute__((format(printf, 3, 4))) void log_write(const struct log *log, enum log_level level,
                                                      const char *format, ...);
 
+void log_notice(const struct log *log, const struct notice *notice);
+
 /* Takes all notices, and writes them. */
 void log_notices(const struct log *log, struct notices *notices);
 

@@ -101,6 +101,9 @@ bool socket_move(struct socket *s, struct mailbox *thread, void *remote);
 /* Must be called for every message from the I/O thread to this socket. */
 void socket_receive(struct socket *s, const struct message *m);
 
+/* True if a listener has this port on the IP address. port: 0 = none. */
+bool socket_port_is_taken(const char *host, uint16_t port);
+
 /* True if both ends of the connection have the same IP address. */
 bool socket_is_local(const struct socket *s);
 bool socket_fd_is_local(int fd);

@@ -6,14 +6,20 @@
 #ifndef KV_TOOLS_EXCHANGE_H
 #define KV_TOOLS_EXCHANGE_H
 
+#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 
 /* Converts a backup or snapshot, compressed or not. Skips tombstones and expired records. */
 int exchange_export(FILE *in, FILE *out, FILE *messages);
 
-/* The same without libraries and the expiry of fields, for which 0.3.0 refuses a file. Names them in `messages`. */
-int exchange_export_for_0_3_0(FILE *in, FILE *out, FILE *messages);
+struct export_form {
+    /* Without libraries and the expiry of fields, for which 0.3.0 refuses a file. Names them in `messages`. */
+    bool is_for_0_3_0;
+    uint64_t now_ms; /* decides what has expired; 0 = by this machine's clock */
+};
+
+int exchange_export_as(FILE *in, FILE *out, FILE *messages, struct export_form form);
 
 /* Converts JSON lines to a backup. With exit status 1, the backup is incomplete.
  * databases: the number that the node has, 1 to 256. A line for another database is an error. */

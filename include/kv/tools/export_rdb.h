@@ -3,13 +3,15 @@
 #define KV_TOOLS_EXPORT_RDB_H
 
 #include <stdbool.h>
+#include <stdint.h>
 #include <stdio.h>
 
 #define EXPORT_RDB_CLASH_BYTES 272u
 
 struct export_rdb_form {
-    const char *fact, *value; /* for the beginning of the file; borrowed */
+    const char *fact, *value; /* for the beginning of the file; borrowed. NULL = none */
     bool compresses; /* like Redis with `rdbcompression yes` */
+    uint64_t now_ms; /* decides what has expired; 0 = by this machine's clock */
 };
 
 /* Converts a backup or snapshot, compressed or not, and writes the number of keys to `messages`. Keeps one key at a time

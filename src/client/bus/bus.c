@@ -155,7 +155,7 @@ void bus_tick(struct clients *clients, struct moment now)
 {
     struct bus *bus = &clients->bus;
     uint64_t confirmed = bus->number;
-    if (bus->sender == 0)
+    if (bus->map_mark == 0 && bus->sender == 0 && bus->announcements.own == NULL)
         return;
     update_targets(clients);
     list_for_each (item, &bus->targets) {
@@ -193,9 +193,18 @@ void bus_greet(const struct clients *clients, struct bus_target *t, const char *
 {
     const char *realm = clients->replica->config.realm;
     realm = realm == NULL ? "" : realm;
-    frame_put_u32(out, (uint32_t)(2 * sizeof(uint16_t) + strlen(shard) + strlen(realm)));
-    frame_put_text(out, bytes_text(shard));
-    frame_put_text(out, bytes_text(realm));
+    const struct shard_map *map = clients->shards;
+    const char *texts[] = {shard, realm, map->shards[map->own].name,
+                           clients->bus.announcements.own};
+    const size_t count = clients->bus.announcements.own != NULL ? 4 : 2;
+    size_t size = count == 4 ? sizeof(uint64_t) : 0;
+    for (size_t i = 0; i < count; i++)
+        size += sizeof(uint16_t) + strlen(texts[i]);
+    frame_put_u32(out, (uint32_t)size);
+    for (size_t i = 0; i < count; i++)
+        frame_put_text(out, bytes_text(texts[i]));
+    if (count == 4)
+        frame_put_u64(out, clients->bus.announcements.own_id);
     t->is_cut = false;
     t->next_sent_bytes = 0;
     t->next = clients->bus.first;

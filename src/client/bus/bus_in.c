@@ -57,7 +57,15 @@ static int take_greeting(const struct clients *clients, struct bytes payload)
         return -EBADMSG;
     if (own_realm != NULL && realm.size > 0 && !bytes_equal(realm, bytes_text(own_realm)))
         return -EPERM;
-    return bytes_equal(shard, bytes_text(map->shards[map->own].name)) ? 0 : -EPERM;
+    if (!bytes_equal(shard, bytes_text(map->shards[map->own].name)))
+        return -EPERM;
+    const struct bus_announcements *a = &clients->bus.announcements;
+    struct bus_announcement heard = {.shard = frame_read_text(&r)};
+    heard.addresses = frame_read_text(&r);
+    heard.id = frame_read_u64(&r);
+    if (!r.failed && a->hear != NULL && !bytes_equal(heard.shard, shard))
+        a->hear(a->owner, &heard);
+    return 0;
 }
 
 static bool map_lists(const struct shard_map *map, const struct member *m)

@@ -25,9 +25,13 @@ struct carrier {
     uint64_t tick_mono_ms;
     uint64_t silent_ms; /* without the time in which this node stood still */
     uint64_t greeted_mono_ms;
+    uint64_t greeted_map; /* the digest of the map in the last greeting; 0 = none */
+    struct buffer ports; /* the payload of the gateway's last MEMBERS … */
+    uint64_t ports_mono_ms; /* … which it sends only after a change */
     uint64_t yielded_mono_ms; /* when the gateway was told that the term is over */
-    bool has_yielded, has_secret;
+    bool has_yielded, has_secret, has_version;
     bool may_report; /* once after each greeting, which bounds the work */
+    uint16_t version[3];
     uint8_t secret[GREETING_SECRET_BYTES];
     char theirs[TUNNEL_ADDRESS_BYTES], ours[TUNNEL_ADDRESS_BYTES];
 };
@@ -37,7 +41,10 @@ static inline struct carrier *carrier_of_item(struct list *item)
     return container_of(item, struct carrier, all);
 }
 
-/* Reads the payload of a gateway's HEARTBEAT. Ignores all that names no member. */
+/* Reads the payload of a gateway's HEARTBEAT: its report and its version. Ignores all that names no member. */
 void unreached_read(struct carrier *c, struct moment now, struct frame_reader *payload);
+
+/* True if the gateway has kept reporting that it cannot reach this member. */
+bool unreached_has(const struct carrier *c, const struct member *m, struct moment now);
 
 #endif

@@ -56,7 +56,8 @@ void checkpoints_make(struct route *r, bool is_final)
                              : checkpoints_position(s->clients),
         .state = session_state_number(s),
         .obstacle = checkpoints_obstacle(r),
-        .is_final = is_final};
+        .is_final = is_final,
+        .tracks = session_state_tracks(s)};
 }
 
 void checkpoints_hand_over(struct route *r)

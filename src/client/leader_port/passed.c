@@ -102,7 +102,8 @@ enum obstacle passed_take_over(struct route *r, struct moment now)
         return OBSTACLE_NO_ROOM;
     r->checkpoint.point.input = r->checkpoint.point.output = 0;
     begin_passage(r);
-    passage_take_over(&r->passage, now, s->clients->routes_position.term, &r->checkpoint);
+    passage_take_over(&r->passage, now, s->clients->routes_position.term, &r->checkpoint, &s->out);
+    session_note_failure(s);
     if (is_blocked) {
         passed_send(r, now, buffer_bytes(&r->blocked));
         r->passage.waits_mono_ms = r->blocked_mono_ms;

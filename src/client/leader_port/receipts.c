@@ -132,7 +132,8 @@ static void write_receipt(struct route *r)
                                .output = output_end(r) + pending_bytes,
                                .position = checkpoints_position(s->clients),
                                .state = session_state_number(s),
-                               .obstacle = checkpoints_obstacle(r)};
+                               .obstacle = checkpoints_obstacle(r),
+                               .tracks = session_state_tracks(s)};
     if (point.obstacle == OBSTACLE_ENDED) /* its output may have a hole */
         return;
     if (point.obstacle == OBSTACLE_UNFINISHED && pending_bytes > 0)

@@ -108,6 +108,9 @@ enum obstacle resumption_apply(struct route *r, struct moment now, const struct 
     size_t committed_bytes = buffer_size(&s->out);
     if (obstacle == OBSTACLE_NONE)
         obstacle = session_state_restore(s, now, ticket, &found);
+    /* Rule 16: this leader does not know what the client has read, also in the replies from receipts. */
+    if (obstacle == OBSTACLE_NONE && s->tracker != NULL)
+        buffer_append_text(&s->out, CHECKPOINT_DROP_CACHE);
     if (obstacle == OBSTACLE_NONE)
         obstacle = receipts_resume(s, now, &found);
     buffer_close(&found.news);

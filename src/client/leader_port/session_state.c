@@ -38,18 +38,24 @@ static bool is_of_tool(const struct session *s)
            (s->job != NULL && (s->job->kind->read != NULL || s->job->kind->carries));
 }
 
-/* Nothing has run yet, so the next leader can queue the same commands. In a shard, their keys may have moved. */
+/* Nothing has run yet, so the next leader can queue the same commands. EXEC checks their slots again. */
 static bool queue_is_carried(const struct session *s)
 {
     const struct transaction *t = s->transaction;
     return t->open && !t->failed && !t->acts_outside_log &&
-           buffer_size(&t->queue) <= ITEM_QUEUE_BYTES_MAX && !s->is_sharded;
+           buffer_size(&t->queue) <= ITEM_QUEUE_BYTES_MAX;
 }
 
 static bool transaction_is_carried(const struct session *s)
 {
     const struct transaction *t = s->transaction;
     return !t->failed && state_carries_watches(s) && (!t->open || queue_is_carried(s));
+}
+
+/* With RESP2 or REDIRECT, the invalidations come through another connection. */
+bool session_state_tracks(const struct session *s)
+{
+    return s->tracker != NULL && s->form == REPLY_RESP3 && s->tracker->mode.redirect == 0;
 }
 
 enum obstacle session_state_obstacle(const struct session *s)
@@ -60,8 +66,9 @@ enum obstacle session_state_obstacle(const struct session *s)
         return OBSTACLE_STATE;
     if (state->has_too_many_scripts)
         return OBSTACLE_SCRIPT;
-    if (subscriber != NULL && (s->tracker != NULL || s->is_target || state->sentinel_topics > 0 ||
-                               monitor_is_on(s) || pubsub_is_lettuce_watching(s)))
+    if (subscriber != NULL &&
+        ((s->tracker != NULL && !session_state_tracks(s)) || s->is_target ||
+         state->sentinel_topics > 0 || monitor_is_on(s) || pubsub_is_lettuce_watching(s)))
         return OBSTACLE_OBSERVER;
     if (s->transaction != NULL && !transaction_is_carried(s))
         return OBSTACLE_TRANSACTION;

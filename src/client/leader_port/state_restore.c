@@ -6,6 +6,7 @@
 #include "kv/client/pubsub.h"
 #include "kv/client/repeats.h"
 #include "kv/client/shard_keys.h"
+#include "kv/client/tracking.h"
 #include "kv/client/transaction.h"
 
 struct item {
@@ -24,6 +25,7 @@ struct restored {
     struct bytes settings; /* empty = those of a new connection */
     struct item login;
     struct bytes labels[SESSION_LABELS];
+    struct bytes prefixes;
     struct item_walk watches; /* begins after the last ITEM_UNWATCH */
 };
 
@@ -91,6 +93,9 @@ static bool note_restored(const struct session *s, struct restored *all, const s
         if (item->detail < SESSION_LABELS)
             all->labels[item->detail] = item->text;
         return item->detail < SESSION_LABELS && session_label_is_valid(item->text);
+    case ITEM_PREFIXES:
+        all->prefixes = item->text;
+        return true;
     case ITEM_SCRIPT:
         return item->text.size == 8;
     case ITEM_SUBSCRIBE:
@@ -162,6 +167,39 @@ static bool restore_settings(struct session *s, const struct restored *all)
     return true;
 }
 
+/* --- tracking -------------------------------------------------------------------------------- */
+
+static bool tracking_mode_is_valid(const struct tracking_mode *m, size_t prefix_count)
+{
+    return m->bcast + m->optin + m->optout <= 1 && m->bcast == (prefix_count > 0);
+}
+
+static enum obstacle restore_tracking(struct session *s, const struct restored *all)
+{
+    const unsigned bits = all->settings.size > 0 ? all->settings.data[8 + SETTINGS_TRACKING] : 0;
+    const struct tracking_mode mode = {.bcast = (bits & TRACKING_BCAST) != 0,
+                                       .optin = (bits & TRACKING_OPTIN) != 0,
+                                       .optout = (bits & TRACKING_OPTOUT) != 0,
+                                       .noloop = (bits & TRACKING_NOLOOP) != 0};
+    struct frame_reader from = {.rest = all->prefixes};
+    struct bytes prefixes[TRACKER_PREFIXES_MAX];
+    size_t count = 0;
+    if ((bits & TRACKING_ON) == 0)
+        return OBSTACLE_NONE;
+    while (from.rest.size > 0 && !from.failed && count < TRACKER_PREFIXES_MAX) {
+        prefixes[count] = take_sized(&from);
+        from.failed = from.failed || prefixes[count++].size > TRACKED_PREFIX_BYTES_MAX;
+    }
+    if (from.failed || from.rest.size > 0 || !tracking_mode_is_valid(&mode, count))
+        return OBSTACLE_STATE;
+    if (s->user == NULL)
+        return OBSTACLE_LOGIN;
+    if (!tracking_begin(s, &mode, prefixes, count))
+        return OBSTACLE_NO_ROOM;
+    s->tracker->caching = (bits & TRACKING_CACHING) != 0;
+    return OBSTACLE_NONE;
+}
+
 /* --- rights ---------------------------------------------------------------------------------- */
 
 /* True if the session's user could send the command with this word. */
@@ -199,6 +237,7 @@ static bool could_have_made_state(const struct session *s)
 {
     return could_select(s, s->database) &&
            (!s->no_evict || could_send(s, "CLIENT", bytes_text("NO-EVICT"))) &&
+           (s->tracker == NULL || could_send(s, "CLIENT", bytes_text("TRACKING"))) &&
            (!s->no_touch || could_send(s, "CLIENT", bytes_text("NO-TOUCH"))) &&
            (transaction_queued(s) < 0 || could_send(s, "MULTI", bytes_of(NULL, 0)));
 }
@@ -384,7 +423,9 @@ enum obstacle session_state_restore(struct session *s, struct moment now,
         return OBSTACLE_TRANSACTION;
     if (!restore_settings(s, &all))
         return OBSTACLE_NO_ROOM;
-    enum obstacle obstacle = restore_items(s, now, walk, in_multi);
+    enum obstacle obstacle = restore_tracking(s, &all);
+    if (obstacle == OBSTACLE_NONE)
+        obstacle = restore_items(s, now, walk, in_multi);
     if (obstacle == OBSTACLE_NONE)
         obstacle = restore_watches(s, now, all.watches, found->point.position);
     if (obstacle != OBSTACLE_NONE)

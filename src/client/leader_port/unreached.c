@@ -1,10 +1,8 @@
-/* Keeps what the gateways report about members that they cannot reach. */
+/* Keeps what the gateways report about members and shards that they cannot reach. */
 #include "carrier_internal.h"
 
 #include "kv/client/clients.h"
 #include "kv/peer/mesh.h"
-
-#include <stdio.h>
 
 /* A gateway repeats its report after each greeting. */
 #define UNREACHED_EXPIRY_MS 4000u
@@ -40,6 +38,15 @@ void unreached_read(struct carrier *c, struct moment now, struct frame_reader *p
         next.since_mono_ms[next.count++] = unreached_since(&c->unreached, m, now);
     }
     c->unreached = next;
+    for (size_t i = 0; i < 3; i++)
+        c->version[i] = frame_read_u16(payload);
+    c->has_version = !payload->failed && count <= GREETING_PLACES_MAX;
+}
+
+bool unreached_has(const struct carrier *c, const struct member *m, struct moment now)
+{
+    return c->unreached.told_mono_ms >=
+           unreached_since(&c->unreached, m, now) + UNREACHED_PATIENCE_MS;
 }
 
 uint32_t unreached_count(const struct clients *clients, const struct member *m, struct moment now,
@@ -49,15 +56,30 @@ uint32_t unreached_count(const struct clients *clients, const struct member *m, 
     uint32_t count = 0;
     list_for_each (item, &clients->carriers) {
         const struct carrier *c = carrier_of_item(item);
-        if (c->unreached.told_mono_ms <
-            unreached_since(&c->unreached, m, now) + UNREACHED_PATIENCE_MS)
+        if (!unreached_has(c, m, now))
             continue;
         if (count++ == 0 || strcmp(c->theirs, first) < 0)
             first = c->theirs;
     }
-    snprintf(gateway, TUNNEL_ADDRESS_BYTES, "%s", first);
-    char *port = strrchr(gateway, ':');
-    if (port != NULL)
-        *port = '\0';
+    gateway_ip_of(first, gateway);
+    return count;
+}
+
+uint32_t unreached_count_of_shard(const struct clients *clients, const char *shard,
+                                  struct moment now, bool is_patient,
+                                  char gateway[TUNNEL_ADDRESS_BYTES])
+{
+    const char *first = "-";
+    uint32_t count = 0;
+    list_for_each (item, &clients->carriers) {
+        const struct carrier *c = carrier_of_item(item);
+        if (!c->has_secret || c->has_yielded ||
+            greeting_find_port(c->tunnels.ports, shard).is_served ||
+            (is_patient && now.mono_ms < c->ports_mono_ms + UNREACHED_PATIENCE_MS))
+            continue;
+        if (count++ == 0 || strcmp(c->theirs, first) < 0)
+            first = c->theirs;
+    }
+    gateway_ip_of(first, gateway);
     return count;
 }

@@ -4,6 +4,7 @@
 #include "foreign.h"
 #include "kv/client/clients.h"
 #include "kv/client/command.h"
+#include "kv/client/shard_map.h"
 #include "kv/client/transaction.h"
 #include "kv/data/replica.h"
 #include "user_internal.h"
@@ -261,6 +262,19 @@ static void refuse_queued(struct command_call *call, const struct verdict *v)
                           : "access one of the channels used as arguments");
 }
 
+/* A gateway sends GATEWAY without waiting for the reply to AUTH. That tells it from other clients with a wrong login.
+ * A new shard gets the logins only with its slots. */
+static void note_refused_gateway(const struct command_call *call)
+{
+    const struct shard_map *map = call->clients->shards;
+    char theirs[TUNNEL_ADDRESS_BYTES], ours[TUNNEL_ADDRESS_BYTES];
+    if (!call->session->of_leader_port || strcmp(call->command->name, "GATEWAY") != 0 ||
+        (map != NULL && map->shards[map->own].slot_count == 0))
+        return;
+    session_addresses(call->session, theirs, ours, sizeof ours);
+    refused_gateways_note(&call->clients->refused_gateways, theirs, call->now);
+}
+
 static bool refuse_call(struct command_call *call, const struct verdict *v)
 {
     static const char aborted[] = "EXECABORT Transaction discarded because of: ";
@@ -274,6 +288,7 @@ static bool refuse_call(struct command_call *call, const struct verdict *v)
     /* As in Redis, EXEC runs nothing after a refused DISCARD. The users file allows DISCARD to all. */
     else if (is_queuing(call->session) && u != NULL && u->source != USER_OF_USERS_FILE)
         call->session->transaction->failed = true;
+    note_refused_gateway(call);
     if (u == NULL)
         reply_known_error(call->reply, known, "log in first: AUTH [user] password");
     else if (u->source == USER_OF_USERS_FILE)

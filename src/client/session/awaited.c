@@ -43,7 +43,7 @@ static unsigned awaited_hash(const struct awaited *a, struct bytes key)
     return (unsigned)hash_seeded(key, a->seed);
 }
 
-static struct awaited_key *awaited_find(const struct awaited *a, uint8_t database, struct bytes key)
+struct awaited_key *awaited_find(const struct awaited *a, uint8_t database, struct bytes key)
 {
     struct awaited_key *found = NULL;
     if (a->keys[database] != NULL)

@@ -27,7 +27,8 @@ enum item_type {
     ITEM_QUEUE, /* detail: 1 = it begins a transaction. Has no number, and is in no receipt */
     ITEM_WATCH, /* detail: the database */
     ITEM_CHANGE, /* of a watched key */
-    ITEM_UNWATCH
+    ITEM_UNWATCH,
+    ITEM_PREFIXES /* all those of BCAST, each after its size (4) */
 };
 
 /* The text of ITEM_WATCH: flags (2), the five numbers of struct watched_key (8 each), and the key. */
@@ -38,7 +39,14 @@ enum item_watch_flag { ITEM_WATCH_EXISTED = 1, ITEM_WATCH_HAD_DUE_FIELDS = 2 };
 #define ITEM_CHANGE_BYTES 32u
 
 /* The text of ITEM_SETTINGS: the client id (8), then these bytes, up to 8. */
-enum { SETTINGS_FORM, SETTINGS_REPLIES, SETTINGS_DATABASE, SETTINGS_WRONG_LOGINS, SETTINGS_FLAGS };
+enum {
+    SETTINGS_FORM,
+    SETTINGS_REPLIES,
+    SETTINGS_DATABASE,
+    SETTINGS_WRONG_LOGINS,
+    SETTINGS_FLAGS,
+    SETTINGS_TRACKING
+};
 #define SETTINGS_BYTES 16u
 
 enum settings_flag {
@@ -48,6 +56,15 @@ enum settings_flag {
     SETTINGS_NO_EVICT = 8,
     SETTINGS_NO_TOUCH = 16,
     SETTINGS_IN_MULTI = 32
+};
+
+enum settings_tracking {
+    TRACKING_ON = 1,
+    TRACKING_BCAST = 2,
+    TRACKING_OPTIN = 4,
+    TRACKING_OPTOUT = 8,
+    TRACKING_NOLOOP = 16,
+    TRACKING_CACHING = 32 /* CLIENT CACHING holds for the next command */
 };
 
 static inline bool state_is_from_gateway(const struct session *s)

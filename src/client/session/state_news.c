@@ -4,6 +4,7 @@
 #include "../rights/user_internal.h"
 #include "kv/base/check.h"
 #include "kv/client/pubsub.h"
+#include "kv/client/tracking.h"
 #include "kv/client/transaction.h"
 
 /* Leaves room for news, so that even the largest state is seldom replaced. */
@@ -28,6 +29,20 @@ void state_put_item(struct buffer *out, enum item_type type, unsigned detail, st
     buffer_append(out, text);
 }
 
+/* A blocked command has used up its CLIENT CACHING, but will run again. */
+static unsigned packed_tracking(const struct session *s)
+{
+    const struct tracker *t = s->tracker;
+    if (t == NULL)
+        return 0;
+    const struct tracking_mode *m = &t->mode;
+    const bool is_blocked = s->job != NULL && s->job->waits && (m->optin || m->optout);
+    const bool caching = is_blocked ? t->job_tracks == m->optin : t->caching;
+    return TRACKING_ON | (m->bcast ? TRACKING_BCAST : 0) | (m->optin ? TRACKING_OPTIN : 0) |
+           (m->optout ? TRACKING_OPTOUT : 0) | (m->noloop ? TRACKING_NOLOOP : 0) |
+           (caching ? TRACKING_CACHING : 0);
+}
+
 static uint64_t packed_settings(const struct session *s)
 {
     bool in_multi = s->transaction != NULL && s->transaction->open;
@@ -38,7 +53,8 @@ static uint64_t packed_settings(const struct session *s)
     return (uint64_t)s->form << 8 * SETTINGS_FORM | (uint64_t)s->replies << 8 * SETTINGS_REPLIES |
            (uint64_t)s->database << 8 * SETTINGS_DATABASE |
            (uint64_t)s->wrong_logins << 8 * SETTINGS_WRONG_LOGINS |
-           (uint64_t)flags << 8 * SETTINGS_FLAGS;
+           (uint64_t)flags << 8 * SETTINGS_FLAGS |
+           (uint64_t)packed_tracking(s) << 8 * SETTINGS_TRACKING;
 }
 
 static struct bytes settings_text(const struct session *s, uint8_t text[SETTINGS_BYTES])
@@ -96,6 +112,16 @@ static void put_watches(struct buffer *out, const struct transaction *t)
         state_put_item(out, ITEM_CHANGE, 0, change_text(t, text));
 }
 
+static void put_prefixes(struct buffer *out, const struct session *s)
+{
+    put_item_head(out, ITEM_PREFIXES, 0, s->route->state_notes.prefix_bytes);
+    for (size_t i = 0; s->tracker != NULL && i < tracker_prefix_count(s->tracker); i++) {
+        const struct bytes name = tracked_prefix_name(tracker_prefix(s->tracker, i));
+        frame_put_u32(out, (uint32_t)name.size);
+        buffer_append(out, name);
+    }
+}
+
 void state_put_basics(struct buffer *out, const struct session *s)
 {
     const struct session_state *state = &s->route->state_notes;
@@ -115,6 +141,8 @@ void state_put_basics(struct buffer *out, const struct session *s)
         if (state->scripts.slots[i] != 0)
             state_put_item(out, ITEM_SCRIPT, 0, bytes_of(text, 8));
     }
+    if (state->prefix_bytes > 0)
+        put_prefixes(out, s);
     if (s->transaction != NULL)
         put_watches(out, s->transaction);
 }
@@ -133,8 +161,9 @@ void state_wipe(struct buffer *secret)
 static void judge_size(const struct session *s)
 {
     struct session_state *state = &s->route->state_notes;
-    size_t bytes = state->topic_bytes + state->scripts.count * SCRIPT_ITEM_BYTES +
-                   buffer_size(&state->password) + (s->user != NULL ? s->user->name.size : 0);
+    size_t bytes = state->topic_bytes + state->prefix_bytes +
+                   state->scripts.count * SCRIPT_ITEM_BYTES + buffer_size(&state->password) +
+                   (s->user != NULL ? s->user->name.size : 0);
     for (unsigned which = 0; which < SESSION_LABELS; which++)
         bytes += session_label(s, (enum session_label)which).size;
     state->is_too_large =
@@ -224,6 +253,25 @@ void state_news_of_topic(struct session *s, const struct topic *topic, bool is_s
         state->sentinel_topics =
             is_subscribed ? state->sentinel_topics + 1 : state->sentinel_topics - 1;
     note_item(s, is_subscribed ? ITEM_SUBSCRIBE : ITEM_UNSUBSCRIBE, topic->kind, name);
+}
+
+/* The state is replaced: prefixes change rarely, and a leader of 0.10.0 refuses even earlier ones. */
+void state_news_of_prefixes(struct session *s)
+{
+    if (s->route == NULL)
+        return;
+    struct session_state *state = &s->route->state_notes;
+    size_t bytes = 0;
+    for (size_t i = 0; s->tracker != NULL && i < tracker_prefix_count(s->tracker); i++)
+        bytes += 4 + tracker_prefix(s->tracker, i)->size;
+    if (bytes == state->prefix_bytes)
+        return;
+    state->prefix_bytes = bytes;
+    state->is_told = false;
+    (void)begin_change(s, 0);
+    struct buffer *public_news = begin_public_item(s, ITEM_HEAD_BYTES + bytes);
+    if (public_news != NULL)
+        put_prefixes(public_news, s);
 }
 
 void state_news_of_script(struct session *s, uint64_t id)

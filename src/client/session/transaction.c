@@ -20,6 +20,7 @@ struct transaction *transaction_of(struct session *s)
         return NULL;
     buffer_init(&t->queue, s->clients->replica->allocator);
     buffer_init(&t->watches, s->clients->replica->allocator);
+    hash_set_init(&t->watched, s->clients->replica->allocator);
     s->transaction = t;
     return t;
 }
@@ -42,6 +43,9 @@ void transaction_free(struct session *s)
 
 /* For --max-query, a watch counts as so many bytes more than its key. */
 #define WATCH_COUNTED_BYTES 40u
+
+/* Most transactions have no more watches, and so need no hash set. */
+#define WATCHES_SCANNED 8u
 
 struct watch {
     struct awaited_watch watch;
@@ -79,6 +83,22 @@ const struct watched_key *transaction_watched(const struct transaction *t, size_
     return &watch_at(t, index)->found;
 }
 
+/* Different keys get different ids, whose low bits vary. */
+static uint64_t watched_id(const struct awaited_key *key)
+{
+    return __builtin_bswap64((uintptr_t)key * UINT64_C(0x9e3779b97f4a7c15));
+}
+
+/* key: NULL = no client watches it. */
+static bool is_watched(const struct transaction *t, const struct awaited_key *key)
+{
+    for (size_t i = 0; i < transaction_watch_count(t) && i < WATCHES_SCANNED; i++) {
+        if (watch_at(t, i)->watch.key == key)
+            return true;
+    }
+    return key != NULL && hash_set_has(&t->watched, watched_id(key));
+}
+
 static bool add_watch(struct transaction *t, struct awaited *awaited,
                       const struct watched_key *found, bool sees_open)
 {
@@ -87,6 +107,11 @@ static bool add_watch(struct transaction *t, struct awaited *awaited,
     if (buffer_reserve(&t->watches, sizeof w) == NULL ||
         awaited_watch(awaited, &w.watch, found->database, found->key, found->outlives) != 0)
         return false;
+    if (transaction_watch_count(t) >= WATCHES_SCANNED &&
+        hash_set_add(&t->watched, watched_id(w.watch.key)) != 0) {
+        awaited_unwatch(awaited, &w.watch);
+        return false;
+    }
     w.found.key = awaited_name(&w.watch);
     buffer_append(&t->watches, bytes_of(&w, sizeof w));
     t->watched_bytes += WATCH_COUNTED_BYTES + found->key.size;
@@ -98,6 +123,8 @@ bool transaction_watch(struct transaction *t, const struct command_call *call, s
     struct store *store = call->replica->store;
     const struct oplog *log = &call->replica->log;
     const struct record rec = {.key = key, .database = call->database};
+    if (is_watched(t, awaited_find(&call->clients->awaited, call->database, key)))
+        return true;
     struct watched_key w = {.key = key,
                             .database = call->database,
                             .existed = key_exists(call, call->database, key),
@@ -127,6 +154,7 @@ void transaction_unwatch(struct transaction *t, struct clients *clients)
     for (size_t i = 0; i < transaction_watch_count(t); i++)
         awaited_unwatch(&clients->awaited, &watch_at(t, i)->watch);
     buffer_close(&t->watches);
+    hash_set_close(&t->watched);
     t->watched_bytes = t->noted_watches = 0;
     t->intact = t->change = (struct oplog_position){0, 0};
     t->is_change_noted = false;

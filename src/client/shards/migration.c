@@ -22,6 +22,9 @@
 
 #define PAST_SAMPLE_RECORDS 4096u
 
+/* Exists once this shard has given its last slot away. The stored map omits shards without slots. */
+#define CLUSTER_RECORD_EMPTIED "emptied"
+
 /* The parts of the record. The epoch of a missing map is 0. */
 struct slots_record {
     struct shard_map current, planned;
@@ -156,6 +159,19 @@ const char *migration_doubt(const struct migration *m)
     return NULL;
 }
 
+bool migration_file_is_edited(const struct migration *m, const struct shard_map *in_force)
+{
+    const uint64_t slots = m->file->version.slots;
+    return slots != in_force->version.slots && slots != m->past_slots;
+}
+
+bool migration_is_emptied(const struct clients *clients)
+{
+    const struct shard_map *map = clients->shards;
+    return map->shards[map->own].slot_count == 0 &&
+           cluster_records_get(clients->replica->store, CLUSTER_RECORD_EMPTIED).size > 0;
+}
+
 enum shard_stance migration_stance(const struct clients *clients)
 {
     const struct migration *m = &clients->migration;
@@ -231,7 +247,7 @@ void migration_refresh(struct clients *clients, struct moment now)
     if (m->is_outdated) {
         allocator_free(r->allocator, map);
     } else {
-        if (m->file_is_new && map->version.slots != m->file->version.slots)
+        if (m->file_is_new && migration_file_is_edited(m, map))
             notice_add(&r->notices, NOTICE_WARN,
                        "the slots in the file of --shards do not count, because this shard has "
                        "%s; to move slots, run simple-kv reshard",
@@ -389,6 +405,17 @@ static int write_own_name(const struct clients *clients, struct moment now)
     return cluster_records_write(clients->replica, now, CLUSTER_RECORD_SHARD, name);
 }
 
+static int note_last_slot(const struct clients *clients, struct moment now,
+                          const struct shard_map *next)
+{
+    const struct shard_map *map = clients->shards;
+    const uint32_t own = own_index(clients, next);
+    if (map->version.epoch == 0 || map->shards[map->own].slot_count == 0 ||
+        (own < next->shard_count && next->shards[own].slot_count > 0))
+        return 0;
+    return cluster_records_write(clients->replica, now, CLUSTER_RECORD_EMPTIED, bytes_text("yes"));
+}
+
 const char *migration_write(struct clients *clients, struct moment now, enum migration_step step,
                             struct bytes map)
 {
@@ -397,6 +424,7 @@ const char *migration_write(struct clients *clients, struct moment now, enum mig
     const char *refusal = rec == NULL ? "out of memory" : take_step(clients, rec, step, map);
     if (refusal == NULL) {
         int error = write_own_name(clients, now);
+        error = error != 0 ? error : note_last_slot(clients, now, &rec->current);
         error = error != 0 ? error : write_slots_record(r, now, rec);
         refusal = error != 0 ? replica_error_text(error) : NULL;
     }
@@ -452,7 +480,8 @@ static bool has_keys_of_all_slots(struct store *store, const struct shard_map *m
            2 * foreign * SHARD_SLOTS >= keys * (SHARD_SLOTS - map->shards[map->own].slot_count);
 }
 
-/* A wiped shard, or one from a backup, has only run with --shards. A cluster without keys is as good as a new one. */
+/* A wiped shard, or one from a backup, has only run with --shards. A cluster without keys is as good as a new one,
+ * unless the file lets it keep all slots. */
 static void judge_past(struct clients *clients)
 {
     struct migration *m = &clients->migration;
@@ -472,8 +501,9 @@ static void judge_past(struct clients *clients)
     m->is_sampled = true;
     if (m->has_rival || r->was_unsharded || newest_version(map).epoch != 0)
         m->seems_whole = false;
+    const bool is_given_all = m->file->shards[m->file->own].slot_count == SHARD_SLOTS;
     r->was_unsharded = (r->was_unsharded || (m->seems_whole && m->may_store)) &&
-                       (m->is_whole || !store_is_empty(r->store));
+                       (m->is_whole || is_given_all || !store_is_empty(r->store));
     m->file_is_new = m->is_whole != r->was_unsharded;
     m->is_whole = r->was_unsharded;
 }

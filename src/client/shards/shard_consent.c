@@ -75,8 +75,9 @@ void shard_consent_describe(const struct shard_map *map, struct shard_consent co
         [CONSENT_SILENT] = "no leader of it answers; start its nodes, or correct its addresses in "
                            "the file of --shards",
         [CONSENT_PLANS] = "it has an unfinished move of slots; run simple-kv reshard again",
-        [CONSENT_DIFFERS] = "it has another map, so this shard may have missed a move; give all "
-                            "nodes a file with the slots in force, or run simple-kv reshard"};
+        [CONSENT_DIFFERS] =
+            "it has another map, so this shard may have missed a move; give all "
+            "nodes a file with the slots in force, or run simple-kv reshard --even"};
     snprintf(text, SHARD_CONSENT_TEXT_BYTES,
              "this shard has no stored map, and waits for shard %s: %s",
              map->shards[consent.shard].name, REASONS[consent.obstacle]);

@@ -2,6 +2,7 @@
 #include "kv/client/shards.h"
 
 #include "kv/client/clients.h"
+#include "kv/client/gateway_ports.h"
 #include "kv/client/keys.h"
 #include "kv/client/shard_map.h"
 #include "kv/client/transaction.h"
@@ -12,13 +13,20 @@
 #define MANY_SLOTS (SHARD_SLOTS + 1)
 
 /* As in Redis, an IPv6 address has no brackets. */
-void shards_redirect(const struct clients *clients, struct reply *reply, uint16_t slot)
+void shards_redirect(const struct session *s, struct reply *reply, uint16_t slot)
 {
-    const struct shard_node *n = shard_map_best(clients->shards, clients->shards->owners[slot]);
-    char known[ADDRESS_TEXT_BYTES + 16];
-    snprintf(known, sizeof known, "MOVED %u %s:%u", (unsigned)slot, n->host, (unsigned)n->port);
-    reply_known_error(reply, known, "the key is in slot %u of another shard; send it to %s:%u",
-                      (unsigned)slot, n->host, (unsigned)n->port);
+    const struct shard_map *map = s->clients->shards;
+    const struct shard_node *n = shard_map_best(map, map->owners[slot]);
+    char host[sizeof n->host], known[ADDRESS_TEXT_BYTES + 16];
+    uint16_t port = n->port;
+    if (!gateway_ports_find(s, n->shard, host, &port))
+        memcpy(host, n->host, sizeof host);
+    snprintf(known, sizeof known, "MOVED %u %s:%u", (unsigned)slot, host, (unsigned)port);
+    if (port == 0)
+        reply_coded_error(reply, "TRYAGAIN", GATEWAY_PORT_IS_MISSING, map->shards[n->shard].name);
+    else
+        reply_known_error(reply, known, "the key is in slot %u of another shard; send it to %s:%u",
+                          (unsigned)slot, host, (unsigned)port);
 }
 
 /* Returns the slot of the call's keys together with earlier ones. slot: of the earlier keys. */
@@ -84,7 +92,7 @@ static bool allow_slot(struct command_call *call, uint32_t slot)
     else if (slot == MANY_SLOTS)
         reply_coded_error(call->reply, "CROSSSLOT", "Keys in request don't hash to the same slot");
     else
-        shards_redirect(call->clients, call->reply, (uint16_t)slot);
+        shards_redirect(call->session, call->reply, (uint16_t)slot);
     return false;
 }
 
@@ -172,5 +180,5 @@ bool shards_forbid(struct command_call *call, const char *what)
 
 bool shards_is_at_replica(const struct session *s)
 {
-    return s->is_sharded && s->is_guest;
+    return s->is_sharded && s->is_guest && s->gateway == NULL;
 }

@@ -12,6 +12,7 @@
 #include "kv/client/clients.h"
 #include "kv/client/keys.h"
 #include "kv/client/pubsub.h"
+#include "kv/client/state_news.h"
 #include "kv/client/transaction.h"
 #include "kv/data/headroom.h"
 #include "kv/data/replica.h"
@@ -69,12 +70,6 @@ static bool tracker_new(struct session *s)
     return true;
 }
 
-struct tracked_prefix *tracker_prefix(const struct tracker *t, size_t index)
-{
-    /* The buffer contains only pointers, so it is aligned. */
-    return ((struct tracked_prefix *const *)(const void *)buffer_bytes(&t->prefixes).data)[index];
-}
-
 static void keep_prefixes(struct tracker *t, size_t count)
 {
     for (size_t i = count; i < tracker_prefix_count(t); i++)
@@ -118,6 +113,7 @@ bool tracking_begin(struct session *s, const struct tracking_mode *mode,
     }
     s->tracker->mode = *mode;
     s->tracker->is_broken = false;
+    state_news_of_prefixes(s);
     if (mode->target == NULL)
         return true;
     mode->target->is_target = true;
@@ -137,6 +133,7 @@ void tracking_end(struct session *s)
     HASH_DEL(clients->tracking.trackers, t);
     allocator_free(allocator, t);
     s->tracker = NULL;
+    state_news_of_prefixes(s);
     clients->observers--;
     clients->replica->changes.listeners--;
 }

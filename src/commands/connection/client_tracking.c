@@ -4,16 +4,13 @@
 #include "kv/client/clients.h"
 #include "kv/data/replica.h"
 
-/* Of one client. Each is compared with all others. */
-#define CLIENT_PREFIXES_MAX 1024u
-
 #define SWITCH_TEXT                                                                                \
     "before disabling tracking for this client, and then re-enabling it with a different mode."
 
 /* The words of CLIENT TRACKING. */
 struct tracking_options {
     struct tracking_mode mode;
-    struct bytes prefixes[CLIENT_PREFIXES_MAX];
+    struct bytes prefixes[TRACKER_PREFIXES_MAX];
     size_t prefix_count;
 };
 
@@ -56,10 +53,10 @@ static bool read_redirect(struct command_call *call, size_t index, struct tracki
 static bool read_prefix(struct command_call *call, size_t index, struct tracking_options *o)
 {
     const struct tracker *t = call->session->tracker;
-    if (o->prefix_count + (t != NULL ? tracker_prefix_count(t) : 0) >= CLIENT_PREFIXES_MAX ||
+    if (o->prefix_count + (t != NULL ? tracker_prefix_count(t) : 0) >= TRACKER_PREFIXES_MAX ||
         call->words[index].size > TRACKED_PREFIX_BYTES_MAX) {
         reply_error(call->reply, "a client can track at most %u prefixes, each of at most %u bytes",
-                    CLIENT_PREFIXES_MAX, TRACKED_PREFIX_BYTES_MAX);
+                    TRACKER_PREFIXES_MAX, TRACKED_PREFIX_BYTES_MAX);
         return false;
     }
     o->prefixes[o->prefix_count++] = call->words[index];

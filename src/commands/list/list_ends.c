@@ -98,15 +98,8 @@ static void pop_items(struct db_elements *list, const struct popping *p, uint64_
             return;
     }
     bool is_bulk = count > 1 || buffer_size(call->reply->out) > BULK_SMALL_BYTES;
-    if (is_bulk && !db_elements_admit_removal(list, db_elements_walk(list, range, DB_FORWARD)))
-        return;
-    for (uint64_t i = 0; i < count; i++) {
-        if (count > 1) /* a single one need not be found again */
-            item = db_elements_at(list, first);
-        if (!db_list_take(list, &item))
-            return;
-    }
-    command_notify_removal(call, EVENT_LIST, p->last ? "rpop" : "lpop", list->key);
+    if (is_bulk ? db_list_take_range(list, range) : db_list_take(list, &item))
+        command_notify_removal(call, EVENT_LIST, p->last ? "rpop" : "lpop", list->key);
 }
 
 static struct popping from_end(enum db_end end)

@@ -5,6 +5,7 @@
 #include "kv/client/blocking.h"
 #include "kv/client/carriers.h"
 #include "kv/client/clients.h"
+#include "kv/client/gateway_list.h"
 #include "kv/client/problems.h"
 #include "kv/client/pubsub.h"
 #include "kv/client/statistics.h"
@@ -691,6 +692,18 @@ static void tell_events(const struct facts *f)
     }
 }
 
+/* Only on request, because it can be long. */
+static void tell_gateways(const struct facts *f)
+{
+    for (size_t i = 1; i < f->call->word_count; i++) {
+        if (!command_word_is(f->call, i, "gateways"))
+            continue;
+        buffer_printf(f->out, "%s# Gateways\n", buffer_size(f->out) == 0 ? "" : "\n");
+        gateway_list_print(f->clients, f->now, UINT32_MAX, f->out);
+        return;
+    }
+}
+
 static bool is_asked_for(const struct command_call *call, const struct section *section)
 {
     if (call->word_count == 1)
@@ -731,6 +744,7 @@ void cmd_info(struct command_call *call)
         SECTIONS[i].tell(&f);
     }
     tell_events(&f);
+    tell_gateways(&f);
     tell_members(&f);
     if (buffer_failed(&text))
         reply_error(call->reply, "out of memory");

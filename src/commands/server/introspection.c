@@ -6,6 +6,7 @@
 #include "kv/client/labels.h"
 #include "kv/commands/table.h"
 #include "kv/data/replica.h"
+#include "tips.h"
 
 #include <stdio.h>
 
@@ -149,7 +150,7 @@ static void reply_row(struct reply *r, const struct command *c)
     reply_number(r, fixed.last);
     reply_number(r, fixed.step);
     reply_labels(r, c, LABELS_OF_CATEGORIES);
-    reply_set(r, 0); /* tips */
+    tips_reply(r, c);
     reply_set(r, count);
     for (size_t i = 0; i < count; i++) {
         unknown = unknown || c->keys[i].search == KEYS_BY_PATTERN;

@@ -7,9 +7,11 @@
 #include "kv/client/clients.h"
 #include "kv/client/command.h"
 #include "kv/client/entrance_name.h"
+#include "kv/client/gateway_list.h"
 #include "kv/data/replica.h"
 #include "kv/leader/hazards.h"
 #include "kv/leader/health.h"
+#include "kv/leader/stuck.h"
 #include "kv/peer/mesh.h"
 #include "kv/peer/resume_report.h"
 
@@ -24,11 +26,20 @@ bool leader_port_serves(const struct mesh *mesh)
            !mesh_awaits_seat(mesh);
 }
 
+bool leader_port_is_ready(const struct mesh *mesh)
+{
+    return leader_port_serves(mesh) && !stuck_leader(mesh);
+}
+
 void leader_port_describe(const struct mesh *mesh, struct moment now, bool names,
                           char text[ELECTION_TEXT_BYTES])
 {
     if (mesh->election.self.leader_port == 0)
         snprintf(text, ELECTION_TEXT_BYTES, "this node has no --leader-port");
+    else if (stuck_leader(mesh))
+        snprintf(text, ELECTION_TEXT_BYTES,
+                 "the leader has committed nothing for over %" PRIu64 " s",
+                 stuck_after_ms(&mesh->replica->config) / 1000);
     else
         election_describe(mesh, now, names, text);
 }
@@ -39,7 +50,7 @@ static void tell_own_port(const struct facts *f)
     const struct mesh *mesh = f->clients->mesh;
     const struct election *e = &mesh->election;
     char reason[ELECTION_TEXT_BYTES] = "-";
-    bool serves = leader_port_serves(mesh) && !f->process.stopping;
+    bool serves = leader_port_is_ready(mesh) && !f->process.stopping;
     if (!serves)
         leader_port_describe(mesh, f->now, true, reason);
     if (e->self.published_port != 0)
@@ -103,17 +114,29 @@ static void tell_hazards(const struct facts *f)
                 "1 if this node started without writes that it had synced");
 }
 
-void leader_port_print_resumes(struct buffer *out, const struct resume_counts *counts)
+void leader_port_print_shard(struct buffer *out, const char *shard)
+{
+    metric_labels(out, shard != NULL ? "shard" : NULL, shard, NULL, NULL);
+}
+
+void leader_port_print_resumes(struct buffer *out, const struct shard_resumes *list, size_t count)
 {
     metric_begin(out, "connections_resumed", "connections_resumed_total",
                  "Connections that stayed open during a failover", NULL);
-    buffer_printf(out, "simplekv_connections_resumed_total %" PRIu64 "\n", counts->resumed);
+    for (const struct shard_resumes *r = list; r < list + count; r++) {
+        buffer_append_text(out, "simplekv_connections_resumed_total");
+        leader_port_print_shard(out, r->shard);
+        buffer_printf(out, " %" PRIu64 "\n", r->counts->resumed);
+    }
     metric_begin(out, "connections_not_resumed", "connections_not_resumed_total",
                  "Connections closed during a failover", NULL);
-    for (enum obstacle o = OBSTACLE_NONE + 1; o < OBSTACLES; o++) {
-        buffer_append_text(out, "simplekv_connections_not_resumed_total");
-        metric_labels(out, "reason", obstacle_name(o), NULL, NULL);
-        buffer_printf(out, " %" PRIu64 "\n", counts->closed[o]);
+    for (const struct shard_resumes *r = list; r < list + count; r++) {
+        for (enum obstacle o = OBSTACLE_NONE + 1; o < OBSTACLES; o++) {
+            buffer_append_text(out, "simplekv_connections_not_resumed_total");
+            metric_labels(out, "reason", obstacle_name(o), r->shard != NULL ? "shard" : NULL,
+                          r->shard);
+            buffer_printf(out, " %" PRIu64 "\n", r->counts->closed[o]);
+        }
     }
 }
 
@@ -122,7 +145,7 @@ static void tell_resumes(const struct facts *f)
     const struct resume_counts *counts = &f->clients->resumes;
     char reasons[RESUME_REASONS_BYTES];
     if (f->metrics) {
-        leader_port_print_resumes(f->out, counts);
+        leader_port_print_resumes(f->out, &(struct shard_resumes){.counts = counts}, 1);
         return;
     }
     fact_info(f, "connections_resumed", counts->resumed);
@@ -150,6 +173,18 @@ static void print_unreached(const struct facts *f)
     }
 }
 
+static void print_gateway_metrics(const struct facts *f)
+{
+    const struct gateway_totals totals = gateway_list_totals(f->clients, f->now);
+    fact_number(f, NULL, totals.connected, "leader_port_gateways",
+                "On the leader: connected gateways");
+    fact_number(f, NULL, totals.relayed, "leader_port_relayed_gateways",
+                "On the leader: gateways that a follower relays");
+    fact_number(f, NULL, totals.refused, "leader_port_refused_gateways",
+                "On the leader: machines whose gateways it keeps refusing, at most 8");
+    print_unreached(f);
+}
+
 void leader_port_tell(const struct facts *f)
 {
     const struct election *e = &f->clients->mesh->election;
@@ -169,7 +204,7 @@ void leader_port_tell(const struct facts *f)
         tell_own_port(f);
         tell_resumes(f);
         if (f->metrics)
-            print_unreached(f);
+            print_gateway_metrics(f);
     }
     if (mesh_has_leader_ports(f->clients->mesh)) {
         tell_voters(f);

@@ -16,12 +16,15 @@ static struct saving_state state_of_node(const struct clients *clients)
                                      .is_running = d->ended < d->wanted,
                                      .dump_has_failed = d->dump_has_failed,
                                      .has_failed = d->succeeded < d->ended};
-    return (struct saving_state){
-        .last_s = s->snapshot.last_saved_ms / 1000,
-        .changes = clients->replica->changed_records - s->snapshot.saved_records,
-        .count = s->snapshots,
-        .is_running = s->snapshot.wanted || s->snapshot.dump.stage != DUMP_FILE_NONE,
-        .has_failed = storage_snapshot_has_failed(s)};
+    /* A failed snapshot stays wanted until a later try succeeds. A backup job must not wait for that. */
+    const bool has_failed = storage_snapshot_has_failed(s);
+    return (struct saving_state){.last_s = s->snapshot.last_saved_ms / 1000,
+                                 .changes =
+                                     clients->replica->changed_records - s->snapshot.saved_records,
+                                 .count = s->snapshots,
+                                 .is_running = (s->snapshot.wanted && !has_failed) ||
+                                               s->snapshot.dump.stage != DUMP_FILE_NONE,
+                                 .has_failed = has_failed};
 }
 
 struct saving_state saving_state_of(const struct clients *clients, bool of_leader_port)

@@ -35,9 +35,16 @@ static uint32_t count_others(const struct session *s)
     return count;
 }
 
+/* The role in which a reply describes a node. */
+enum listed_as { LISTED_AS_MASTER, LISTED_AS_REPLICA, LISTED_AS_SENTINEL };
+
 /* Predis reads the fields by their position. */
-static void reply_node(struct command_call *call, const struct member *m, bool as_master)
+static void reply_node(struct command_call *call, const struct member *m, enum listed_as role)
 {
+    static const char *const flags[] = {[LISTED_AS_MASTER] = "master",
+                                        [LISTED_AS_REPLICA] = "slave,disconnected",
+                                        [LISTED_AS_SENTINEL] = "sentinel"};
+    bool as_master = role == LISTED_AS_MASTER;
     bool is_self = m == &call->clients->mesh->election.self;
     struct place p = place_of(call->session, m);
     char port[8], run[48], others[16];
@@ -49,7 +56,7 @@ static void reply_node(struct command_call *call, const struct member *m, bool a
                                      {"ip", p.host},
                                      {"port", port},
                                      {"runid", run},
-                                     {"flags", as_master ? "master" : "sentinel"},
+                                     {"flags", flags[role]},
                                      {"num-slaves", "0"},
                                      {"num-other-sentinels", others}};
     size_t count = sizeof fields / sizeof fields[0] - (as_master ? 0 : 2);
@@ -94,6 +101,7 @@ static const struct member *master_of(const struct command_call *call)
 static void cmd_sentinel_get_master_addr_by_name(struct command_call *call)
 {
     const struct member *m = master_of(call);
+    call->session->asked_master_address = true;
     if (!is_our_name(call) || m == NULL) {
         reply_missing_list(call->reply);
         return;
@@ -114,7 +122,7 @@ static void cmd_sentinel_master(struct command_call *call)
     if (!name_is_known(call))
         return;
     if (m != NULL) {
-        reply_node(call, m, true);
+        reply_node(call, m, LISTED_AS_MASTER);
         return;
     }
     if (call->clients->mesh->election.self.leader_port != 0)
@@ -135,7 +143,7 @@ static void cmd_sentinel_masters(struct command_call *call)
     }
     reply_list(call->reply, m != NULL);
     if (m != NULL)
-        reply_node(call, m, true);
+        reply_node(call, m, LISTED_AS_MASTER);
 }
 
 /* Nodes that are down are listed, too. Some clients replace their list of sentinels by this one. */
@@ -147,15 +155,25 @@ static void cmd_sentinel_sentinels(struct command_call *call)
     for (uint32_t i = 0; i <= call->clients->mesh->members.count; i++) {
         const struct member *m = other_sentinel(call->session, i);
         if (m != NULL)
-            reply_node(call, m, false);
+            reply_node(call, m, LISTED_AS_SENTINEL);
     }
 }
 
-/* Clients refuse a replica that calls itself a master. */
+/* There are no replicas, but after an empty list redis-py asks every other sentinel, and waits for one that is down.
+ * So the leader stands in. Two kinds of client must not use that entry:
+ *
+ * - Predis fails on a replica whose ROLE is master. Like most clients, it skips one that is flagged as disconnected.
+ *   redis-py ignores that flag.
+ * - Redisson before 4.3.1 stops using the address of a disconnected replica, even if that is its master. It always
+ *   sends GET-MASTER-ADDR-BY-NAME first, which redis-py never does. Such a connection gets an empty list. */
 static void cmd_sentinel_replicas(struct command_call *call)
 {
-    if (name_is_known(call))
-        reply_list(call->reply, 0);
+    const struct member *m = call->session->asked_master_address ? NULL : master_of(call);
+    if (!name_is_known(call))
+        return;
+    reply_list(call->reply, m != NULL);
+    if (m != NULL)
+        reply_node(call, m, LISTED_AS_REPLICA);
 }
 
 static void cmd_sentinel_failover(struct command_call *call)
@@ -178,9 +196,9 @@ static void cmd_sentinel_help(struct command_call *call)
         "SENTINELS <cluster>",
         "    List the other nodes that have a leader port.",
         "REPLICAS <cluster>",
-        "    Return an empty list: every node is a master.",
+        "    List the leader as a disconnected replica, or none after GET-MASTER-ADDR-BY-NAME.",
         "SLAVES <cluster>",
-        "    Return an empty list, like REPLICAS.",
+        "    The same as REPLICAS.",
     };
     subcommand_help(call, lines, sizeof lines / sizeof lines[0]);
 }

@@ -1,12 +1,13 @@
 /* CLUSTER: shows the map of the shards to clients of Redis Cluster.
  *
  * The node to which clients are sent is the "master" of its shard, and the others are its "replicas". Clients ask these
- * for a new map when the master fails. */
+ * for a new map when the master fails. Behind a gateway, each shard is only a master: gateway_ports.h. */
 #include "slots.h"
 
 #include "facts.h"
 #include "kv/base/hash.h"
 #include "kv/client/clients.h"
+#include "kv/client/gateway_ports.h"
 #include "kv/client/shard_map.h"
 #include "kv/client/shards.h"
 #include "kv/commands/table.h"
@@ -94,11 +95,27 @@ static void list_members(const struct command_call *call, struct listing *l)
     }
 }
 
+/* Returns false if the client has no gateway. Other shards without slots stay hidden: their ports lead elsewhere. */
+static bool list_gateway_port(const struct command_call *call, uint32_t shard, struct listing *l)
+{
+    const struct shard_map *map = call->clients->shards;
+    struct listed *port = l->nodes;
+    if (!gateway_ports_find(call->session, shard, port->place.host, &port->place.port))
+        return false;
+    make_id(port->id, map->shards[shard].name, 1);
+    port->is_down = port->place.port == 0;
+    port->is_entrance = shard == map->own;
+    l->count = shard == map->own || map->shards[shard].slot_count > 0;
+    return true;
+}
+
 static void list_shard(const struct command_call *call, uint32_t shard, struct listing *l)
 {
     const struct shard_map *map = call->clients->shards;
     const struct shard *s = &map->shards[shard];
     l->count = 0;
+    if (list_gateway_port(call, shard, l))
+        return;
     if (map->node_count == 0) {
         list_members(call, l);
     } else {
@@ -172,9 +189,26 @@ static void reply_range(struct command_call *call, uint32_t first)
     }
 }
 
+static bool refuse_without_ports(struct command_call *call)
+{
+    const struct shard_map *map = call->clients->shards;
+    struct listing l;
+    for (uint32_t shard = 0; shard < map->shard_count && list_gateway_port(call, shard, &l);
+         shard++) {
+        if (l.count > 0 && l.nodes->is_down) {
+            reply_coded_error(call->reply, "TRYAGAIN", GATEWAY_PORT_IS_MISSING,
+                              map->shards[shard].name);
+            return true;
+        }
+    }
+    return false;
+}
+
 static void cmd_cluster_slots(struct command_call *call)
 {
     const struct shard_map *map = call->clients->shards;
+    if (refuse_without_ports(call))
+        return;
     reply_list(call->reply, count_ranges(map, SHARDS_MAX));
     for (uint32_t slot = 0; slot < SHARD_SLOTS; slot = shard_map_range_end(map, slot))
         reply_range(call, slot);
@@ -205,8 +239,18 @@ static void cmd_cluster_shards(struct command_call *call)
     const struct shard_map *map = call->clients->shards;
     struct reply *r = call->reply;
     struct listing l;
-    reply_list(r, map->shard_count);
+    uint32_t shown = 0;
+    if (refuse_without_ports(call))
+        return;
     for (uint32_t shard = 0; shard < map->shard_count; shard++) {
+        list_shard(call, shard, &l);
+        shown += l.count > 0;
+    }
+    reply_list(r, shown);
+    for (uint32_t shard = 0; shard < map->shard_count; shard++) {
+        list_shard(call, shard, &l);
+        if (l.count == 0)
+            continue;
         reply_map(r, 2);
         reply_value_text(r, "slots");
         reply_list(r, 2 * (uint64_t)count_ranges(map, shard));
@@ -216,7 +260,6 @@ static void cmd_cluster_shards(struct command_call *call)
             reply_number(r, slot);
             reply_number(r, shard_map_range_end(map, slot) - 1);
         }
-        list_shard(call, shard, &l);
         reply_value_text(r, "nodes");
         reply_list(r, l.count);
         for (uint32_t i = 0; i < l.count; i++)
@@ -250,6 +293,8 @@ static void cmd_cluster_nodes(struct command_call *call)
     const struct shard_map *map = call->clients->shards;
     struct buffer text;
     struct listing l;
+    if (refuse_without_ports(call))
+        return;
     buffer_init(&text, call->replica->allocator);
     for (uint32_t shard = 0; shard < map->shard_count; shard++) {
         list_shard(call, shard, &l);

@@ -84,8 +84,8 @@ static void slow_nodes_print_metric(const struct facts *f)
     const struct mesh *mesh = f->clients->mesh;
     const bool blames_load = slow_nodes_blame_load(mesh, f->now);
     metric_begin(f->out, NULL, "member_slow",
-                 "1 if the member stays late, rests, or holds back writers. The likely cause is "
-                 "disk, network, cpu, load or unknown",
+                 "1 if the member is slow, has handed over the lead for that reason, or holds back "
+                 "writers. The likely cause is disk, network, cpu, load or unknown",
                  NULL);
     for (uint32_t i = 0; i <= mesh->members.count; i++) {
         const struct member *m = slow_nodes_member(mesh, i);

@@ -1,5 +1,6 @@
 /* RESHARD: the steps by which --reshard moves slots. docs/internals/resharding.md has their order. */
 #include "kv/base/check.h"
+#include "kv/client/carriers.h"
 #include "kv/client/clients.h"
 #include "kv/client/gate.h"
 #include "kv/client/pause.h"
@@ -49,6 +50,8 @@ static void open_all_slots(struct command_call *call)
             buffer_printf(&text, " %s:%u", n->host, (unsigned)n->port);
     }
     buffer_append_text(&text, "\nfills_caches:yes\n");
+    buffer_printf(&text, "emptied:%d\nhas_members_file:%d\n", migration_is_emptied(call->clients),
+                  call->clients->migration.past_slots != 0);
     if (buffer_failed(&text))
         reply_error(call->reply, "out of memory");
     else
@@ -141,8 +144,46 @@ static void cmd_reshard_adopt(struct command_call *call)
         reply_ok(call->reply);
 }
 
+/* Replies with an error and returns true if a gateway could not follow this shard's slots. */
+static bool plan_leaves_gateway(struct command_call *call, const struct shard_map *next)
+{
+    const struct shard_map *map = call->clients->shards;
+    bool receives[SHARDS_MAX] = {0};
+    char ip[TUNNEL_ADDRESS_BYTES];
+    for (uint32_t slot = 0; slot < SHARD_SLOTS; slot++)
+        receives[next->owners[slot]] |= map->owners[slot] == map->own;
+    for (uint32_t i = 0; i < next->shard_count; i++) {
+        const char *name = next->shards[i].name;
+        if (!receives[i] || strcmp(name, map->shards[map->own].name) == 0)
+            continue;
+        if (unreached_count_of_shard(call->clients, name, call->now, false, ip) == 0)
+            continue;
+        reply_coded_error(call->reply, "TRYAGAIN",
+                          "the gateway at %s does not reach shard %s; read its log, or upgrade it "
+                          "if it is older than 0.11.0",
+                          ip, name);
+        return true;
+    }
+    return false;
+}
+
+/* record_step() refuses an invalid map. */
+static bool plan_is_refused(struct command_call *call)
+{
+    struct shard_map *next = allocator_alloc(call->replica->allocator, sizeof *next);
+    struct bytes text = call->words[call->word_count - 1];
+    if (next == NULL)
+        reply_error(call->reply, "out of memory");
+    const bool is_refused =
+        next == NULL || (shard_text_take_map(&text, next) && plan_leaves_gateway(call, next));
+    allocator_free(call->replica->allocator, next);
+    return is_refused;
+}
+
 static void cmd_reshard_plan(struct command_call *call)
 {
+    if (plan_is_refused(call))
+        return;
     call->clients->migration.evicted = call->replica->counters.evicted;
     if (record_step(call, MIGRATION_PLAN))
         reply_ok(call->reply);

@@ -45,6 +45,17 @@ static int reopen_entry(struct replica *r, struct bytes records)
     return 0;
 }
 
+/* The requests have finished their trims, too. An open store takes no steps, so commands would wait for the commit. */
+static void finish_trims(struct store *s, struct bytes records)
+{
+    struct record rec;
+    while (records.size > 0 && store_is_trimming(s)) {
+        records = bytes_after(records, (size_t)record_read(&rec, records));
+        if (rec.kind == RECORD_KEY && rec.tombstone && rec.since != 0 && !rec.flush)
+            store_finish_trim(s, rec.database, rec.key);
+    }
+}
+
 static void reopen_tail(struct replica *r, struct bytes tail)
 {
     struct oplog *log = &r->log;
@@ -55,6 +66,7 @@ static void reopen_tail(struct replica *r, struct bytes tail)
         store_begin_bulk(r->store, BULK_IN_TURN);
         log->is_partial = reopen_entry(r, e.records) != 0;
         store_end_bulk(r->store, BULK_IN_TURN);
+        finish_trims(r->store, e.records);
     }
     log->repeats = false;
     log->noted_term = 0;

@@ -331,9 +331,39 @@ uint64_t replica_surplus_bytes(const struct replica *r)
            replica_expired_excess(r);
 }
 
+/* In its first seconds, nodes that have this one in their --peers may have the same data, and be about to link. */
+bool replica_drops_removals(const struct replica *r, struct moment now)
+{
+    return !r->has_peers && now.mono_ms - r->started.mono_ms >= r->config.max_clock_drift_ms;
+}
+
+/* 0.10.0 trims only 65 pages for each drop that it reads from the journal. It must finish, even with other pages than here,
+ * before it reads the older elements of a later peer. */
+static void repeat_drop(struct replica *r, const struct record *rec)
+{
+    const uint64_t pages_per_record = 16;
+    uint64_t left = store_take_trimmed_pages(r->store) / pages_per_record;
+    for (; r->outbox.open && left > 0 && outbox_reserve(&r->outbox, record_bytes(rec)) == 0; left--)
+        outbox_append(&r->outbox, rec);
+}
+
+static int drop_range(struct replica *r, const struct record *rec)
+{
+    CHECK(!r->has_peers && !r->log.is_open && rec->kind == RECORD_KEY);
+    int error = vector_advance(&r->dropped, rec->origin, rec->stamp);
+    if (error == 0)
+        error = replica_drop(r, rec);
+    if (error != 0)
+        return error;
+    repeat_drop(r, rec);
+    if (r->log.term != 0)
+        oplog_note_beside_tail(&r->log, rec);
+    note_unlogged(r, rec);
+    return STORE_MERGED;
+}
+
 /* Merges the record of a client. No other node has what a node without peers removes from a key. So it leaves no
- * tombstone, but notes the removal in `dropped`, for nodes that link later. In its first seconds it does leave them:
- * nodes that have this one in their --peers may have the same data, and are about to link. */
+ * tombstone, but notes the removal in `dropped`, for nodes that link later. */
 static int merge_own(struct replica *r, struct moment now, const struct record *rec,
                      struct bytes *encoded)
 {
@@ -343,8 +373,9 @@ static int merge_own(struct replica *r, struct moment now, const struct record *
         marked.first = true; /* see record_keeps_place() */
         rec = &marked;
     }
-    if (!rec->tombstone || rec->kind == RECORD_KEY || r->has_peers ||
-        now.mono_ms - r->started.mono_ms < r->config.max_clock_drift_ms ||
+    if (rec->drop)
+        return drop_range(r, rec);
+    if (!rec->tombstone || rec->kind == RECORD_KEY || !replica_drops_removals(r, now) ||
         vector_advance(&r->dropped, rec->origin, rec->stamp) != 0)
         return merge(r, rec, false, &now, encoded);
     struct record dropped = *rec;
@@ -357,7 +388,7 @@ static int merge_own(struct replica *r, struct moment now, const struct record *
 
 static inline int write_own(struct replica *r, struct moment now, const struct record *rec)
 {
-    struct bytes encoded;
+    struct bytes encoded = {0};
     int outcome = merge_own(r, now, rec, &encoded);
     if (outcome < 0)
         return outcome;

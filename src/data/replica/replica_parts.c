@@ -319,6 +319,8 @@ int replica_deadline_arrives(struct replica *r, struct moment now, const struct 
     /* With a skew, gone.since can be right after the stamp of a deadline that is far away. */
     uint64_t end = stamp_greater(gone.since, clock_stamp_at(&r->clock, deadline_ms));
     bool is_later = deadline_ms != 0 && record_since(rec) >= end;
+    /* The sender can know of a timely write that has replaced the deadline, and has not arrived here. */
+    gone.since = field.hidden_since + 1;
     return is_later && !rec->tombstone ? replica_write(r, now, &gone) : 0;
 }
 

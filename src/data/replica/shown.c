@@ -42,6 +42,7 @@ int shown_follow(struct shown *s, const struct record *rec)
         s->expires_ms = rec->kind == RECORD_KEY ? rec->expires_ms : 0;
         s->expiry_stamp = s->expires_ms != 0 ? rec->stamp : 0;
     }
+    s->holds = kind_held_with(same ? s->holds : RECORD_KEY, rec->kind);
     if (rec->kind == RECORD_EXPIRY && record_since(rec) >= s->expiry_stamp) {
         expiry_read(&x, rec->value);
         s->expires_ms = x.expires_ms;

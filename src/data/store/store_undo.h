@@ -4,6 +4,7 @@
 #ifndef KV_DATA_STORE_UNDO_H
 #define KV_DATA_STORE_UNDO_H
 
+#include "../tree/tree.h"
 #include "kv/base/buffer.h"
 
 enum undo_kind {

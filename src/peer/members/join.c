@@ -311,7 +311,8 @@ bool join_awaits_founders(const struct mesh *mesh)
     const struct replica *r = mesh->replica;
     return r->joining && mesh->began_new && !oplog_knows_voters(&r->log) &&
            (mesh->is_new || (mesh_has_leader_ports(mesh) && !r->log.is_legacy)) &&
-           1 + count_linked(mesh) < expect_lowered(mesh, r->config.bootstrap_expect);
+           (r->config.begins_no_cluster ||
+            1 + count_linked(mesh) < expect_lowered(mesh, r->config.bootstrap_expect));
 }
 
 static bool awaits_somebody(struct mesh *mesh, struct moment now)
@@ -511,6 +512,13 @@ static void describe_founders(const struct mesh *mesh, char *text)
 {
     const struct address *a = missing_address(mesh);
     char name[ADDRESS_TEXT_BYTES];
+    if (mesh->replica->config.begins_no_cluster) {
+        snprintf(
+            text, JOIN_TEXT_BYTES,
+            "without a usable --members-file, it begins no cluster. Start the other members. "
+            "Only if all have lost their data, run `simple-kv init --update` here, and restart");
+        return;
+    }
     int size = snprintf(
         text, JOIN_TEXT_BYTES,
         "a new cluster begins with %u nodes (--bootstrap-expect), and has %u so far",

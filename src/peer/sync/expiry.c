@@ -43,6 +43,7 @@ bool expiry_sweep(struct mesh *mesh, struct moment now)
     struct replica *r = mesh->replica;
     uint64_t live = store_live_count(r->store), fields = store_swept_fields(r->store);
     mesh->sweep.goal_ms = goal_ms(mesh, now);
+    store_note_clock(r->store, now.wall_ms);
     store_spare_expiries(r->store, clocks_spared_stamp(mesh));
     bool more = store_expire(r->store, mesh->sweep.goal_ms, STEP_ENTRIES);
     uint64_t ended = live - store_live_count(r->store);

@@ -45,8 +45,17 @@ static uint64_t horizon_of_cluster(struct mesh *mesh, struct moment now)
 /* In the first seconds of a node, others may be about to link. */
 static uint64_t horizon_alone(const struct replica *r, struct moment now)
 {
-    bool is_sure = now.mono_ms - r->started.mono_ms >= r->config.max_clock_drift_ms;
-    return is_sure ? stamp_following(r->clock.stamps.last) : 0;
+    return replica_drops_removals(r, now) ? stamp_following(r->clock.stamps.last) : 0;
+}
+
+/* After a restore, or without its list of members, a node cannot know whether an earlier run has had peers. */
+uint64_t horizon_private_since(const struct mesh *mesh)
+{
+    const struct replica *r = mesh->replica;
+    if (mesh->members.familiar_count > 0)
+        return STAMP_MAX;
+    uint64_t restored = vector_greatest(&r->restored, UINT64_MAX);
+    return stamp_greater(stamp_following(restored), stamp_of_wall(r->started.wall_ms));
 }
 
 static bool all_have_record(const struct members *members, uint64_t origin, uint64_t stamp)

@@ -3,6 +3,13 @@
 
 #define POINT_IS_FINAL 0x100u /* the lower byte is the obstacle */
 
+/* An entrance or leader of 0.10.0 would leave a tracker's cache stale. So they find OBSTACLE_OBSERVER in the lower byte, and
+ * the real obstacle is in the bits above this flag. */
+#define POINT_TRACKS        0x200u
+#define POINT_TRACKER_SHIFT 10u
+_Static_assert(OBSTACLES <= 1u << (16 - POINT_TRACKER_SHIFT),
+               "the obstacle of a tracker has 6 bits");
+
 static const char *const OBSTACLE_NAMES[OBSTACLES] = {
     [OBSTACLE_NONE] = "none",
     [OBSTACLE_TRANSACTION] = "transaction",
@@ -39,7 +46,10 @@ void checkpoint_put(struct buffer *out, const struct checkpoint *point)
     put_u64(at + 16, point->position.term);
     put_u64(at + 24, point->position.stamp);
     put_u32(at + 32, point->state);
-    put_u16(at + 36, (uint16_t)(point->obstacle | (point->is_final ? POINT_IS_FINAL : 0)));
+    unsigned bits = point->obstacle;
+    if (point->tracks)
+        bits = OBSTACLE_OBSERVER | POINT_TRACKS | bits << POINT_TRACKER_SHIFT;
+    put_u16(at + 36, (uint16_t)(bits | (point->is_final ? POINT_IS_FINAL : 0)));
     buffer_added(out, CHECKPOINT_BYTES);
 }
 
@@ -52,13 +62,17 @@ struct checkpoint checkpoint_read(struct frame_reader *from)
     }
     const uint8_t *at = from->rest.data;
     from->rest = bytes_after(from->rest, CHECKPOINT_BYTES);
+    const unsigned bits = get_u16(at + 36);
+    const bool tracks = (bits & POINT_TRACKS) != 0;
+    const unsigned obstacle = tracks ? bits >> POINT_TRACKER_SHIFT : at[36];
     return (struct checkpoint){.input = get_u64(at),
                                .output = get_u64(at + 8),
                                .position = {get_u64(at + 16), get_u64(at + 24)},
                                .state = get_u32(at + 32),
                                .obstacle =
-                                   at[36] < OBSTACLES ? (enum obstacle)at[36] : OBSTACLE_STATE,
-                               .is_final = (get_u16(at + 36) & POINT_IS_FINAL) != 0};
+                                   obstacle < OBSTACLES ? (enum obstacle)obstacle : OBSTACLE_STATE,
+                               .is_final = (bits & POINT_IS_FINAL) != 0,
+                               .tracks = tracks};
 }
 
 void checkpoint_news_move(struct checkpoint_news *into, struct checkpoint_news *from)

@@ -44,8 +44,15 @@ static void note_cut(struct passage *p, struct moment now)
     p->is_resuming = true;
 }
 
+/* Rule 16. The offsets do not count this message, because no leader has sent it. */
+static void drop_cache(const struct passage *p, struct buffer *out)
+{
+    if (p->last.point.tracks)
+        buffer_append_text(out, CHECKPOINT_DROP_CACHE);
+}
+
 void passage_take_over(struct passage *p, struct moment now, uint64_t term,
-                       struct checkpoint_news *last)
+                       struct checkpoint_news *last, struct buffer *out)
 {
     CHECK(p->state == PASSAGE_NEW && p->input == 0);
     checkpoint_news_move(&p->last, last);
@@ -53,6 +60,7 @@ void passage_take_over(struct passage *p, struct moment now, uint64_t term,
     p->output = p->last.point.output;
     p->term = term;
     note_cut(p, now);
+    drop_cache(p, out);
 }
 
 static bool is_in_doubt(const struct passage *p)
@@ -84,8 +92,10 @@ bool passage_send(struct passage *p, struct moment now, struct bytes bytes)
 {
     if (p->state == PASSAGE_ENDED || bytes.size == 0)
         return true;
-    if (unanswered_bytes(p) == 0)
+    if (unanswered_bytes(p) == 0) {
         p->waits_mono_ms = now.mono_ms;
+        p->is_seen = false;
+    }
     p->input += bytes.size;
     if (p->state != PASSAGE_OPEN) {
         buffer_append(&p->kept, bytes);
@@ -123,6 +133,7 @@ static bool keep_checkpoint(struct passage *p, struct moment now, struct checkpo
 {
     if (news->point.input < p->last.point.input || news->point.input > p->forwarded)
         return false;
+    p->is_seen = news->point.input == p->last.point.input;
     if (news->point.input > p->last.point.input)
         p->waits_mono_ms = now.mono_ms;
     checkpoint_news_move(&p->last, news);
@@ -148,6 +159,9 @@ static enum obstacle obstacle_at_cut(const struct passage *p)
         return OBSTACLE_OBSERVER;
     if (told != OBSTACLE_NONE && !(may_pass && is_in_doubt(p)))
         return told;
+    /* No push fits into the middle of a reply, and the cache must not stay until a leader completes it. */
+    if (p->last.point.tracks && (told != OBSTACLE_NONE || p->output != p->last.point.output))
+        return told != OBSTACLE_NONE ? told : OBSTACLE_REPLY;
     if (buffer_size(&p->kept) < unanswered_bytes(p))
         return OBSTACLE_INPUT;
     if (is_in_doubt(p))
@@ -155,7 +169,7 @@ static enum obstacle obstacle_at_cut(const struct passage *p)
     return p->output != p->last.point.output ? OBSTACLE_REPLY : OBSTACLE_NONE;
 }
 
-static void part_from_tunnel(struct passage *p, struct moment now)
+static void part_from_tunnel(struct passage *p, struct moment now, struct buffer *out)
 {
     struct tunnel *t = p->tunnel;
     struct checkpoint *point = &p->last.point;
@@ -184,6 +198,8 @@ static void part_from_tunnel(struct passage *p, struct moment now)
     enum obstacle obstacle = obstacle_at_cut(p);
     if (obstacle != OBSTACLE_NONE)
         passage_give_up(p, obstacle);
+    else
+        drop_cache(p, out);
 }
 
 void passage_receive(struct passage *p, struct moment now, struct buffer *out, bool has_room)
@@ -201,10 +217,17 @@ void passage_receive(struct passage *p, struct moment now, struct buffer *out, b
     if (t->checkpoint.is_set && !keep_checkpoint(p, now, &t->checkpoint))
         passage_close(p, true);
     else if (t->carrier == NULL)
-        part_from_tunnel(p, now);
+        part_from_tunnel(p, now, out);
 }
 
 /* --- the next leader ------------------------------------------------------------------------- */
+
+/* Rule 3: a checkpoint must have brought the ids for which $ stands. */
+bool passage_can_wait_again(const struct passage *p)
+{
+    const struct bytes input = buffer_bytes(&p->kept);
+    return input_only_waits(input) && (p->is_seen || !input_may_read_from_now(input));
+}
 
 /* Rule 15: true if the unanswered input may have ended the last leader. If that leader's term goes on, only the carrier was lost. */
 static bool may_have_crashed_leader(const struct passage *p, uint64_t next_term)

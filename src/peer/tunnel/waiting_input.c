@@ -49,3 +49,15 @@ bool input_only_waits(struct bytes input)
     }
     return name.size == 0;
 }
+
+bool input_may_read_from_now(struct bytes input)
+{
+    if (!input_word_is(take_input_word(&input), "XREAD"))
+        return false;
+    for (size_t i = 1; i + 1 < input.size; i++) {
+        if ((input.data[i] == '$' || input.data[i] == '+') && input.data[i - 1] <= ' ' &&
+            input.data[i + 1] <= ' ')
+            return true;
+    }
+    return false;
+}

@@ -7,4 +7,7 @@
 /* True if the input has no command, or begins with a blocking one. input: of either protocol, from the start of a request. */
 bool input_only_waits(struct bytes input);
 
+/* True if the input begins with XREAD, and has the word $ or +. */
+bool input_may_read_from_now(struct bytes input);
+
 #endif

@@ -137,7 +137,7 @@ static void apply_shards(struct credentials *c)
     struct clients *clients = &c->loop->node->clients;
     if (c->shards == NULL || clients->script_session != NULL)
         return;
-    migration_use_file(clients, c->shards, loop_now(c->loop));
+    c->use_shards(c, c->shards);
     c->shards = NULL;
 }
 

@@ -42,6 +42,8 @@ struct credentials {
     bool access_read; /* `passwords` and `users` are new */
     struct users users;
     SSL_CTX *clients; /* NULL = no new certificate */
+    void (*use_shards)(struct credentials *c,
+                       struct shard_map *map); /* takes it; set by the server */
     struct shard_map *shards; /* owned; NULL = no new map */
     uint16_t bootstrap_expect; /* 0 = no new number */
     /* A thread derives the keys of the passwords. */

@@ -46,8 +46,10 @@ bool credentials_reread_acl(struct credentials *c, const char *path, struct buff
 /* See kv/server/contact.h. The node must exist. */
 void credentials_write_contact(const struct credentials *c);
 
-/* The same for a gateway that listens on this port. */
-void credentials_write_gateway_contact(struct loop *l, uint16_t port);
+/* The same for a gateway that listens on this port. Returns the file, or -1. */
+int credentials_write_gateway_contact(struct loop *l, uint16_t port);
+
+void credentials_add_shard_port(int contact, uint16_t port);
 
 /* True if the password of peers is c->unknown_password. */
 bool credentials_have_unknown_password(const struct credentials *c);

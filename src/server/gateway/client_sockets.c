@@ -110,7 +110,7 @@ static void client_socket_on_ended(struct socket *s, int reason)
 {
     struct client_socket *cs = client_socket_of(s);
     if (client_socket_shakes_hands(cs) && reason == UV_EPROTO)
-        notice_warn_once(&cs->shell->core->notices, uv_now(&cs->shell->loop.uv), NULL,
+        notice_warn_once(&cs->shell->notices, uv_now(&cs->shell->loop.uv), NULL,
                          "closed a TLS connection from %s: %s", s->tls->host, s->tls->reason);
     if (reason == UV_EOF && !s->lingering && !client_socket_shakes_hands(cs))
         client_socket_end_input(cs);
@@ -162,9 +162,9 @@ static void client_socket_on_sent(struct socket *s, size_t size)
         client_socket_send(cs, loop_now(&cs->shell->loop));
 }
 
-void client_sockets_send(struct shell *s, struct moment now)
+void client_sockets_send(struct gateway *core, struct moment now)
 {
-    for (struct gateway_client *c; (c = gateway_next_client(s->core)) != NULL;)
+    for (struct gateway_client *c; (c = gateway_next_client(core)) != NULL;)
         client_socket_send(c->owner, now);
 }
 
@@ -186,22 +186,24 @@ void client_sockets_accept(struct loop *l, struct listener *from)
         return;
     }
     cs->shell = shell_of(l);
+    struct gateway_shard *shard = shard_ports_find(cs->shell, from);
+    const struct bridge_port *bridge = &shell_state(cs->shell, shard)->bridge;
     cs->opened_mono_ms = uv_now(&l->uv);
     cs->may_be_plain = from->is_plain;
     list_push_back(&l->conns, &cs->all);
     cs->shell->socket_count++;
     socket_open(&cs->socket, &l->uv, &l->allocator, &events);
     if (socket_accept(&cs->socket, &from->stream, CLIENT_SOCKET_KEEPALIVE_S) != 0 ||
-        (from == &cs->shell->bridge.listener && !bridge_port_admits(cs->shell, &cs->socket))) {
+        (from == &bridge->listener && !bridge_port_admits(cs->shell, bridge, &cs->socket))) {
         client_socket_close(cs);
         return;
     }
     socket_name_peer(&cs->socket, theirs, host, sizeof host);
     socket_name_self(&cs->socket, ours, host, sizeof host);
     bool is_full =
-        cs->shell->core->client_count >= l->options->max_clients &&
+        gateway_shards_count_clients(&cs->shell->shards) >= l->options->max_clients &&
         cs->shell->socket_count > (uint64_t)l->options->max_clients + CLIENT_SOCKET_EXTRA;
-    gateway_client_open(&cs->client, cs->shell->core, theirs, ours);
+    gateway_shards_open_client(&cs->shell->shards, shard, &cs->client, theirs, ours);
     cs->client.owner = cs;
     if (is_full) {
         socket_say(&cs->socket, bytes_text("-ERR max number of clients reached\r\n"));
@@ -219,7 +221,7 @@ static void client_socket_tick(struct client_socket *cs, struct moment now)
     socket_tick(&cs->socket, now);
     /* The leader knows nothing of a silent client, and so cannot close it for want of a login. */
     if ((client_socket_shakes_hands(cs) && age_ms >= CONN_HANDSHAKE_MS) ||
-        (gateway_client_is_mute(&cs->client) && cs->shell->core->config.needs_logins &&
+        (gateway_client_is_mute(&cs->client) && cs->client.gateway->config.needs_logins &&
          age_ms >= l->options->login_timeout_ms))
         client_socket_close(cs);
     if (cs->socket.closing ||
@@ -239,8 +241,6 @@ void client_sockets_tick(struct shell *s, struct moment now)
         if (s->loop.listeners[i].accept_waits)
             client_sockets_accept(&s->loop, &s->loop.listeners[i]);
     }
-    if (s->bridge.listener.accept_waits)
-        client_sockets_accept(&s->loop, &s->bridge.listener);
     list_for_each (item, &s->loop.conns) {
         client_socket_tick(container_of(item, struct client_socket, all), now);
     }

@@ -10,6 +10,9 @@
 
 #define MEMBERS_FILE_RETRY_MS 5000u
 
+/* The shards should get their ports from the file, not anew from a leader's map. But a sick disk must not stop the gateway. */
+#define MEMBERS_FILE_PATIENCE_MS 1000u
+
 static void members_file_read(uv_work_t *work)
 {
     struct members_file *f = container_of(work, struct members_file, work);
@@ -34,6 +37,7 @@ static void members_file_on_read(uv_work_t *work, int status)
     struct members_file *f = &s->members;
     (void)status;
     f->is_busy = false;
+    f->awaited_mono_ms = 0;
     if (f->error != 0 && f->error != -ENOENT)
         log_write(&s->loop.log, LOG_LEVEL_WARN,
                   "cannot read %s (--gateway-members-file): %s; using only --gateway", f->path,
@@ -43,13 +47,25 @@ static void members_file_on_read(uv_work_t *work, int status)
                   "%s is no file of a gateway, and stays as it is; delete it, or choose another "
                   "--gateway-members-file, and restart",
                   f->path);
-        s->core->config.keeps_members = false;
+        s->shards.list->core->config.keeps_members = false;
+        f->path = NULL;
         return;
     }
-    if (f->size > 0 && !gateway_recall(s->core, loop_now(&s->loop), bytes_of(f->content, f->size)))
+    if (f->size > 0 &&
+        !gateway_shards_recall(&s->shards, loop_now(&s->loop), bytes_of(f->content, f->size)))
         log_write(&s->loop.log, LOG_LEVEL_INFO,
                   "ignoring %s: --gateway or --gateway-user has changed, or it is damaged",
                   f->path);
+}
+
+void members_file_open(struct shell *s, struct moment now)
+{
+    struct members_file *f = &s->members;
+    if (!s->shards.list->core->config.keeps_members)
+        return;
+    f->path = s->loop.options->gateway.members_file;
+    f->is_busy = uv_queue_work(&s->loop.uv, &f->work, members_file_read, members_file_on_read) == 0;
+    f->awaited_mono_ms = now.mono_ms + MEMBERS_FILE_PATIENCE_MS;
 }
 
 static void members_file_write(uv_work_t *work)
@@ -75,15 +91,9 @@ static void members_file_on_written(uv_work_t *work, int status)
 void members_file_tick(struct shell *s, struct moment now)
 {
     struct members_file *f = &s->members;
-    const struct bytes memory = buffer_bytes(&s->core->memory);
-    if (!s->core->config.keeps_members || f->is_busy || now.mono_ms < f->retry_mono_ms)
+    if (f->path == NULL || f->is_busy || now.mono_ms < f->retry_mono_ms)
         return;
-    if (f->path == NULL) {
-        f->path = s->loop.options->gateway.members_file;
-        f->is_busy =
-            uv_queue_work(&s->loop.uv, &f->work, members_file_read, members_file_on_read) == 0;
-        return;
-    }
+    const struct bytes memory = gateway_shards_memory(&s->shards);
     if (memory.size == 0 || (f->error == 0 && bytes_equal(memory, bytes_of(f->content, f->size))))
         return;
     CHECK(memory.size <= sizeof f->content);

@@ -9,18 +9,13 @@
 /* A new member's name may not exist yet. */
 #define NAME_RETRY_MS 5000u
 
-/* An answer that the name has no address counts, too: another machine may get the old one. */
 static bool node_name_on_resolved(struct connector *c, bool is_known)
 {
     struct node_name *n = container_of(c, struct node_name, lookup);
-    if (is_known)
-        n->address_count = 0;
+    const bool has_tls = container_of(c->uv, struct loop, uv)->tls.nodes != NULL;
+    connector_keep_answer(c, is_known, has_tls, n->addresses, &n->address_count);
     if (c->found == NULL)
         return true; /* `failed` brings the reason */
-    for (const struct addrinfo *a = c->found; a != NULL; a = a->ai_next) {
-        if (n->address_count < NODE_NAME_ADDRESSES_MAX && a->ai_addrlen <= sizeof *n->addresses)
-            memcpy(&n->addresses[n->address_count++], a->ai_addr, a->ai_addrlen);
-    }
     connector_close(c);
     return false;
 }
@@ -32,16 +27,16 @@ static void node_name_on_failed(struct connector *c, const char *reason)
     connector_close(c);
 }
 
-static bool node_name_is_vacant(const struct shell *s, const struct node_name *n)
+static bool node_name_is_vacant(const struct gateway_shard *shard, const struct node_name *n)
 {
-    for (uint32_t i = 0; i < s->core->carrier_count; i++) {
-        if (strcmp(s->core->carriers[i].host, n->host) == 0)
+    for (uint32_t i = 0; i < shard->core->carrier_count; i++) {
+        if (strcmp(shard->core->carriers[i].host, n->host) == 0)
             return false;
     }
     return !n->lookup.resolving;
 }
 
-static struct node_name *node_names_find(struct shell *s, const char *host)
+static struct node_name *node_names_find(struct shard_state *s, const char *host)
 {
     for (struct node_name *n = s->names; n < s->names + NODE_NAMES_MAX; n++) {
         if (strcmp(n->host, host) == 0)
@@ -50,10 +45,11 @@ static struct node_name *node_names_find(struct shell *s, const char *host)
     return NULL;
 }
 
-static struct node_name *node_names_add(struct shell *s, const char *host)
+static struct node_name *node_names_add(struct shard_state *s, const struct gateway_shard *shard,
+                                        const char *host)
 {
     for (struct node_name *n = s->names; n < s->names + NODE_NAMES_MAX; n++) {
-        if (node_name_is_vacant(s, n)) {
+        if (node_name_is_vacant(shard, n)) {
             snprintf(n->host, sizeof n->host, "%s", host);
             n->address_count = 0;
             return n;
@@ -62,12 +58,13 @@ static struct node_name *node_names_add(struct shell *s, const char *host)
     return NULL;
 }
 
-const struct node_name *node_names_look_up(struct shell *s, const char *host, struct moment now)
+const struct node_name *node_names_look_up(struct shell *s, const struct gateway_shard *shard,
+                                           const char *host, struct moment now)
 {
     static const struct connector_events events = {.resolved = node_name_on_resolved,
                                                    .failed = node_name_on_failed};
-    struct node_name *n = node_names_find(s, host);
-    n = n != NULL ? n : node_names_add(s, host);
+    struct node_name *n = node_names_find(shell_state(s, shard), host);
+    n = n != NULL ? n : node_names_add(shell_state(s, shard), shard, host);
     if (n == NULL || n->lookup.resolving)
         return n;
     n->asked_mono_ms = now.mono_ms;
@@ -85,30 +82,28 @@ bool node_name_is_ready(const struct node_name *n, struct moment now)
 void node_name_address(const struct node_name *n, uint32_t index, uint16_t port,
                        struct sockaddr_storage *address)
 {
-    union node_address chosen = n->addresses[index % n->address_count];
-    if (chosen.v4.sin_family == AF_INET)
-        chosen.v4.sin_port = htons(port);
-    else
-        chosen.v6.sin6_port = htons(port);
-    memcpy(address, &chosen, sizeof chosen);
+    connector_kept_address(n->addresses[index % n->address_count], port, address);
 }
 
-void node_names_tick(struct shell *s, struct moment now)
+void node_names_tick(struct shell *s, const struct gateway_shard *shard, struct moment now)
 {
-    for (uint32_t i = 0; i < s->core->carrier_count; i++) {
-        const struct gateway_carrier *c = &s->core->carriers[i];
-        const struct node_name *n = node_names_find(s, c->host);
+    for (uint32_t i = 0; i < shard->core->carrier_count; i++) {
+        const struct gateway_carrier *c = &shard->core->carriers[i];
+        const struct node_name *n = node_names_find(shell_state(s, shard), c->host);
         if (c->is_named && (n == NULL || (n->address_count == 0 &&
                                           now.mono_ms >= n->asked_mono_ms + NAME_RETRY_MS)))
-            (void)node_names_look_up(s, c->host, now);
+            (void)node_names_look_up(s, shard, c->host, now);
     }
 }
 
 bool node_names_are_busy(const struct shell *s)
 {
-    for (const struct node_name *n = s->names; n < s->names + NODE_NAMES_MAX; n++) {
-        if (n->lookup.resolving)
-            return true;
+    for (const struct shard_state *state = s->states; state < s->states + s->shards.count;
+         state++) {
+        for (const struct node_name *n = state->names; n < state->names + NODE_NAMES_MAX; n++) {
+            if (n->lookup.resolving)
+                return true;
+        }
     }
     return false;
 }

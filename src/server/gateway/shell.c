@@ -6,7 +6,6 @@
 #include "../os/systemd.h"
 #include "kv/base/check.h"
 #include "kv/client/token_logins.h"
-#include "kv/peer/resume_report.h"
 #include "kv/server/crash.h"
 #include "kv/server/gateway.h"
 #include "kv/server/socket.h"
@@ -31,7 +30,6 @@ static const int SHELL_SIGNALS[] = {SIGTERM, SIGINT, SIGHUP};
 struct shell_process {
     struct shell shell;
     struct http http;
-    struct resume_report report;
     uv_prepare_t turn; /* runs before the loop waits */
     uv_timer_t tick;
     uv_timer_t alarm; /* ends the wait when the core is due */
@@ -44,11 +42,12 @@ struct shell_process {
 static void shell_end_loop(struct shell_process *p)
 {
     struct shell *s = &p->shell;
-    if (s->core->client_count > 0)
+    const uint32_t client_count = gateway_shards_count_clients(&s->shards);
+    if (client_count > 0)
         log_write(&s->loop.log, LOG_LEVEL_WARN,
                   "stopping without waiting any longer (--shutdown-timeout): %u clients were still "
                   "connected",
-                  (unsigned)s->core->client_count);
+                  (unsigned)client_count);
     client_sockets_close(s);
     node_sockets_close(s);
     http_close(&p->http);
@@ -80,7 +79,7 @@ static void shell_on_signal(uv_signal_t *handle, int number)
     l->stopping = true;
     p->stop_mono_ms = uv_now(&l->uv) + l->options->shutdown_timeout_ms;
     listeners_close(l);
-    bridge_port_close(&p->shell);
+    shard_ports_close(&p->shell);
     client_sockets_stop(&p->shell);
 }
 
@@ -91,21 +90,40 @@ static void shell_on_alarm(uv_timer_t *alarm)
     (void)alarm;
 }
 
+/* Returns when the core is due again. */
+static uint64_t shell_turn_shard(struct shell *s, struct gateway_shard *shard, struct moment now)
+{
+    struct notice notice;
+    gateway_tick(shard->core, now);
+    gateway_turn(shard->core, now);
+    client_sockets_send(shard->core, now);
+    const bool may_dial = now.mono_ms >= s->members.awaited_mono_ms;
+    if (may_dial)
+        node_sockets_send(s, shard, now);
+    const uint64_t due = may_dial ? gateway_tick(shard->core, now) : s->members.awaited_mono_ms;
+    while (gateway_shards_notice(&s->shards, shard, &notice))
+        log_notice(&s->loop.log, &notice);
+    return gateway_is_busy(shard->core) ? now.mono_ms : due;
+}
+
 static void shell_on_turn(uv_prepare_t *turn)
 {
     struct shell_process *p = container_of(turn, struct shell_process, turn);
     struct shell *s = &p->shell;
     socket_shake_hands(&s->loop.tls);
     struct moment now = loop_now(&s->loop);
-    gateway_tick(s->core, now);
-    gateway_turn(s->core, now);
-    client_sockets_send(s, now);
-    node_sockets_send(s, now);
-    uint64_t due = gateway_tick(s->core, now);
-    log_notices(&s->loop.log, &s->core->notices);
-    bool is_busy = gateway_is_busy(s->core) || tls_is_busy(&s->loop.tls) || due <= now.mono_ms;
+    uint64_t due = MOMENT_NEVER;
+    gateway_shards_step(&s->shards, now);
+    for (struct gateway_shard *shard = s->shards.list; shard != NULL;
+         shard = gateway_shards_next(&s->shards, shard)) {
+        const uint64_t own = shell_turn_shard(s, shard, now);
+        due = own < due ? own : due;
+    }
+    log_notices(&s->loop.log, &s->notices);
+    bool is_busy = tls_is_busy(&s->loop.tls) || due <= now.mono_ms;
     uv_timer_start(&p->alarm, shell_on_alarm, is_busy ? 0 : due - now.mono_ms, 0);
-    if (s->loop.stopping && (s->core->client_count == 0 || now.mono_ms >= p->stop_mono_ms))
+    if (s->loop.stopping &&
+        (gateway_shards_count_clients(&s->shards) == 0 || now.mono_ms >= p->stop_mono_ms))
         shell_end_loop(p);
 }
 
@@ -115,12 +133,17 @@ static void shell_on_tick(uv_timer_t *tick)
     struct shell *s = &p->shell;
     struct moment now = loop_now(&s->loop);
     char text[NOTICE_TEXT_BYTES];
-    if (gateway_is_healthy(s->core, now, text))
-        s->served_mono_ms = now.mono_ms;
-    resume_report_tick(&p->report, &s->core->counts.resumes, &s->core->notices, now.mono_ms);
-    bridge_port_tick(s, now);
+    for (struct gateway_shard *shard = s->shards.list; shard != NULL;
+         shard = gateway_shards_next(&s->shards, shard)) {
+        struct gateway *g = shard->core;
+        if (shard->has_slots && gateway_is_healthy(g, now, text))
+            s->served_mono_ms = now.mono_ms;
+        resume_report_tick(&shell_state(s, shard)->report, &g->counts.resumes, &g->notices,
+                           now.mono_ms);
+        node_names_tick(s, shard, now);
+    }
+    shard_ports_tick(s, now);
     client_sockets_tick(s, now);
-    node_names_tick(s, now);
     node_sockets_tick(s, now);
     members_file_tick(s, now);
     shell_secrets_tick(s, false);
@@ -134,6 +157,7 @@ static bool shell_make_core(struct shell *s)
     struct gateway_config config = {.user = o->gateway.user[0] == '\0' ? NULL : o->gateway.user,
                                     .password =
                                         s->secrets.password[0] == '\0' ? NULL : s->secrets.password,
+                                    .version = VERSION_NUMBERS,
                                     .max_clients = o->max_clients,
                                     .prefers_nearest = o->gateway.prefers_nearest != 0,
                                     .keeps_members = o->gateway.members_file[0] != '\0',
@@ -141,16 +165,18 @@ static bool shell_make_core(struct shell *s)
                                     .is_abandoned = client_sockets_is_abandoned,
                                     .has_token = token_is_login(bytes_text(o->gateway.user)),
                                     .needs_logins = shell_is_exposed(o) || o->gateway.containers};
+    struct gateway *core = NULL;
     if (getrandom(config.secret, sizeof config.secret, 0) == sizeof config.secret)
-        s->core = gateway_new(&config, &s->loop.allocator, loop_now(&s->loop));
+        core = gateway_new(&config, &s->loop.allocator, loop_now(&s->loop));
     OPENSSL_cleanse(config.secret, sizeof config.secret);
-    if (s->core == NULL) {
+    if (core == NULL) {
         log_write(&s->loop.log, LOG_LEVEL_ERROR, "cannot start: out of memory or of randomness");
         return false;
     }
+    gateway_shards_init(&s->shards, core, shard_ports_open);
     for (size_t i = 0; i < o->gateway.node_count; i++) {
         const struct options_address *node = &o->gateway.nodes[i];
-        if (!gateway_add_address(s->core, node->host, node->port)) {
+        if (!gateway_add_address(core, node->host, node->port)) {
             log_write(&s->loop.log, LOG_LEVEL_ERROR,
                       "cannot start: --gateway: \"%s\" is no host name", node->host);
             return false;
@@ -188,10 +214,12 @@ static bool shell_start(struct shell_process *p)
         listeners_close(l);
         return false;
     }
+    p->shell.shards.list->port = port;
+    p->shell.contact = credentials_write_gateway_contact(l, port);
     shell_start_handles(p);
+    members_file_open(&p->shell, loop_now(l));
     if (l->options->gateway.containers)
-        bridge_port_open(&p->shell, port);
-    credentials_write_gateway_contact(l, port);
+        bridge_port_open(&p->shell, &p->shell.states->bridge, port);
     address_text(l->options->bind, port, text);
     log_write(&l->log, LOG_LEVEL_INFO,
               "listening on %s as a gateway, %zu nodes given, simple-kv %s", text,
@@ -232,8 +260,8 @@ int gateway_run(const struct options *options)
         log_write(&l->log, LOG_LEVEL_INFO, "stopped");
     if (!list_is_empty(&l->dials) || node_names_are_busy(&p->shell) || p->shell.members.is_busy)
         _exit(0); /* a thread still uses the memory */
-    if (p->shell.core != NULL)
-        gateway_free(p->shell.core);
+    if (p->shell.shards.count > 0)
+        gateway_shards_close(&p->shell.shards);
     shell_secrets_close(&p->shell);
     uv_loop_close(&l->uv);
     free(p);

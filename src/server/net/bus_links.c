@@ -2,6 +2,7 @@
 #include "bus_links.h"
 
 #include "kv/base/check.h"
+#include "kv/base/hash.h"
 #include "kv/client/bus.h"
 #include "kv/peer/frame.h"
 
@@ -14,6 +15,9 @@
 /* Between two connections to a target; and after one that it has refused. */
 #define BUS_REDIAL_MS  100u
 #define BUS_REFUSED_MS 1000u
+
+/* A leader connects again after this time, in case the target has ignored its announcement. */
+#define BUS_ANNOUNCE_MS 60000u
 
 /* socket_send() sends a piece at once. The pieces of a turn hold more than clients can publish in one. */
 #define BUS_PIECE_BYTES (64u << 10)
@@ -34,6 +38,7 @@ struct bus_link {
     struct buffer in, out;
     bool is_heard; /* the other end has sent something after the handshake */
     bool must_confirm;
+    uint64_t announced, greeted_mono_ms; /* announcement_hash() of the greeting, and its time */
     uint64_t waits_mono_ms; /* since when it waits for the other end; 0 = it does not */
 };
 
@@ -45,6 +50,18 @@ static struct bus_link *bus_link_of(struct socket *s)
 static bool is_established(const struct bus_link *b)
 {
     return b->socket.tls != NULL && b->socket.tls->established;
+}
+
+static bool is_owed_messages(const struct loop *l, const struct bus_target *t)
+{
+    return t->confirmed < l->node->clients.bus.number;
+}
+
+/* 0 = this node announces nothing. */
+static uint64_t announcement_hash(const struct loop *l)
+{
+    const struct bus_announcements *a = &l->node->clients.bus.announcements;
+    return a->own != NULL ? hash_seeded(bytes_text(a->own), a->own_id) | 1 : 0;
 }
 
 /* failure: a static text. */
@@ -76,8 +93,9 @@ static void bus_on_ended(struct socket *s, int reason)
     struct bus_target *t = b->target;
     uint64_t mono_ms = uv_now(&b->loop->uv);
     bool is_refused = t != NULL && !b->is_heard && (reason == UV_EPROTO || is_established(b));
-    if (is_refused) {
+    if (is_refused)
         t->dial_mono_ms = mono_ms + BUS_REFUSED_MS;
+    if (is_refused && is_owed_messages(b->loop, t)) {
         notice_warn_once(&b->loop->node->replica.notices, mono_ms, "bus refused",
                          "cannot send messages of PUBLISH to %s:%u: %s", t->host, (unsigned)t->port,
                          BUS_REFUSED_TEXT);
@@ -211,17 +229,14 @@ static void dial_target(struct loop *l, struct bus_target *t, struct moment now)
         return;
     b->target = t;
     t->link = b;
+    b->announced = announcement_hash(l);
+    b->greeted_mono_ms = now.mono_ms;
     bus_greet(&l->node->clients, t, map->shards[n->shard].name, &b->out);
     if (socket_connect(&b->socket, &b->connect, (struct sockaddr *)&address, bus_on_connected) != 0)
         bus_link_close(b, BUS_SILENT_TEXT);
 }
 
 /* --- a turn ---------------------------------------------------------------------------------- */
-
-static bool is_owed_messages(const struct loop *l, const struct bus_target *t)
-{
-    return t->confirmed < l->node->clients.bus.number;
-}
 
 /* As on the links to peers, messages wait for the end of a script that has paused. */
 static bool bus_link_can_send(const struct bus_link *b)
@@ -230,7 +245,8 @@ static bool bus_link_can_send(const struct bus_link *b)
         return false;
     if (b->target == NULL)
         return b->must_confirm;
-    return b->target->next != NULL && !replica_is_paused(&b->loop->node->replica);
+    return (b->target->next != NULL || buffer_size(&b->out) > 0) &&
+           !replica_is_paused(&b->loop->node->replica);
 }
 
 static void bus_link_send(struct bus_link *b, struct moment now)
@@ -246,6 +262,23 @@ static void bus_link_send(struct bus_link *b, struct moment now)
         bus_on_ended(&b->socket, UV_EOF);
 }
 
+static bool must_greet_again(const struct bus_link *b, struct moment now)
+{
+    const uint64_t announcement = announcement_hash(b->loop);
+    return announcement != 0 &&
+           (announcement != b->announced || (now.mono_ms >= b->greeted_mono_ms + BUS_ANNOUNCE_MS &&
+                                             !is_owed_messages(b->loop, b->target)));
+}
+
+static bool awaits_announcement(const struct loop *l, const struct bus_target *t, struct moment now)
+{
+    if (l->node->clients.bus.announcements.own == NULL ||
+        now.mono_ms < t->dial_mono_ms + BUS_REFUSED_MS)
+        return false;
+    const struct shard_node *n = shard_map_find(l->node->clients.shards, t->host, t->port);
+    return n != NULL && n->health > SHARD_NODE_UNKNOWN;
+}
+
 static void bus_link_turn(struct bus_link *b, struct moment now)
 {
     const struct bus_target *t = b->target;
@@ -253,7 +286,7 @@ static void bus_link_turn(struct bus_link *b, struct moment now)
         b->waits_mono_ms = now.mono_ms;
     if (b->waits_mono_ms != 0 && now.mono_ms >= b->waits_mono_ms + BUS_SILENCE_MS)
         bus_link_close(b, BUS_SILENT_TEXT);
-    else if (t != NULL && (t->is_cut || t->is_removed))
+    else if (t != NULL && (t->is_cut || t->is_removed || must_greet_again(b, now)))
         bus_link_close(b, NULL);
     else if (is_established(b) && !tls_key_is_valid(b->socket.tls))
         bus_link_close(b, "the password has changed");
@@ -275,7 +308,8 @@ void bus_links_turn(struct loop *l)
         struct bus_target *t = container_of(item, struct bus_target, all);
         if (t->is_removed)
             bus_forget(&l->node->clients, t);
-        else if (t->link == NULL && is_owed_messages(l, t) && now.mono_ms >= t->dial_mono_ms)
+        else if (t->link == NULL && now.mono_ms >= t->dial_mono_ms &&
+                 (is_owed_messages(l, t) || awaits_announcement(l, t, now)))
             dial_target(l, t, now);
     }
 }

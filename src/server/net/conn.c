@@ -6,6 +6,7 @@
 #include "kv/client/carriers.h"
 #include "kv/commands/leader_port.h"
 #include "kv/disk/storage.h"
+#include "kv/leader/lateness.h"
 #include "kv/server/contact.h"
 #include "kv/server/healthcheck.h"
 #include "kv/server/probe.h"
@@ -93,6 +94,12 @@ static bool clients_wait_for(const struct link *l)
            (l != l->mesh->delta_source || l->delta_in.scrub);
 }
 
+/* Each turn ends with a write to the journal. If that is slow, short turns help no client, and the node falls behind. */
+static bool reads_all_at_once(const struct conn *c)
+{
+    return c->kind == CONN_PEER && lateness_has_slow_disk(c->link->mesh);
+}
+
 /* Returns how much to read in one turn. The limit is small, so that other connections get their
  * turn; the rest of a long value is read in larger pieces. A peer may send as much as all clients
  * have sent: otherwise this node would fall behind it under load. */
@@ -102,7 +109,7 @@ static size_t read_size(const struct conn *c)
     size_t incomplete = c->kind == CONN_PEER ? buffer_size(&c->link->in) : c->session.in_searched;
     if (incomplete >= READ_BYTES || (c->kind == CONN_CLIENT && session_is_carrier(&c->session)))
         return INPUT_READ_BYTES;
-    if (c->kind == CONN_PEER && clients_wait_for(c->link))
+    if (c->kind == CONN_PEER && (clients_wait_for(c->link) || reads_all_at_once(c)))
         return INPUT_READ_BYTES;
     if (c->kind == CONN_PEER)
         return within(READ_PEER_BYTES, in->bytes_before, INPUT_READ_BYTES);
@@ -448,7 +455,11 @@ static void take_input(struct conn *c, struct bytes bytes, bool has_more)
         link_read(c->link, loop_now(c->loop), bytes_after(bytes, used));
     else if (!c->socket.closing && c->identified)
         session_read(&c->session, loop_now(c->loop), bytes_after(bytes, used));
-    if (!c->socket.closing && !c->socket.lingering && (has_more || !wants_input(c)))
+    if (c->socket.closing || c->socket.lingering)
+        return;
+    if (has_more && wants_input(c) && reads_all_at_once(c))
+        socket_start_reading(&c->socket); /* libuv reads up to 32 times in a turn */
+    else if (has_more || !wants_input(c))
         socket_stop_reading(&c->socket); /* conn_send() starts it again */
 }
 

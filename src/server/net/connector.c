@@ -154,6 +154,29 @@ void connector_start(struct connector *c)
         on_resolved(&c->resolve, error, NULL);
 }
 
+/* --- the last answer ------------------------------------------------------------------------ */
+
+void connector_keep_answer(const struct connector *c, bool is_known, bool has_tls,
+                           union connector_address last[CONNECTOR_ANSWER_MAX], uint32_t *count)
+{
+    if (c->found != NULL || (is_known && !has_tls))
+        *count = 0;
+    for (const struct addrinfo *a = c->found; a != NULL; a = a->ai_next) {
+        if (*count < CONNECTOR_ANSWER_MAX && a->ai_addrlen <= sizeof *last)
+            memcpy(&last[(*count)++], a->ai_addr, a->ai_addrlen);
+    }
+}
+
+void connector_kept_address(union connector_address kept, uint16_t port,
+                            struct sockaddr_storage *address)
+{
+    if (kept.v4.sin_family == AF_INET)
+        kept.v4.sin_port = htons(port);
+    else
+        kept.v6.sin6_port = htons(port);
+    memcpy(address, &kept, sizeof kept);
+}
+
 /* --- the end -------------------------------------------------------------------------------- */
 
 void connector_cancel(struct connector *c)

@@ -7,6 +7,13 @@
 #include "kv/server/socket.h"
 
 #define CONNECTOR_TIMEOUT_MS 5000u
+#define CONNECTOR_ANSWER_MAX 32u
+
+/* One address of the last answer for a name. Nodes and gateways dial these while the name does not resolve. */
+union connector_address {
+    struct sockaddr_in v4;
+    struct sockaddr_in6 v6;
+};
 
 /* What is known of a host after attempts at some of its addresses. A later one outweighs those before. */
 enum connector_outcome {
@@ -73,5 +80,20 @@ void connector_tick(struct connector *c, uint64_t mono_ms);
 void connector_cancel(struct connector *c);
 
 void connector_close(struct connector *c);
+
+/* Updates the last answer for the name; call it in `resolved`. New addresses replace it, and a failed look-up leaves it.
+ *
+ * "No such name" proves little: glibc also says that for a dead name server, if another module follows `dns` in
+ * nsswitch.conf. So with TLS, the last answer stays. Without TLS, it is deleted, because its addresses may go to another cluster.
+ *
+ * is_known  as `resolved` has got it
+ * has_tls   the owner authenticates the host that it reaches
+ * count     of the addresses in `last`; updated */
+void connector_keep_answer(const struct connector *c, bool is_known, bool has_tls,
+                           union connector_address last[CONNECTOR_ANSWER_MAX], uint32_t *count);
+
+/* Writes a kept address with this port, for `one_more`. */
+void connector_kept_address(union connector_address kept, uint16_t port,
+                            struct sockaddr_storage *address);
 
 #endif

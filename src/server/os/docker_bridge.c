@@ -47,7 +47,7 @@ bool docker_bridge_carries(int fd, char interface[IF_NAMESIZE])
     struct ifreq request = {.ifr_ifindex = docker_bridge_arrival(fd)};
     bool is_known = ioctl(fd, SIOCGIFNAME, &request) == 0;
     snprintf(interface, IF_NAMESIZE, "%s", is_known ? request.ifr_name : "?");
-    return strcmp(interface, DOCKER_BRIDGE) == 0 ||
+    return strcmp(interface, DOCKER_BRIDGE) == 0 || strcmp(interface, DOCKER_SWARM_BRIDGE) == 0 ||
            (strncmp(interface, DOCKER_NETWORK_PREFIX, prefix) == 0 &&
             strspn(interface + prefix, "0123456789abcdef") == DOCKER_NETWORK_DIGITS);
 }

@@ -81,12 +81,17 @@ void log_write(const struct log *log, enum log_level level, const char *format, 
     errno = saved_errno;
 }
 
-void log_notices(const struct log *log, struct notices *notices)
+void log_notice(const struct log *log, const struct notice *notice)
 {
     static const enum log_level levels[] = {[NOTICE_DEBUG] = LOG_LEVEL_DEBUG,
                                             [NOTICE_INFO] = LOG_LEVEL_INFO,
                                             [NOTICE_WARN] = LOG_LEVEL_WARN};
+    log_write(log, levels[notice->level], "%s", notice->text);
+}
+
+void log_notices(const struct log *log, struct notices *notices)
+{
     struct notice notice;
     while (notice_take(notices, &notice))
-        log_write(log, levels[notice.level], "%s", notice.text);
+        log_notice(log, &notice);
 }

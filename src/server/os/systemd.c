@@ -37,7 +37,7 @@ void systemd_tick(struct systemd *s, const struct clients *clients, uint64_t mon
 
 void systemd_started(void)
 {
-    sd_notify(0, "READY=1");
+    sd_notify(0, "READY=1\nSTATUS=running as a gateway");
 }
 
 void systemd_stopping(void)

@@ -20,7 +20,8 @@ struct systemd {
  * `systemctl start` returns. */
 void systemd_tick(struct systemd *s, const struct clients *clients, uint64_t mono_ms);
 
-/* For a gateway, instead of systemd_tick(): it has started once it listens, because its clients wait for a leader. */
+/* For a gateway, instead of systemd_tick(): it has started once it listens, because its clients wait for a leader.
+ * src/package/restart-gateway.sh recognizes a gateway by the status that this sends. */
 void systemd_started(void);
 
 /* Call this when the shutdown begins. */

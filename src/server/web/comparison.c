@@ -163,6 +163,9 @@ static const char *value_of_peer(const struct loop *l, const struct member *m,
         return from->has_told_policy && report_of(m).size > 0 ? eviction_policy_name(from->policy)
                                                               : "";
     case PROBLEM_USERS_DIFFER:
+        /* A link can be live before the peer's settings arrive. Its first report follows them. */
+        if (from->users_digest == 0 && report_of(m).size == 0)
+            return "";
         return m->is_of_0_6 && from->state == LINK_LIVE ? decimal_text(from->users_digest, room)
                                                         : "";
     default:

@@ -2,6 +2,7 @@
 #include "kv/server/description.h"
 
 #include "kv/base/hash.h"
+#include "kv/client/gateway_list.h"
 #include "kv/client/shard_map.h"
 #include "kv/commands/metrics.h"
 #include "kv/peer/link.h"
@@ -20,10 +21,12 @@ static const char REPORTED[] =
     " request_p50_us request_p99_us peers_linked peers_expected lag_ms history_oldest_ms"
     " leader leader_port leader_port_published leader_port_ready leader_nodes_reached"
     " leader_nodes_needed voters voters_state voters_count voters_may_fail is_voter safe_to_stop"
-    " late rests ignored_settings problem link ";
+    " late rests ignored_settings problem link gateways gateway_connections gateways_relayed"
+    " gateways_refused gateway_versions only_way refused_gateway gateway ";
 
 /* Health checks and heartbeats change these all the time. On an idle node, that is no news. */
-static const char RESTLESS[] = " clients commands_per_second request_p50_us request_p99_us link ";
+static const char RESTLESS[] = " clients commands_per_second request_p50_us request_p99_us link"
+                               " gateway_connections refused_gateway gateway ";
 
 /* --- reports -------------------------------------------------------------------------------- */
 
@@ -85,6 +88,7 @@ static void print_own_report(const struct node *n, struct moment now, struct buf
     buffer_close(&info);
     if (n->mesh.election.self.region[0] != '\0')
         report_links(&n->mesh.members, out);
+    gateway_list_print(&n->clients, now, GATEWAY_LIST_REPORTED, out);
 }
 
 static uint32_t checksum_of_news(struct bytes report)
@@ -225,6 +229,15 @@ void description_print(struct loop *l, struct buffer *out)
         describe_member(&v, &v.nodes[i], out);
 }
 
+void description_print_gateways(const struct node *n, struct moment now, struct buffer *out)
+{
+    const struct election *e = &n->mesh.election;
+    if (e->leader == &e->self)
+        gateway_list_print(&n->clients, now, GATEWAY_LIST_REPORTED, out);
+    else if (e->leader != NULL)
+        copy_reported(report_of(e->leader), out);
+}
+
 /* --- reading it ----------------------------------------------------------------------------- */
 
 static void skip_to_member(struct bytes *text)
@@ -259,4 +272,48 @@ struct bytes description_item(struct bytes text, const char *field, unsigned ind
     char name[48];
     snprintf(name, sizeof name, "%s%u", field, index);
     return fields_text(text, name);
+}
+
+bool description_take_pair(struct bytes *rest, struct bytes *name, struct bytes *value)
+{
+    if (rest->size == 0)
+        return false;
+    const uint8_t *comma = memchr(rest->data, ',', rest->size);
+    *value = bytes_of(rest->data, comma != NULL ? (size_t)(comma - rest->data) : rest->size);
+    *rest = bytes_after(*rest, value->size + (comma != NULL));
+    *name = bytes_take_until(value, '=');
+    return true;
+}
+
+struct bytes description_pair(struct bytes pairs, const char *name)
+{
+    struct bytes found, value;
+    while (description_take_pair(&pairs, &found, &value)) {
+        if (bytes_equal(found, bytes_text(name)))
+            return value;
+    }
+    return bytes_text("");
+}
+
+uint64_t description_pair_number(struct bytes pairs, const char *name)
+{
+    uint64_t number;
+    return bytes_parse_u64(description_pair(pairs, name), &number) ? number : 0;
+}
+
+void description_sum_up_gateways(struct bytes leader, struct buffer *out)
+{
+    const uint64_t connections = fields_number(leader, "gateway_connections");
+    const uint64_t relayed = fields_number(leader, "gateways_relayed");
+    const char *separator = "; ";
+    buffer_printf(out, "%" PRIu64 " with %" PRIu64 " connection%s",
+                  fields_number(leader, "gateways"), connections, connections == 1 ? "" : "s");
+    if (relayed > 0)
+        buffer_printf(out, "; %" PRIu64 " relayed", relayed);
+    struct bytes rest = fields_text(leader, "gateway_versions"), version, count;
+    while (description_take_pair(&rest, &version, &count)) {
+        buffer_printf(out, "%s%.*s (%.*s)", separator, (int)version.size,
+                      (const char *)version.data, (int)count.size, (const char *)count.data);
+        separator = ", ";
+    }
 }

@@ -11,11 +11,14 @@
 #include "kv/commands/slow_nodes.h"
 #include "kv/leader/election.h"
 #include "kv/leader/hazards.h"
+#include "kv/leader/health.h"
 #include "kv/leader/regions.h"
+#include "kv/leader/stuck.h"
 #include "kv/leader/voting.h"
 #include "kv/peer/link.h"
 #include "kv/peer/unfinished_restore.h"
 #include "kv/peer/versions.h"
+#include "kv/server/description.h"
 #include "kv/server/given_file.h"
 #include "kv/server/view.h"
 #include "listed_members.h"
@@ -122,6 +125,52 @@ static void check_gateways(struct diagnosis *g, const struct node *n)
     }
 }
 
+static void check_gateways_of_shards(struct diagnosis *g, const struct clients *clients)
+{
+    const struct shard_map *map = clients->shards;
+    char gateway[TUNNEL_ADDRESS_BYTES];
+    for (uint32_t i = 0; map != NULL && i < map->shard_count; i++) {
+        if (i == map->own || map->shards[i].slot_count == 0 || shard_is_down(map, i))
+            continue;
+        struct problem_details d = {.detail = map->shards[i].name, .address = gateway};
+        d.n = unreached_count_of_shard(clients, d.detail, g->view.now, true, gateway);
+        if (d.n > 0)
+            report(g, PROBLEM_SHARD_UNREACHED, &d);
+    }
+}
+
+/* The status joins the problems of all nodes, so only the leader gives it those of the whole cluster. */
+static bool speaks_for_cluster(const struct diagnosis *g, const struct election *e)
+{
+    return e->leader != NULL && (g->place == SHOW_PAGE || e->leader == &e->self);
+}
+
+static void check_refused_gateways(struct diagnosis *g, const struct node *n)
+{
+    char ip[TUNNEL_ADDRESS_BYTES];
+    struct buffer list;
+    if (!speaks_for_cluster(g, &n->mesh.election))
+        return;
+    buffer_init(&list, n->replica.allocator);
+    description_print_gateways(n, g->view.now, &list);
+    const struct bytes lines = buffer_bytes(&list);
+    const struct bytes first = description_pair(fields_text(lines, "refused_gateway0"), "ip");
+    struct problem_details d = {.address = ip, .n = fields_number(lines, "gateways_refused")};
+    snprintf(ip, sizeof ip, "%.*s", (int)first.size, (const char *)first.data);
+    buffer_close(&list);
+    if (d.n > 0)
+        report(g, PROBLEM_GATEWAY_REFUSED, &d);
+}
+
+static void check_voters(struct diagnosis *g, const struct mesh *mesh)
+{
+    if (!speaks_for_cluster(g, &mesh->election))
+        return;
+    const struct health h = health_of(mesh, g->view.now);
+    if (h.voters == 2 && strcmp(h.state, "settled") == 0)
+        report(g, PROBLEM_TWO_VOTERS, &(struct problem_details){0});
+}
+
 /* check_leader() reports this node's own shard. */
 static void check_shard_map(struct diagnosis *g, const struct shard_map *map)
 {
@@ -142,7 +191,7 @@ static void check_shard_map(struct diagnosis *g, const struct shard_map *map)
     d.detail = migration_doubt(&own->clients.migration);
     if (d.detail != NULL && !own->replica.loading && !own->replica.joining)
         report(g, PROBLEM_SHARD_FILE, &d);
-    if (map->version.slots != own->clients.migration.file->version.slots)
+    if (migration_file_is_edited(&own->clients.migration, map))
         report(g, PROBLEM_SHARD_SLOTS, &d);
 }
 
@@ -237,14 +286,18 @@ static void check_leader(struct diagnosis *g, const struct mesh *mesh)
     const struct election *e = &mesh->election;
     char reason[ELECTION_TEXT_BYTES];
     struct problem_details d = {.n = e->self.leader_port, .detail = reason};
-    if (d.n == 0 || leader_port_serves(mesh) || mesh->replica->joining || g->loop->stopping)
+    if (d.n == 0 || leader_port_is_ready(mesh) || mesh->replica->joining || g->loop->stopping)
         return;
     if (g->place == SHOW_STATUS && !clients_are_welcome(&g->loop->node->clients))
         return; /* the line of the state names the cause */
-    election_describe(mesh, g->view.now, true, reason);
+    leader_port_describe(mesh, g->view.now, true, reason);
     bool refuses =
         e->leader == NULL && election_is_hopeless(mesh, g->view.now, e->leaderless_mono_ms);
-    report(g, refuses ? PROBLEM_NO_LEADER : PROBLEM_ELECTION, &d);
+    report(g,
+           stuck_leader(mesh) ? PROBLEM_STUCK
+           : refuses          ? PROBLEM_NO_LEADER
+                              : PROBLEM_ELECTION,
+           &d);
 }
 
 static void check_regions(struct diagnosis *g, const struct mesh *mesh)
@@ -438,6 +491,8 @@ void diagnosis_run(struct loop *l, enum problem_places place, problem_fn *take, 
         check_node(&g, &g.view.nodes[i]);
     check_slow_nodes(&g, n);
     check_gateways(&g, n);
+    check_gateways_of_shards(&g, &n->clients);
+    check_refused_gateways(&g, n);
     check_timed_out(&g, &n->mesh.members);
     if (n->clients.shards != NULL)
         check_shard_map(&g, n->clients.shards);
@@ -460,4 +515,5 @@ void diagnosis_run(struct loop *l, enum problem_places place, problem_fn *take, 
     check_settings(&g, l);
     check_users(&g, &n->clients);
     comparison_run(l, take, user);
+    check_voters(&g, &n->mesh);
 }

@@ -103,8 +103,9 @@ bool listed_members_are_outdated(const struct loop *l, char *command, size_t siz
     const struct options *o = l->options;
     const char *name = strrchr(o->config_path, '/');
     char text[LISTED_FILE_BYTES];
-    if (name == NULL || strcmp(name, LISTED_FILE) != 0 || o->password_file[0] == '\0' ||
-        options_are_open(o) || !listed_differ(l, NULL) || !listed_read(o->config_path, text))
+    if (l->members_file_works || name == NULL || strcmp(name, LISTED_FILE) != 0 ||
+        o->password_file[0] == '\0' || options_are_open(o) || !listed_differ(l, NULL) ||
+        !listed_read(o->config_path, text))
         return false;
     /* `init` writes the node's own address into both `peers` and `advertise`. */
     if (listed_count(text, o->advertise.host, o->advertise.port) < 2 || !listed_differ(l, text))

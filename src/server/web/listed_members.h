@@ -1,4 +1,5 @@
-/* Notices that the members have changed since `init` or `join` has written the configuration. */
+/* Notices that the members have changed since `init` or `join` has written the configuration. That matters to
+ * a node that does not keep them in a --members-file. */
 #ifndef KV_SERVER_WEB_LISTED_MEMBERS_H
 #define KV_SERVER_WEB_LISTED_MEMBERS_H
 

@@ -4,6 +4,7 @@
 #include "diagnosis.h"
 #include "kv/base/check.h"
 #include "kv/client/statistics.h"
+#include "kv/server/description.h"
 
 #include <inttypes.h>
 #include <openssl/evp.h>
@@ -303,6 +304,7 @@ static const struct page_mark {
     {"nodes", page_nodes},
     {"voters", page_voters},
     {"members", page_members},
+    {"gateways", page_gateways},
     {"events", page_events},
     {"commands", page_print_commands},
     {"forwarded", print_forwarded},
@@ -341,6 +343,8 @@ void page_print(struct buffer *out, struct loop *l)
     struct page p = {.out = out, .loop = l, .now = loop_now(l)};
     const char *at = page_html, *mark;
     buffer_init(&p.problems, out->allocator);
+    buffer_init(&p.gateways, out->allocator);
+    description_print_gateways(l->node, p.now, &p.gateways);
     view_take(&p.view, l->node, &l->past, p.now);
     diagnosis_run(l, SHOW_PAGE, add_problem, &p);
     while ((mark = strstr(at, "{{")) != NULL) {
@@ -352,6 +356,7 @@ void page_print(struct buffer *out, struct loop *l)
     }
     buffer_append_text(out, at);
     buffer_close(&p.problems);
+    buffer_close(&p.gateways);
 }
 
 /* --- the policy ----------------------------------------------------------------------------- */

@@ -2,6 +2,7 @@
 #include "page_internal.h"
 
 #include "kv/leader/health.h"
+#include "kv/server/description.h"
 
 #include <inttypes.h>
 #include <math.h>
@@ -36,11 +37,15 @@ static struct place place_of(const struct page *p, uint32_t i)
     return (struct place){PICTURE_WIDTH / 2.0 + 1.2 * radius * cos(angle), radius * sin(angle)};
 }
 
-static void draw_line(struct page *p, uint32_t i, uint32_t j, const char *kind)
+static void draw_between(struct page *p, struct place a, struct place b, const char *kind)
 {
-    struct place a = place_of(p, i), b = place_of(p, j);
     buffer_printf(p->out, "<line class=\"%s\" x1=\"%.0f\" y1=\"%.0f\" x2=\"%.0f\" y2=\"%.0f\"/>",
                   kind, a.x, a.y, b.x, b.y);
+}
+
+static void draw_line(struct page *p, uint32_t i, uint32_t j, const char *kind)
+{
+    draw_between(p, place_of(p, i), place_of(p, j), kind);
 }
 
 static bool is_slow(const struct view *v, const struct view_node *a, const struct view_node *b)
@@ -122,9 +127,46 @@ static void draw_node(struct page *p, uint32_t i)
     buffer_append_text(p->out, "</g>");
 }
 
+static bool relays_a_gateway(struct bytes list, const struct view_node *n)
+{
+    struct bytes row;
+    for (unsigned i = 0; n->name != NULL && (row = description_item(list, "gateway", i)).size > 0;
+         i++) {
+        if (bytes_equal(description_pair(row, "relay"), bytes_text(n->name)))
+            return true;
+    }
+    return false;
+}
+
+/* One box stands for all gateways, with a line to each node that they use. */
+static void draw_gateways(struct page *p, struct place at)
+{
+    const struct bytes list = buffer_bytes(&p->gateways);
+    const uint64_t count = fields_number(list, "gateways");
+    const uint64_t relayed = fields_number(list, "gateways_relayed");
+    const uint64_t refused = fields_number(list, "gateways_refused");
+    for (uint32_t i = 0; i < p->view.count; i++) {
+        if (is_leader(p, &p->view.nodes[i]) && (count > relayed || count == 0))
+            draw_between(p, at, place_of(p, i), count > 0 ? "linked" : "broken");
+        else if (relays_a_gateway(list, &p->view.nodes[i]))
+            draw_between(p, at, place_of(p, i), "late");
+    }
+    const char *kind = count == 0 ? "down" : relayed + refused > 0 ? "late" : "up";
+    buffer_printf(p->out, "<g class=\"%s\" transform=\"translate(%.0f %.0f)\">", kind, at.x, at.y);
+    buffer_printf(p->out,
+                  "<rect x=\"-52\" y=\"-12\" width=\"104\" height=\"24\" rx=\"6\"/>"
+                  "<text y=\"4\">%" PRIu64 " gateway%s</text></g>",
+                  count, count == 1 ? "" : "s");
+}
+
 void page_picture(struct page *p)
 {
-    double top = 0, bottom = 0;
+    const struct bytes list = buffer_bytes(&p->gateways);
+    const bool has_gateways =
+        fields_number(list, "gateways") + fields_number(list, "gateways_refused") > 0;
+    /* Fewer than three nodes leave no room in their middle. */
+    const struct place gateways = {PICTURE_WIDTH / 2.0, p->view.count < 3 ? -60 : 12};
+    double top = has_gateways ? fmin(0, gateways.y) : 0, bottom = 0;
     if (p->view.count > PICTURE_NODES_MAX)
         return;
     for (uint32_t i = 0; i < p->view.count; i++) {
@@ -139,6 +181,8 @@ void page_picture(struct page *p)
         for (uint32_t j = i + 1; j < p->view.count; j++)
             draw_link(p, i, j);
     }
+    if (has_gateways)
+        draw_gateways(p, gateways);
     for (uint32_t i = 0; i < p->view.count; i++)
         draw_node(p, i);
     buffer_append_text(p->out, "</svg>");
@@ -264,9 +308,9 @@ void page_nodes(struct page *p)
         if (is_leader(p, n))
             buffer_append_text(p->out, "<strong>leader</strong>, ");
         if (n->lateness.rests != LATE_NOT)
-            buffer_append_text(p->out, "rests, ");
+            buffer_append_text(p->out, "was slow as the leader, ");
         else if (n->lateness.late != LATE_NOT)
-            buffer_append_text(p->out, "answers late, ");
+            buffer_append_text(p->out, "slow, ");
         if (n->self)
             describe_self(p, n);
         else if (view_is_linked(n))
@@ -299,10 +343,10 @@ void page_voters(struct page *p)
         return;
     buffer_printf(p->out, "<li class=\"%s\"><b>Voters</b><p>", h.may_fail > 0 ? "up" : "late");
     print_voter_names(p);
-    if (strcmp(h.state, "changing") == 0)
-        buffer_append_text(p->out, "; a change is running");
-    else if (mesh->election.leader == NULL)
+    if (mesh->election.leader == NULL)
         buffer_append_text(p->out, "; they have no leader");
+    else if (strcmp(h.state, "changing") == 0)
+        buffer_append_text(p->out, "; a change is running");
     else if (h.may_fail == 0)
         buffer_append_text(p->out, "; no more may fail");
     else

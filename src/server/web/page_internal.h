@@ -11,6 +11,7 @@ struct page {
     struct loop *loop; /* borrowed */
     struct moment now;
     struct view view;
+    struct buffer gateways; /* of description_print_gateways() */
     struct buffer problems; /* HTML: list items */
     uint32_t problem_count;
     bool serious; /* because of one of them, clients get errors now */
@@ -27,6 +28,9 @@ void page_voters(struct page *p);
 
 /* A table row for each member: its role, version, load and problems. */
 void page_members(struct page *p);
+
+/* A section with the gateways, troubled ones first. Prints nothing if there are none. */
+void page_gateways(struct page *p);
 
 /* A table row for each recent event, the newest first. */
 void page_events(struct page *p);

@@ -35,13 +35,19 @@ static void respond_alive(struct loop *l, struct MHD_Connection *c, struct http_
 }
 
 /* The reason names no nodes, because this path needs no password. */
-static void respond_leader_ready(struct loop *l, struct MHD_Connection *c, struct http_answer *a)
+static void answer_for_leader(struct loop *l, struct MHD_Connection *c, struct http_answer *a,
+                              bool is_ready)
 {
     char reason[ELECTION_TEXT_BYTES];
-    if (!http_answer_readiness(c, a, leader_port_serves(&l->node->mesh) && !l->stopping))
+    if (!http_answer_readiness(c, a, is_ready && !l->stopping))
         return;
     leader_port_describe(&l->node->mesh, loop_now(l), false, reason);
     buffer_printf(&a->text, "%s\n", l->stopping ? PROBLEM_TABLE[PROBLEM_STOPPING].line : reason);
+}
+
+static void respond_leader_ready(struct loop *l, struct MHD_Connection *c, struct http_answer *a)
+{
+    answer_for_leader(l, c, a, leader_port_is_ready(&l->node->mesh));
 }
 
 /* A full memory (--max-memory) is no reason to be not ready: it fills on all nodes at the same time, and
@@ -51,7 +57,8 @@ static void respond_ready(struct loop *l, struct MHD_Connection *c, struct http_
     const struct clients *clients = &l->node->clients;
     char reason[NODE_REASON_BYTES];
     if (clients_are_welcome(clients) && http_has_argument(c, "leader")) {
-        respond_leader_ready(l, c, a);
+        /* Also with a stuck leader, or Kubernetes would drop all pods at once. */
+        answer_for_leader(l, c, a, leader_port_serves(&l->node->mesh));
         return;
     }
     if (!http_answer_readiness(c, a, clients_are_welcome(clients) && !l->stopping))

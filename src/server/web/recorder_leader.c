@@ -55,9 +55,9 @@ static bool is_ordered(const struct operator_order *order, enum order_kind kind,
 }
 
 static const char *const GAVE_WAY[] = {
-    [LATE_DISK] = "was late and gave way; its disk was the likely cause",
-    [LATE_NETWORK] = "was late and gave way; its network was the likely cause",
-    [LATE_CPU] = "was late and gave way; its CPU was the likely cause"};
+    [LATE_DISK] = "was slow and handed over; its disk was the likely cause",
+    [LATE_NETWORK] = "was slow and handed over; its network was the likely cause",
+    [LATE_CPU] = "was slow and handed over; its CPU was the likely cause"};
 
 static struct leader_cause cause_of(const struct recorded_leader *last, const struct mesh *mesh)
 {
@@ -90,8 +90,12 @@ static void record_leader(struct recorder *r, const struct mesh *mesh, struct mo
     struct timeline_event event = {.topic = TIMELINE_LEADER};
     /* A lone node leads without a term, and gives that up when it meets its first peer. */
     if (last->term == 0 || last->is_gap_recorded) {
-        timeline_add(&r->timeline, now, event, "%s %s the leader", leader->name,
-                     last->is_gap_recorded ? "became" : "was");
+        const struct member *self = &mesh->election.self;
+        if (leader == self || last->is_gap_recorded)
+            timeline_add(&r->timeline, now, event, "%s became the leader", leader->name);
+        else /* it may have led long before this node started */
+            timeline_add(&r->timeline, now, event, "%s began to follow the leader, %s", self->name,
+                         leader->name);
         return;
     }
     const struct leader_cause cause = cause_of(last, mesh);

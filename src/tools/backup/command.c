@@ -68,8 +68,8 @@ static int convert_backup(enum copy_form form, FILE *in, FILE *out, FILE *messag
 {
     if (form == COPY_RDB)
         return exchange_export_rdb(in, out, messages, NULL, (char[EXPORT_RDB_CLASH_BYTES]){0});
-    return form == COPY_JSON ? exchange_export(in, out, messages)
-                             : exchange_export_for_0_3_0(in, out, messages);
+    return exchange_export_as(in, out, messages,
+                              (struct export_form){.is_for_0_3_0 = form != COPY_JSON});
 }
 
 /* When one side fails, the other one does, too. So the converter's messages wait until the cause is known. */

@@ -21,9 +21,9 @@ static int choose_export_form(struct tool *t, const char *version, struct copy_r
     if (version == NULL)
         return 0;
     bool is_oldest = strcmp(version, "0.3.0") == 0;
-    if (fnmatch("0.[3-9].0", version, 0) != 0 && strcmp(version, "0.10.0") != 0)
+    if (fnmatch("0.[3-9].0", version, 0) != 0 && fnmatch("0.1[01].0", version, 0) != 0)
         return tool_misused(t, "--for takes the version that will import the file: 0.3.0, 0.4.0, "
-                               "0.5.0, 0.6.0, 0.7.0, 0.8.0, 0.9.0 or 0.10.0");
+                               "0.5.0, 0.6.0, 0.7.0, 0.8.0, 0.9.0, 0.10.0 or 0.11.0");
     if (r->form == COPY_RDB)
         return tool_misused(t, "--for writes JSON lines; choose a name that does not end in .rdb");
     r->form = is_oldest ? COPY_JSON_OF_0_3_0 : COPY_JSON;

@@ -23,6 +23,7 @@ void exchange_begin(struct exchange *x, FILE *in, FILE *out, FILE *messages)
     buffer_init(&x->text, &x->allocator);
     buffer_init(&x->key, &x->allocator);
     buffer_init(&x->string, &x->allocator);
+    buffer_init(&x->sum, &x->allocator);
     shown_init(&x->shown, &x->allocator);
 }
 
@@ -37,6 +38,7 @@ int exchange_end(struct exchange *x, int result)
     buffer_close(&x->key);
     shown_close(&x->shown);
     buffer_close(&x->string);
+    buffer_close(&x->sum);
     json_decref(x->line);
     json_decref(x->groups);
     if (x->held != NULL)

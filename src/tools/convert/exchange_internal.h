@@ -32,6 +32,7 @@ struct exchange {
     bool holds_lines; /* `held` has the earlier lines of the key, up to its position */
     bool encoded; /* the last part is in base64 */
     struct buffer string; /* of the key, as far as it was read */
+    struct buffer sum; /* the same with its increments; empty = it has none */
     json_t *groups; /* of the key, if it is a stream: their names, by their keys in hexadecimal */
     struct {
         bool is_wanted;

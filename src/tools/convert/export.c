@@ -2,6 +2,7 @@
 #include "export_keys.h"
 
 #include "kv/data/score.h"
+#include "kv/data/xstream.h"
 
 #include <errno.h>
 #include <float.h>
@@ -199,17 +200,18 @@ static int release_lines(struct exchange *x)
     return 0;
 }
 
-/* Makes a line for the next value or part. If two nodes have created a key at once, it can hold several kinds: the
- * greatest one counts, and comes last. */
+static void drop_lines_of_key(struct exchange *x)
+{
+    drop_line(x);
+    x->holds_lines = false;
+}
+
+/* Makes a line for the next value or part. */
 static int prepare_line(struct exchange *x, const struct record *rec, bool encoded)
 {
     static const char *const names[] = {"key", "key_base64"};
     const struct type *type = type_of_kind(rec->kind);
     int result = 0;
-    if (x->line != NULL && x->type != type) {
-        drop_line(x);
-        x->holds_lines = false;
-    }
     /* The items of a list are in their order, so texts and base64 take turns. */
     if (x->parts >= LINE_PARTS || x->part_bytes >= LINE_BYTES ||
         (!type->has_names && encoded != x->encoded))
@@ -224,8 +226,14 @@ static int prepare_line(struct exchange *x, const struct record *rec, bool encod
 
 static int export_xstream(struct exchange *x, const struct record *rec)
 {
+    static const uint8_t empty[XSTATE_BYTES] = {0};
     json_t *object = NULL;
     int made = xstream_to_json(x, rec, &object);
+    if (made == 0 &&
+        x->line == NULL) /* a part of a group that is gone still makes the key a stream */
+        made = xstream_to_json(
+            x, &(struct record){.kind = RECORD_XSTATE, .value = bytes_of(empty, sizeof empty)},
+            &object);
     int result = made < 0 ? exchange_out_of_memory(x) : made == 0 ? 0 : prepare_line(x, rec, false);
     if (made > 0 && result == 0) {
         const char *field = x->type->json_fields[0];
@@ -269,10 +277,10 @@ static int end_lines_of_key(struct exchange *x)
 static int export_library(struct exchange *x, struct bytes code)
 {
     static const char *const names[] = {"library", "library_base64"};
-    int result = end_lines_of_key(x);
+    int result = 0;
     x->for_0_3_0.libraries += x->for_0_3_0.is_wanted;
-    if (result != 0 || x->for_0_3_0.is_wanted)
-        return result;
+    if (x->for_0_3_0.is_wanted)
+        return 0;
     x->line = json_object();
     if (x->line == NULL || !add_text(x, names, code))
         result = exchange_out_of_memory(x);
@@ -282,13 +290,16 @@ static int export_library(struct exchange *x, struct bytes code)
     return result;
 }
 
-static int export_lines(FILE *in, FILE *out, FILE *messages, bool is_for_0_3_0)
+int exchange_export_as(FILE *in, FILE *out, FILE *messages, struct export_form form)
 {
-    static const struct export_format LINES = {
-        .add = export_live, .end_key = end_lines_of_key, .library = export_library};
+    static const struct export_format LINES = {.add = export_live,
+                                               .drop = drop_lines_of_key,
+                                               .end_key = end_lines_of_key,
+                                               .library = export_library};
     struct exchange x;
     exchange_begin(&x, in, out, messages);
-    x.for_0_3_0.is_wanted = is_for_0_3_0;
+    x.for_0_3_0.is_wanted = form.is_for_0_3_0;
+    x.now_ms = form.now_ms != 0 ? form.now_ms : x.now_ms;
     int result = export_keys(&x, &LINES);
     if (result == 0 && x.for_0_3_0.libraries > 0)
         fprintf(messages, "0.3.0 has no functions. Libraries that were left out: %" PRIu64 "\n",
@@ -298,10 +309,5 @@ static int export_lines(FILE *in, FILE *out, FILE *messages, bool is_for_0_3_0)
 
 int exchange_export(FILE *in, FILE *out, FILE *messages)
 {
-    return export_lines(in, out, messages, false);
-}
-
-int exchange_export_for_0_3_0(FILE *in, FILE *out, FILE *messages)
-{
-    return export_lines(in, out, messages, true);
+    return exchange_export_as(in, out, messages, (struct export_form){0});
 }

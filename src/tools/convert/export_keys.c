@@ -54,11 +54,28 @@ static int export_visible(struct exchange *x, const struct record *rec,
         return result == 0 ? 0 : exchange_out_of_memory(x);
     if (k->apply != NULL) {
         k->apply(&x->string, rec->part, value);
-    } else if (!k->is_element) {
+    } else if (rec->kind == RECORD_KEY) {
         buffer_truncate(&x->string, 0);
         buffer_append(&x->string, value);
     }
-    return buffer_failed(&x->string) ? exchange_out_of_memory(x) : format->add(x, rec, value);
+    if (rec->kind == RECORD_COUNT) {
+        buffer_truncate(&x->sum, 0);
+        buffer_append(&x->sum, value);
+    }
+    if (buffer_failed(&x->string) || buffer_failed(&x->sum))
+        return exchange_out_of_memory(x);
+    return format->add(x, rec, value);
+}
+
+/* Increments count only if no later kind follows them. */
+static int export_end_key(struct exchange *x, uint8_t held, const struct export_format *format)
+{
+    if (held == RECORD_COUNT && buffer_size(&x->sum) > 0)
+        buffer_move(&x->string, &x->sum);
+    int error = format->end_key != NULL ? format->end_key(x) : 0;
+    buffer_truncate(&x->string, 0);
+    buffer_truncate(&x->sum, 0);
+    return error;
 }
 
 /* next: as for shown_take_counter(). */
@@ -72,18 +89,24 @@ static int export_counter(struct exchange *x, const struct record *next,
 static int export_record(struct exchange *x, const struct record *rec,
                          const struct export_format *format)
 {
-    if (library_is_live(rec) && format->library != NULL)
-        return format->library(x, rec->value);
+    const uint8_t held = x->shown.holds;
+    if (library_is_live(rec) && format->library != NULL) {
+        int error = export_end_key(x, held, format);
+        return error != 0 ? error : format->library(x, rec->value);
+    }
     int step = shown_follow(&x->shown, rec), error = 0;
     if (step < 0)
         return exchange_out_of_memory(x);
-    if (step == SHOWN_NEW_KEY && format->end_key != NULL) {
-        error = format->end_key(x);
-        buffer_truncate(&x->string, 0);
-    }
+    /* If two nodes have created a key at once, it can have parts of several types. Clients see only one. */
+    const struct type *type = type_of_kind(x->shown.holds);
+    if (step == SHOWN_NEW_KEY)
+        error = export_end_key(x, held, format);
+    else if (type != type_of_kind(held) && format->drop != NULL)
+        format->drop(x);
     if (error == 0 && format->record != NULL)
         error = format->record(x, rec, step == SHOWN_NEW_KEY);
-    if (error != 0 || format->add == NULL || !shown_is_visible(&x->shown, rec, x->now_ms))
+    if (error != 0 || format->add == NULL || !shown_is_visible(&x->shown, rec, x->now_ms) ||
+        type_of_kind(rec->kind) != type)
         return error;
     x->database = rec->database;
     x->expires_ms = x->shown.expires_ms;
@@ -114,7 +137,7 @@ static int export_records(struct exchange *x, const struct export_format *format
             return error;
     }
     int error = more == 0 ? export_counter(x, NULL, format) : export_unreadable(x, more);
-    return error != 0 || format->end_key == NULL ? error : format->end_key(x);
+    return error != 0 ? error : export_end_key(x, x->shown.holds, format);
 }
 
 int export_keys(struct exchange *x, const struct export_format *format)

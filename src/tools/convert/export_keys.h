@@ -4,17 +4,19 @@
 
 #include "exchange_internal.h"
 
-/* The functions return 0, or an error that they have written to x->messages. Each may be NULL, but `add` and `end_key`
- * only together. */
+/* The functions return 0, or an error that they have written to x->messages. Each may be NULL, but `add`, `drop`
+ * and `end_key` only together. */
 struct export_format {
     /* Takes each record as it is in the backup: after `end_key` of the key before, and before `add`. */
     int (*record)(struct exchange *x, const struct record *rec, bool is_new_key);
     /* Takes the key's own value, a change of its string, or an element. x->database and x->expires_ms are those of the
-     * key. For a string, x->string has all of it so far. value: from shown_next(). */
+     * key. value: from shown_next(). */
     int (*add)(struct exchange *x, const struct record *rec, struct bytes value);
-    /* No more of the key follows. Also called if nothing was added. */
+    /* Discards what was added of the key, because another type hides it. */
+    void (*drop)(struct exchange *x);
+    /* No more of the key follows. For a string, x->string has all of it. Also called if nothing was added. */
     int (*end_key)(struct exchange *x);
-    /* Takes a library of functions. The key before it may not have ended yet. */
+    /* Takes a library of functions. */
     int (*library)(struct exchange *x, struct bytes code);
 };
 

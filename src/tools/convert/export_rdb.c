@@ -80,6 +80,11 @@ static int rdb_export_add(struct exchange *x, const struct record *rec, struct b
     return 0;
 }
 
+static void rdb_export_drop(struct exchange *x)
+{
+    container_of(x, struct rdb_export, x)->has_key = false;
+}
+
 static void warn_of_disputed_size(const struct rdb_export *e, struct bytes key)
 {
     if (e->writer.stream.disputed_bytes == 0)
@@ -158,10 +163,12 @@ static int rdb_export_library(struct exchange *x, struct bytes code)
 
 static int rdb_export_all(struct rdb_export *e, const struct export_rdb_form *form)
 {
-    static const struct export_format RDB = {
-        .add = rdb_export_add, .end_key = rdb_export_end_key, .library = rdb_export_library};
+    static const struct export_format RDB = {.add = rdb_export_add,
+                                             .drop = rdb_export_drop,
+                                             .end_key = rdb_export_end_key,
+                                             .library = rdb_export_library};
     rdb_write_beginning(&e->x.buffer);
-    if (form != NULL)
+    if (form != NULL && form->fact != NULL)
         rdb_write_fact(&e->x.buffer, form->fact, form->value);
     int result = export_keys(&e->x, &RDB);
     if (result == 0)
@@ -180,6 +187,7 @@ int exchange_export_rdb(FILE *in, FILE *out, FILE *messages, const struct export
     exchange_begin(&e.x, in, out, messages);
     rdb_writer_init(&e.writer, &e.x.allocator);
     e.writer.compresses = form != NULL && form->compresses;
+    e.x.now_ms = form != NULL && form->now_ms != 0 ? form->now_ms : e.x.now_ms;
     int result = rdb_export_all(&e, form);
     rdb_writer_close(&e.writer);
     if (e.trial.node != NULL)

@@ -1,6 +1,10 @@
 /* `safe-to-stop`: waits for a node's verdict, which kv/leader/health.h explains. */
 #include "survey.h"
 
+#include "kv/server/description.h"
+
+#include <inttypes.h>
+
 static bool verdict_is(struct bytes verdict, const char *word)
 {
     return bytes_equal(verdict, bytes_text(word));
@@ -112,6 +116,41 @@ static int refuse_stop(const struct survey *s, const char *need)
                      s->tool->cli);
 }
 
+/* Returns the leader's field "only_way" about the member; empty if there is none. */
+static struct bytes find_only_way(struct bytes description, const char *name)
+{
+    struct bytes m, way;
+    while (description_take_member(&description, &m)) {
+        for (unsigned i = 0;
+             fields_is(m, "is_leader", "1") && (way = description_item(m, "only_way", i)).size > 0;
+             i++) {
+            if (bytes_equal(description_pair(way, "node"), bytes_text(name)))
+                return way;
+        }
+    }
+    return bytes_text("");
+}
+
+/* Only a warning, or one gateway could stall every upgrade and drain. */
+static void warn_of_gateways(const struct survey *s)
+{
+    for (struct node_view *v = s->views; v != s->end; v++) {
+        if (!v->counts)
+            continue;
+        remote_query(&v->remote, "INFO members");
+        const struct bytes way = find_only_way(buffer_bytes(&v->remote.info), s->member);
+        const struct bytes ip = description_pair(way, "ip");
+        if (v->remote.status != 0 || ip.size == 0)
+            continue;
+        tool_warn(s->tool,
+                  "the gateway at %.*s reaches no node but %s (gateways affected: %" PRIu64
+                  "). Its applications fail while %s is stopped; open the other leader ports to it",
+                  (int)ip.size, (const char *)ip.data, s->member,
+                  description_pair_number(way, "gateways"), s->member);
+        return;
+    }
+}
+
 /* The last verdict must follow the check of the peers, which skips a peer whose link has just timed out. */
 static int await_verdict(struct survey *s)
 {
@@ -136,6 +175,7 @@ static int await_verdict(struct survey *s)
         if (need != NULL)
             waiting_sleep(&waiting, SURVEY_POLL_MS, s->member, need);
     }
+    warn_of_gateways(s);
     printf("%s is safe to stop\n", s->member);
     return 0;
 }

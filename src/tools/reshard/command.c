@@ -1,4 +1,5 @@
 /* The subcommand `reshard`: its arguments. */
+#include "../shared/target.h"
 #include "../shared/tool.h"
 #include "reshard_state.h"
 
@@ -6,10 +7,12 @@
 #include <sys/stat.h>
 
 #define RESHARD_FORMS                                                                              \
-    "[--even] [--max-pause SECONDS] MAP, copy MAP, or finish [--keep-new|--drop-strays] MAP"
+    "--even, [--even] [--max-pause SECONDS] MAP, copy MAP, or finish [--keep-new|--drop-strays] "  \
+    "MAP"
 
 static const char RESHARD_USAGE[] =
-    "Usage: simple-kv reshard [--even] MAP\n"
+    "Usage: simple-kv reshard --even [MAP]\n"
+    "       simple-kv reshard MAP\n"
     "       simple-kv reshard copy MAP\n"
     "       simple-kv reshard finish [--keep-new|--drop-strays] MAP\n"
     "\n"
@@ -17,7 +20,8 @@ static const char RESHARD_USAGE[] =
     "the new shard map; - is stdin. The nodes' addresses come from MAP, not from -u\n"
     "or KV_NODES. After a failure, all slots remain usable: run the command again.\n"
     "\n"
-    "  --even               spread the slots evenly, and print that map on stdout\n"
+    "  --even               spread the slots evenly, and print that map on stdout;\n"
+    "                       without MAP, over the shards that the node knows\n"
     "  --max-pause SECONDS  give up if writes would wait longer (default: 1; with\n"
     "                       finish: 10)\n"
     "  copy                 only check that the slots can move; copies nothing\n"
@@ -54,16 +58,17 @@ static int reshard_with_map(struct tool *t, struct reshard_request *request, con
     static const char *const FOREIGN[] = {"REDIS_PASSWORD", "REDIS_CA", "REDIS_CERT",
                                           "REDIS_CERT_KEY"};
     struct stat file;
-    if (strcmp(path, "-") == 0)
+    if (path != NULL && strcmp(path, "-") == 0)
         request->map = stdin;
-    else if (stat(path, &file) != 0 || S_ISDIR(file.st_mode) ||
-             (request->map = fopen(path, "re")) == NULL)
+    else if (path != NULL && (stat(path, &file) != 0 || S_ISDIR(file.st_mode) ||
+                              (request->map = fopen(path, "re")) == NULL))
         return tool_fail(t, STATUS_USAGE, "cannot read the map %s; reshard takes " RESHARD_FORMS,
                          path);
     for (size_t i = 0; i < sizeof FOREIGN / sizeof *FOREIGN; i++)
         unsetenv(FOREIGN[i]);
     int status = reshard_carry_out(request, stdout, stderr);
-    fclose(request->map);
+    if (request->map != NULL)
+        fclose(request->map);
     return status;
 }
 
@@ -84,9 +89,11 @@ static int run_reshard(struct tool *t)
         else
             return tool_misused(t, "reshard takes " RESHARD_FORMS);
     }
-    if (path == NULL)
+    if (path == NULL && request.step != RESHARD_EVEN)
         return tool_misused(t, "reshard takes " RESHARD_FORMS);
-    if (t->named != NULL)
+    if (path == NULL && target_require_one(t) != 0)
+        return STATUS_CONNECT;
+    if (path != NULL && t->named != NULL)
         return tool_misused(t, "reshard takes no -n: it finds the nodes in the map");
     return reshard_with_map(t, &request, path);
 }

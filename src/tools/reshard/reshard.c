@@ -5,12 +5,28 @@
 
 #include "reshard_state.h"
 
+#include "../shared/local_node.h"
+#include "../status/gateways.h"
+#include "kv/server/present_file.h"
 #include "kv/server/shards_file.h"
 
 #include <signal.h>
 #include <stdlib.h>
 
 #define MAP_BYTES_MAX (1u << 20)
+
+/* The operator's map may list machines that were replaced. The package's node on this machine knows the present ones. */
+static void correct_addresses(struct bytes text, struct buffer *out)
+{
+    struct present_file *f = malloc(sizeof *f);
+    struct options o;
+    if (f != NULL && local_node_read_service_file(&o) &&
+        present_file_load(f, o.members_file) == NULL)
+        present_correct_map(f, text, out);
+    else
+        buffer_append(out, text);
+    free(f);
+}
 
 static int read_new_map(struct reshard *r, FILE *in)
 {
@@ -22,9 +38,14 @@ static int read_new_map(struct reshard *r, FILE *in)
     if (ferror(in) || size == MAP_BYTES_MAX)
         return steps_object(&r->steps, STATUS_USAGE, NULL,
                             "cannot read the map, or it has more than 1 MiB");
-    if (!shards_file_read(&r->map, bytes_of(text, size), NULL, error))
-        return steps_object(&r->steps, STATUS_USAGE, NULL, "the map is not valid: %s", error);
-    return 0;
+    struct buffer present;
+    buffer_init(&present, r->page.allocator);
+    correct_addresses(bytes_of(text, size), &present);
+    const bool is_valid = shards_file_read(&r->map, buffer_bytes(&present), NULL, error);
+    buffer_close(&present);
+    return is_valid
+               ? 0
+               : steps_object(&r->steps, STATUS_USAGE, NULL, "the map is not valid: %s", error);
 }
 
 /* Lets the variables of kv-cli.sh stand in for those of upstream.h that are not set. So one advice is right for both. */
@@ -58,27 +79,6 @@ static int read_pause(struct reshard *r, const char *text)
     return 0;
 }
 
-static uint32_t even_share(const struct shard_map *map, uint32_t shard)
-{
-    return SHARD_SLOTS / map->shard_count + (shard < SHARD_SLOTS % map->shard_count);
-}
-
-/* Each shard that has too many slots gives away its last ones. */
-static void even_out(struct shard_map *map)
-{
-    uint32_t to = 0;
-    for (uint32_t slot = SHARD_SLOTS; slot-- > 0;) {
-        uint32_t from = map->owners[slot];
-        if (map->shards[from].slot_count <= even_share(map, from))
-            continue;
-        while (map->shards[to].slot_count >= even_share(map, to))
-            to++;
-        map->owners[slot] = (uint8_t)to;
-        map->shards[from].slot_count--;
-        map->shards[to].slot_count++;
-    }
-}
-
 /* Strays can be told from the copies of an interrupted run only after the take-over, which needs all shards. */
 static int check_all(struct reshard *r)
 {
@@ -86,10 +86,8 @@ static int check_all(struct reshard *r)
     reshard_connect(r);
     bool has_all = r->steps.status == 0;
     int status = has_all ? reshard_take_over(r) : reshard_read_newest_map(r, &holder);
-    if (status == 0 && r->step == RESHARD_EVEN) {
-        r->map = r->current;
-        even_out(&r->map);
-    }
+    if (status == 0 && r->step == RESHARD_EVEN)
+        reshard_even_out(r);
     if (status == 0) {
         reshard_check_move(r);
         reshard_check_users(r);
@@ -122,20 +120,54 @@ static int move_and_confirm(struct reshard *r)
     return status;
 }
 
+static const char *advise_after_failure(const struct reshard *r, int status)
+{
+    if (status != STATUS_CONNECT)
+        return "";
+    if (r->run != 0)
+        return " (has a leader changed, a disk failed or filled up, or another reshard begun?)";
+    return r->has_file ? ". If machines were replaced, `simple-kv init --update` on a member "
+                         "corrects its map"
+                       : "";
+}
+
+/* A firewall for containers may have to open the gateways' new ports. */
+static void report_move(struct reshard *r, bool has_moved)
+{
+    const struct upstream_reply gateways =
+        remote_try(&r->leaders[r->map.owners[0]], "INFO gateways");
+    if (gateways.kind == '$')
+        status_print_gateway_ports(r->messages, gateways.text);
+    for (uint32_t i = 0; i < r->map.shard_count; i++) {
+        if (r->is_emptied[i])
+            fprintf(r->messages,
+                    "Shard %s was emptied, and stays so. To fill it again, give reshard a map.\n",
+                    r->map.shards[i].name);
+    }
+    if (!r->has_file && !has_moved)
+        fputs("The slots were even already. To add a shard, first run `simple-kv init --shard "
+              "HOST…`, and `simple-kv join` on these hosts.\n",
+              r->messages);
+    fprintf(r->messages, "Every key is on its shard.%s\n",
+            r->has_file || r->lacks_members_file ? " Write the new map into the file of every node."
+                                                 : "");
+}
+
 static int run_step(struct reshard *r)
 {
     int status = check_all(r);
+    const bool moves = !reshard_map_is_in_force(r);
     status = status != 0 ? status : store_map(r);
     if (status == 0 && r->step != RESHARD_COPY)
         status = move_and_confirm(r);
     /* Many obstacles could leave no room for the last line. */
     steps_go_ahead(&r->steps, r->messages);
     if (status != 0)
-        return steps_object(
-            &r->steps, status, NULL, "stopped%s; no key is lost, and the command can run again",
-            status == STATUS_CONNECT && r->run != 0
-                ? " (has a leader changed, a disk failed or filled up, or another reshard begun?)"
-                : "");
+        return steps_object(&r->steps, status, NULL,
+                            "stopped%s; no key is lost, and the command can run again",
+                            advise_after_failure(r, status));
+    if (!r->has_file && !moves && reshard_check_maps_agree(r) != 0)
+        return r->steps.status;
     for (uint32_t i = 0; r->step == RESHARD_EVEN && i < r->map.shard_count; i++)
         shards_file_print_line(r->out, &r->map, i);
     if (r->step == RESHARD_COPY)
@@ -148,8 +180,7 @@ static int run_step(struct reshard *r)
         return steps_object(&r->steps, STATUS_FAILED, NULL,
                             "cannot print the new map; run the command again");
     if (r->step < RESHARD_COPY)
-        fputs("Every key is on its shard. Write the new map into the file of every node.\n",
-              r->messages);
+        report_move(r, moves);
     return 0;
 }
 
@@ -162,13 +193,15 @@ int reshard_carry_out(const struct reshard_request *request, FILE *out, FILE *me
     }
     r->tool = request->tool;
     r->step = request->step;
+    r->has_file = request->map != NULL;
     r->out = out;
     r->messages = messages;
     r->allocator = allocator_of_c_library();
     buffer_init(&r->page, &r->allocator);
     signal(SIGPIPE, SIG_IGN);
     int status = read_pause(r, request->max_pause);
-    status = status != 0 ? status : read_new_map(r, request->map);
+    if (status == 0)
+        status = r->has_file ? read_new_map(r, request->map) : reshard_ask_for_map(r);
     status = status != 0 ? status : adopt_variables(r);
     status = status != 0 ? status : run_step(r);
     steps_go_ahead(&r->steps, messages);

@@ -5,6 +5,8 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#define SETTING_BYTES 32u
+
 enum evicted_keys { EVICTS_NONE, EVICTS_EXPIRING, EVICTS_ANY };
 
 struct plan {
@@ -30,6 +32,39 @@ void reshard_check_policies(struct reshard *r, uint32_t from, uint32_t to)
                      "maxmemory-policy",
                      r->map.shards[to].name, eviction_policy_name(r->policies[to]),
                      r->map.shards[from].name);
+}
+
+static void read_shard_setting(struct remote *n, const char *name, char value[SETTING_BYTES])
+{
+    remote_ask(n, "CONFIG GET", 1, (struct bytes[]){bytes_text(name)});
+    value[0] = '\0';
+    for (int64_t left = remote_read(n, '*').number; left > 0 && n->status == 0; left--) {
+        const struct bytes word = remote_read(n, '$').text;
+        snprintf(value, SETTING_BYTES, "%.*s", (int)word.size, word.data);
+    }
+}
+
+/* No token carries what CONFIG SET has changed. The moved keys would silently lose their durability, eviction or events. */
+static void check_settings_of_new_shard(struct reshard *r, uint32_t from, uint32_t to)
+{
+    static const struct {
+        const char *name, *usual;
+    } SETTINGS[] = {{"appendfsync", "everysec"},
+                    {"maxmemory-policy", "noeviction"},
+                    {"min-replicas-to-write", "0"},
+                    {"notify-keyspace-events", ""}};
+    struct remote *source = &r->leaders[from], *target = &r->leaders[to];
+    char old[SETTING_BYTES], new[SETTING_BYTES];
+    for (size_t i = 0; i < sizeof SETTINGS / sizeof *SETTINGS; i++) {
+        read_shard_setting(source, SETTINGS[i].name, old);
+        read_shard_setting(target, SETTINGS[i].name, new);
+        if (source->status == 0 && target->status == 0 && strcmp(old, new) != 0 &&
+            strcmp(new, SETTINGS[i].usual) == 0)
+            steps_object(&r->steps, STATUS_FAILED, NULL,
+                         "the new shard %s lacks a setting of shard %s. On %s, run `simple-kv call "
+                         "CONFIG SET %s %s`. If they should differ, give reshard a map",
+                         target->name, source->name, r->entrances[to]->host, SETTINGS[i].name, old);
+    }
 }
 
 static void check_shard(struct reshard *r, struct plan *p, uint32_t shard)
@@ -87,6 +122,8 @@ static void check_hand_overs(struct reshard *r, struct plan *p)
             continue;
         p->moves[from][to] = true;
         reshard_check_policies(r, from, to);
+        if (!r->has_file && !reshard_has_slots(r, to))
+            check_settings_of_new_shard(r, from, to);
         p->held_bytes[from] -= p->bytes[from][to];
         p->held_bytes[to] += p->bytes[from][to];
         peak_bytes[to] = p->held_bytes[to] > peak_bytes[to] ? p->held_bytes[to] : peak_bytes[to];

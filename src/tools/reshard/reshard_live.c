@@ -186,6 +186,15 @@ static int complete_hand_over(const struct slot_move *move)
     return status;
 }
 
+/* The source accepts no plan until the target serves its gateways, and their logins are among its users. */
+static int admit_gateways(const struct slot_move *move)
+{
+    struct reshard *r = move->r;
+    struct remote *source = &r->leaders[move->from], *target = &r->leaders[move->to];
+    reshard_share_users(source, target, &r->copied_users[move->to]);
+    return reshard_take_failure(r, source->status != 0 ? source : target);
+}
+
 /* Moves all slots that go the same way as this one. If the source was flushed, moves none, and returns 0. */
 static int hand_over(struct reshard *r, uint32_t first)
 {
@@ -200,7 +209,8 @@ static int hand_over(struct reshard *r, uint32_t first)
             r->current.owners[slot] = (uint8_t)move.to;
     }
     reshard_next_version(r);
-    int status = reshard_spread_map(r, "RESHARD PLAN");
+    int status = move.is_first ? admit_gateways(&move) : 0;
+    status = status != 0 ? status : reshard_spread_plan(r, move.from);
     if (status != 0)
         return status;
     copy_slots_once(&move);

@@ -4,10 +4,14 @@
 
 #include "kv/base/check.h"
 #include "kv/client/shard_text.h"
+#include "kv/options/escape.h"
 
 #include <inttypes.h>
 #include <openssl/rand.h>
 #include <stdlib.h>
+
+#define PLAN_WAIT_MS 10000u
+#define PLAN_POLL_MS 100u
 
 int reshard_take_failure(struct reshard *r, const struct remote *n)
 {
@@ -15,7 +19,9 @@ int reshard_take_failure(struct reshard *r, const struct remote *n)
         return 0;
     const char *advice = upstream_node_advice(n->io.reason);
     if (strstr(n->io.reason, "cluster support disabled") != NULL)
-        advice = "the map must list leader ports, and each node needs --shards and --shard";
+        advice = r->has_file
+                     ? "the map must list leader ports, and each node needs --shards and --shard"
+                     : "first run `simple-kv init --shard HOST…` on each of its members";
     if (advice == NULL)
         return steps_object(&r->steps, n->status, NULL, "shard %s at %s: %s", n->name,
                             n->address.url, n->io.reason);
@@ -40,6 +46,8 @@ void reshard_open(struct reshard *r, struct remote *n, uint32_t shard)
     snprintf(url, sizeof url, "redis%s://%s", ca != NULL && ca[0] != '\0' ? "s" : "", address);
     if (upstream_parse_address(&n->io, url, &n->address) != 0)
         n->status = STATUS_USAGE;
+    else if (!r->has_file)
+        local_node_complete(&r->tool->local, &n->address);
     else if (r->tool != NULL)
         tool_complete_given(r->tool, &n->address);
     if (n->status == 0 && user != NULL && n->address.password[0] != '\0')
@@ -63,6 +71,11 @@ static void check_leader(struct reshard *r, struct remote *n)
                     "or forget that node",
                     n->name);
     struct bytes misfits = remote_field(n, "misfits");
+    if (misfits.size > 0 && !r->has_file)
+        remote_fail(n, STATUS_FAILED,
+                    "these nodes are not in the shard yet:%.*s; first run `simple-kv init --shard "
+                    "HOST…` there, too",
+                    (int)misfits.size, misfits.data);
     if (misfits.size > 0)
         remote_fail(n, STATUS_FAILED,
                     "these are no leader ports of it:%.*s; restart their nodes with --shards and "
@@ -78,6 +91,51 @@ static void check_leader(struct reshard *r, struct remote *n)
     }
 }
 
+/* Returns a node that the other map lists for this shard, if it lists none of ours. Otherwise NULL. */
+static const struct shard_node *find_namesake(struct reshard *r, uint32_t shard,
+                                              const struct shard_map *other)
+{
+    const uint32_t i = shard_map_index(other, bytes_text(r->map.shards[shard].name));
+    const struct shard_node *stranger = NULL;
+    for (const struct shard_node *n = other->nodes; n < other->nodes + other->node_count; n++) {
+        const struct shard_node *ours = shard_map_find(&r->map, n->host, n->port);
+        if (n->shard == i && ours != NULL && ours->shard == shard)
+            return NULL;
+        stranger = n->shard == i ? n : stranger;
+    }
+    return stranger;
+}
+
+/* The keys would go to one of the two, and this leader would send its clients to the other. */
+static void check_no_namesake(struct reshard *r, struct remote *n, const struct shard_map *theirs)
+{
+    for (uint32_t i = 0; i < r->map.shard_count; i++) {
+        const struct shard *s = &r->map.shards[i];
+        const struct shard_node *other = find_namesake(r, i, theirs);
+        if (other != NULL)
+            remote_fail(n, STATUS_FAILED,
+                        "it knows shard %s at %s, and not at %s. Two shards have the name %s: stop "
+                        "the wrong one, and write the right addresses into each file of --shards",
+                        s->name, other->host, r->map.nodes[s->first_node].host, s->name);
+    }
+}
+
+/* The tool's node may be in a wiped shard, whose file lacks later shards. */
+static void learn_from_leader(struct reshard *r, uint32_t shard)
+{
+    struct remote *n = &r->leaders[shard];
+    const struct shard_map *theirs = &r->scratch;
+    r->is_emptied[shard] = remote_field_is(n, "emptied", "1");
+    r->lacks_members_file |= !remote_field_is(n, "has_members_file", "1");
+    if (n->status != 0 || !remote_read_map(n, &r->scratch))
+        return;
+    check_no_namesake(r, n, theirs);
+    for (uint32_t i = 0; theirs->version.epoch != 0 && i < theirs->shard_count; i++) {
+        if (theirs->shards[i].slot_count > 0)
+            shard_map_add(&r->map, theirs, i);
+    }
+}
+
 void reshard_connect(struct reshard *r)
 {
     struct remote *first = r->leaders;
@@ -89,6 +147,8 @@ void reshard_connect(struct reshard *r)
             r->entrances[shard] = &r->map.nodes[s->first_node + i];
             reshard_open(r, n, shard);
         }
+        if (!r->has_file)
+            learn_from_leader(r, shard);
         check_leader(r, n);
         first = first->status == 0 ? first : n;
         if (remote_clocks_differ(first, n))
@@ -96,7 +156,12 @@ void reshard_connect(struct reshard *r)
                          "the clocks of the shards %s and %s differ by more than %u s, so keys "
                          "could expire early; set the clocks",
                          first->name, n->name, REMOTE_CLOCK_DIFFERENCE_S);
-        reshard_take_failure(r, n);
+        if (reshard_take_failure(r, n) != 0 && !r->has_file && s->slot_count == 0)
+            steps_object(
+                &r->steps, n->status, NULL,
+                "if shard %s is new, first run `simple-kv join` on all its machines. If "
+                "you have removed it, delete its line in each file of --shards, and wait a minute",
+                s->name);
     }
 }
 
@@ -117,9 +182,8 @@ void reshard_next_version(struct reshard *r)
 }
 
 /* An emptied shard is left out, so that it is gone once the files lack it. */
-int reshard_send_map(struct reshard *r, uint32_t shard, const char *step)
+static int write_map_for_shards(struct reshard *r)
 {
-    struct remote *n = &r->leaders[shard];
     memset(&r->scratch, 0, sizeof r->scratch);
     for (uint32_t i = 0; i < r->map.shard_count; i++) {
         if (r->current.shards[i].slot_count + r->map.shards[i].slot_count > 0)
@@ -128,11 +192,51 @@ int reshard_send_map(struct reshard *r, uint32_t shard, const char *step)
     CHECK(shard_map_copy_slots(&r->scratch, &r->current));
     buffer_truncate(&r->page, 0);
     shard_text_add_map(&r->page, &r->scratch);
-    if (buffer_failed(&r->page))
-        return steps_object(&r->steps, STATUS_FAILED, NULL, "out of memory");
+    return buffer_failed(&r->page) ? steps_object(&r->steps, STATUS_FAILED, NULL, "out of memory")
+                                   : 0;
+}
+
+int reshard_send_map(struct reshard *r, uint32_t shard, const char *step)
+{
+    struct remote *n = &r->leaders[shard];
+    if (write_map_for_shards(r) != 0)
+        return STATUS_FAILED;
     remote_ask(n, step, 1, (struct bytes[]){buffer_bytes(&r->page)});
     remote_read(n, '+');
     return reshard_take_failure(r, n);
+}
+
+/* A gateway needs a moment to log in at a new shard. */
+static int plan_at_source(struct reshard *r, struct remote *n)
+{
+    const uint64_t end_ms = upstream_clock_ms() + PLAN_WAIT_MS;
+    struct waiting waiting = {0};
+    char reason[UPSTREAM_TEXT_BYTES];
+    for (;;) {
+        remote_ask(n, "RESHARD PLAN", 1, (struct bytes[]){buffer_bytes(&r->page)});
+        const struct upstream_reply reply = remote_read_any(n);
+        struct bytes text = reply.text;
+        if (reply.kind != '-' ||
+            !bytes_equal(bytes_take_until(&text, ' '), bytes_text("TRYAGAIN"))) {
+            remote_check(n, reply);
+            return reshard_take_failure(r, n);
+        }
+        escape_text(reason, sizeof reason, (const char *)text.data, text.size, ESCAPE_TEXT);
+        if (upstream_clock_ms() >= end_ms)
+            return steps_object(&r->steps, STATUS_FAILED, NULL, "shard %s keeps its slots: %s",
+                                n->name, reason);
+        waiting_sleep(&waiting, PLAN_POLL_MS, "the move", reason);
+    }
+}
+
+/* Only the source refuses for the sake of its gateways. It comes first, so a refusal leaves no plan anywhere. */
+int reshard_spread_plan(struct reshard *r, uint32_t source)
+{
+    int status = write_map_for_shards(r);
+    status = status != 0 ? status : plan_at_source(r, &r->leaders[source]);
+    for (uint32_t i = 0; status == 0 && i < r->map.shard_count; i++)
+        status = i != source ? reshard_send_map(r, i, "RESHARD PLAN") : 0;
+    return status;
 }
 
 int reshard_spread_map(struct reshard *r, const char *step)

@@ -23,12 +23,15 @@ struct reshard_request {
     struct tool *tool; /* borrowed; NULL for --reshard */
     enum reshard_step step;
     const char *max_pause; /* seconds, as the user has typed them; NULL = the default */
-    FILE *map;
+    FILE *map; /* NULL = the tool's node has it; only for RESHARD_EVEN */
 };
 
 struct reshard {
     struct tool *tool; /* see reshard_request */
     struct shard_map map; /* that the user wants */
+    bool has_file; /* else the nodes have listed the shards of `map` */
+    bool is_emptied[SHARDS_MAX]; /* and stays so; only without a file */
+    bool lacks_members_file; /* a leader would take an outdated file for an edited one */
     struct remote leaders[SHARDS_MAX];
     const struct shard_node *entrances[SHARDS_MAX]; /* in `map`: where `leaders` have connected */
     struct allocator allocator;
@@ -81,8 +84,22 @@ void reshard_next_version(struct reshard *r);
 int reshard_send_map(struct reshard *r, uint32_t shard, const char *step);
 int reshard_spread_map(struct reshard *r, const char *step);
 
+/* Sends `current` as the plan. Waits a while for the gateways of the shard that gives slots away. */
+int reshard_spread_plan(struct reshard *r, uint32_t source);
+
 /* Deletes the stale copies on a shard, and counts its strays. */
 int reshard_sweep(struct reshard *r, uint32_t shard);
+
+/* --- reshard_even.c --- */
+
+/* Sets `map` to that of the tool's node. */
+int reshard_ask_for_map(struct reshard *r);
+
+/* Sets `map` to `current`, with equal shares. */
+void reshard_even_out(struct reshard *r);
+
+/* For a run without a file that has moved nothing. Fails if the nodes' maps differ, since this one may lack a new shard. */
+int reshard_check_maps_agree(struct reshard *r);
 
 /* --- reshard_check.c: these functions only note obstacles --- */
 

@@ -137,9 +137,10 @@ static void plan_saved_users(void *saved_users, const struct visit *v)
              table.origin != origin && record_since(&table) != USER_TABLES_NEVER &&
              !is_of_present_users)
         tool_say("Stored users may be missing on %s: the backup's cluster has had some, but the "
-                 "backup has none. Use a backup made --with-users. Or, after the restore, first "
-                 "bring back the logins of gateway tokens with `simple-kv init --token --gateway "
-                 "--again`, and then other users with ACL SETUSER.",
+                 "backup has none. After the restore, first bring back the logins of gateway "
+                 "tokens with `simple-kv init --token --gateway --again`, and then other users "
+                 "with ACL SETUSER. Periodic backups never have users; `backup --with-users` "
+                 "saves them.",
                  v->node->name);
     if (u->compare != NULL)
         u->compare(buffer_bytes(&list), buffer_bytes(&f.now.stored),

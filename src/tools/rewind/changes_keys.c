@@ -186,6 +186,13 @@ static int digest_value(struct exchange *x, const struct record *rec, struct byt
     return 0;
 }
 
+static void digest_drop(struct exchange *x)
+{
+    struct key_digest *d = &container_of(x, struct changes, x)->digest;
+    d->sum = d->items = d->last_name = 0;
+    d->is_visible = d->has_string = false;
+}
+
 /* The present was read first, so only its keys are found. */
 static void note_expiry(struct changes *c, uint64_t expires_ms)
 {
@@ -217,7 +224,9 @@ static int digest_end_of_key(struct exchange *x)
 
 int changes_read_digests(struct changes *c)
 {
-    static const struct export_format DIGESTS = {
-        .record = digest_record, .add = digest_value, .end_key = digest_end_of_key};
+    static const struct export_format DIGESTS = {.record = digest_record,
+                                                 .add = digest_value,
+                                                 .drop = digest_drop,
+                                                 .end_key = digest_end_of_key};
     return export_keys(&c->x, &DIGESTS);
 }

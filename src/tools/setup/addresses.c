@@ -5,6 +5,7 @@
 
 #include <arpa/inet.h>
 #include <netdb.h>
+#include <stdlib.h>
 #include <strings.h>
 
 #define SETUP_HOST_BYTES_MAX 160u /* fits into a line of the configuration */
@@ -137,13 +138,13 @@ struct machine *setup_find_machine(struct setup *s, const struct options_address
     return found;
 }
 
-int setup_add_machines(struct setup *s, const char *list)
+static int add_machines(struct setup *s, const char *list, uint16_t usual_port)
 {
     const char *first = s->machines[0].address.host;
     do {
         const struct bytes word = bytes_of(list, strcspn(list, ","));
         list += word.size + (list[word.size] == ',');
-        struct options_address a = {.port = s->old.port};
+        struct options_address a = {.port = usual_port};
         if (setup_read_address(s, word, &a) != 0)
             return STATUS_USAGE;
         if (find_as_written(s, &a) != NULL)
@@ -159,6 +160,22 @@ int setup_add_machines(struct setup *s, const char *list)
     return 0;
 }
 
+int setup_add_machines(struct setup *s, const char *list)
+{
+    return add_machines(s, list, s->old.port);
+}
+
+int setup_add_token_machines(struct setup *s)
+{
+    int status = setup_add_machines(s, s->token.fields[JOIN_PEERS]);
+    const uint16_t usual_port = s->machines->address.port;
+    if (s->request.has_hosts)
+        s->machine_count = 0;
+    for (char **word = s->tool->words; *word != NULL && status == 0; word++)
+        status = add_machines(s, *word, usual_port);
+    return status;
+}
+
 const char *setup_list(struct setup *s, const char *separator)
 {
     const char *list = "";
@@ -170,6 +187,37 @@ const char *setup_list(struct setup *s, const char *separator)
     return list;
 }
 
+struct listed_peer {
+    const char *name, *address;
+};
+
+static int compare_names(const void *one, const void *other)
+{
+    return present_compare_names(((const struct listed_peer *)one)->name,
+                                 ((const struct listed_peer *)other)->name);
+}
+
+/* If no member answers, `join` names a machine by its place in the token's list. So a node keeps its place when it moves. */
+const char *setup_list_by_name(struct setup *s, const char *separator)
+{
+    struct listed_peer members[OPTIONS_PEERS_MAX];
+    const char *list = "";
+    size_t count = 0;
+    bool all_have_names = true;
+    for (const struct machine *m = s->machines; m < s->machines + s->machine_count; m++) {
+        if (m->is_gone)
+            continue;
+        members[count++] =
+            (struct listed_peer){m->name, setup_address_text(s, m->address.host, m->address.port)};
+        all_have_names &= m->name != NULL;
+    }
+    if (all_have_names)
+        qsort(members, count, sizeof members[0], compare_names);
+    for (size_t i = 0; i < count; i++)
+        list = setup_text(s, "%s%s%s", list, i > 0 ? separator : "", members[i].address);
+    return list;
+}
+
 size_t setup_member_count(const struct setup *s)
 {
     size_t count = 0;
@@ -178,17 +226,44 @@ size_t setup_member_count(const struct setup *s)
     return count;
 }
 
-size_t setup_known_count(const struct setup *s)
+size_t setup_present_peers(const struct setup *s, const struct options_address **peers)
+{
+    *peers = s->choice.file_wins ? s->present.peers : s->old.peers;
+    return s->choice.file_wins ? s->present.peer_count : s->old.peer_count;
+}
+
+static size_t count_listed_in(const struct setup *s, const struct options_address *peers,
+                              size_t size)
 {
     size_t count = 0;
     for (const struct machine *m = s->machines; m < s->machines + s->machine_count; m++) {
-        for (size_t i = 0; i < s->old.peer_count; i++)
-            count += !m->is_gone && is_same_address(&m->address, &s->old.peers[i]);
+        for (size_t i = 0; i < size; i++)
+            count += !m->is_gone && is_same_address(&m->address, &peers[i]);
     }
     return count;
 }
 
+size_t setup_known_count(const struct setup *s)
+{
+    const struct options_address *peers;
+    const size_t size = setup_present_peers(s, &peers), present = count_listed_in(s, peers, size);
+    const size_t configured = count_listed_in(s, s->old.peers, s->old.peer_count);
+    return present > configured ? present : configured;
+}
+
+static bool is_same_list(const struct setup *s, const struct options_address *peers, size_t size)
+{
+    return setup_member_count(s) == size && count_listed_in(s, peers, size) == size;
+}
+
+bool setup_has_same_peers(const struct setup *s)
+{
+    return is_same_list(s, s->old.peers, s->old.peer_count);
+}
+
 bool setup_has_same_list(const struct setup *s)
 {
-    return setup_member_count(s) == s->old.peer_count && setup_known_count(s) == s->old.peer_count;
+    const struct options_address *peers;
+    const size_t size = setup_present_peers(s, &peers);
+    return setup_has_same_peers(s) || is_same_list(s, peers, size);
 }

@@ -11,6 +11,7 @@
 
 static const char INIT_USAGE[] =
     "Usage: simple-kv init [OPTION]… HOST[:PORT]…\n"
+    "       simple-kv init --shard [--yes] HOST[:PORT]…\n"
     "       simple-kv init --token [--gateway [--again]] | --update | --tls\n"
     "\n"
     "Begins a cluster of these machines. Run it on the first one, which keeps its\n"
@@ -21,22 +22,28 @@ static const char INIT_USAGE[] =
     "\n"
     "  --tls           also require TLS, with a new CA in cluster.crt; without\n"
     "                  hosts, renew this machine's certificate if it needs that\n"
+    "  --shard         on a member: add the hosts as a further shard, and print\n"
+    "                  their token. The first time, run it on each member: it\n"
+    "                  restarts the node, with the rules of Redis Cluster\n"
     "  --token         print the token for members, with the present settings\n"
     "  --gateway       with --token: create two logins, and print a token for the\n"
     "                  machines of an application\n"
     "  --again         with --gateway, after a restore: store the logins of the\n"
     "                  gateway token on stdin again, and reprint it. It can revive\n"
     "                  a revoked token, so keep it out of playbooks\n"
-    "  -y, --yes       with --again: do not ask\n"
-    "  --update        write the present members into the configuration\n" SETUP_COMMON_USAGE;
+    "  -y, --yes       with --shard or --again: do not ask\n"
+    "  --update        write the present members into the configuration, and let\n"
+    "                  the node keep them itself from its next start on\n" SETUP_COMMON_USAGE;
 
 static const char JOIN_USAGE[] =
-    "Usage: simple-kv join [OPTION]…\n"
+    "Usage: simple-kv join [OPTION]… [HOST[:PORT]]…\n"
     "\n"
     "Reads a token of `simple-kv init` from stdin, and checks it with the members.\n"
     "Then it adds the cluster's settings to this machine's configuration, keeps your\n"
     "own, and restarts the service. With a gateway token, it turns the service into\n"
     "a gateway, or adds one beside a member, and prints the application's URL.\n"
+    "HOSTs replace the token's addresses: with --replace or --add, name any present\n"
+    "member; otherwise name all.\n"
     "\n"
     "  --containers    open the gateway also to this machine's Docker containers\n"
     "  --nearest       let the gateway go through the follower in its own zone\n"
@@ -50,6 +57,7 @@ static bool *find_switch(struct setup *s, const char *word, bool is_init)
         bool *field, is_known;
     } switches[] = {{"--try", &s->request.is_trial, true},
                     {"--tls", &s->request.wants_tls, is_init},
+                    {"--shard", &s->request.wants_shard, is_init},
                     {"--token", &s->request.wants_token, is_init},
                     {"--gateway", &s->request.wants_gateway, is_init},
                     {"--again", &s->request.is_again, is_init},
@@ -94,7 +102,9 @@ static int read_setup_options(struct setup *s, bool is_init)
     s->request.has_hosts = kept != t->words;
     if (s->request.is_again && !s->request.wants_gateway)
         return tool_misused(t, "--again needs --token --gateway");
-    return s->request.says_yes && !s->request.is_again ? tool_misused(t, "--yes needs --again") : 0;
+    if (s->request.says_yes && !s->request.is_again && !s->request.wants_shard)
+        return tool_misused(t, "--yes needs --shard or --again");
+    return 0;
 }
 
 static int check_setup_rights(const struct setup *s)
@@ -122,6 +132,7 @@ static int set_up_machine(struct setup *s, bool is_init)
                                                    [SETUP_PRINT_TOKEN] = setup_print_token,
                                                    [SETUP_PRINT_GATEWAY_TOKEN] =
                                                        setup_print_gateway_token,
+                                                   [SETUP_ADD_SHARD] = setup_add_shard,
                                                    [SETUP_UPDATE] = setup_update,
                                                    [SETUP_RENEW] = setup_renew,
                                                    [SETUP_JOIN] = setup_join,

@@ -4,8 +4,8 @@
 
 enum setup_refusal setup_judge_request(const struct setup_request *r)
 {
-    if (!r->is_init && r->has_hosts)
-        return REFUSE_JOIN_WORDS;
+    if (r->wants_shard && (!r->has_hosts || r->wants_tls || r->wants_token || r->wants_update))
+        return REFUSE_SHARD_FORM;
     if (r->wants_gateway && !r->wants_token)
         return REFUSE_GATEWAY_WITHOUT_TOKEN;
     if (r->is_init && (r->has_hosts || r->wants_tls) + r->wants_token + r->wants_update != 1)
@@ -34,6 +34,8 @@ enum setup_task setup_choose_task(const struct setup_request *r, const struct se
         return SETUP_JOIN;
     if (r->wants_token)
         return r->wants_gateway ? SETUP_PRINT_GATEWAY_TOKEN : SETUP_PRINT_TOKEN;
+    if (r->wants_shard)
+        return SETUP_ADD_SHARD;
     if (r->wants_update)
         return SETUP_UPDATE;
     return r->has_hosts ? SETUP_BEGIN : SETUP_RENEW;
@@ -58,6 +60,10 @@ enum setup_refusal setup_judge_task(enum setup_task task, const struct setup_req
         return REFUSE_GATEWAY_OPTION;
     if (h->role == SETUP_GATEWAY)
         return REFUSE_IS_GATEWAY;
+    if (task == SETUP_ADD_SHARD && !h->has_peers)
+        return REFUSE_IS_NO_MEMBER;
+    if (task == SETUP_ADD_SHARD && r->dir == NULL && h->runs_without_disk)
+        return REFUSE_LOSING_MEMORY;
     return task == SETUP_RENEW && !h->has_peers ? REFUSE_INIT_FORM : SETUP_ALLOWED;
 }
 

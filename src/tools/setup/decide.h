@@ -14,6 +14,7 @@ struct setup_request {
     const char *dir, *replaced;
     bool is_init, has_hosts, is_trial, is_added, is_again, says_yes;
     bool wants_tls, wants_token, wants_gateway, wants_update, wants_containers, wants_nearest;
+    bool wants_shard;
 };
 
 /* What the configuration and its data directory are before the command. */
@@ -49,6 +50,7 @@ enum setup_task {
     SETUP_BEGIN,
     SETUP_PRINT_TOKEN,
     SETUP_PRINT_GATEWAY_TOKEN,
+    SETUP_ADD_SHARD,
     SETUP_UPDATE,
     SETUP_RENEW,
     SETUP_JOIN,
@@ -60,14 +62,15 @@ enum setup_refusal {
     SETUP_ALLOWED,
     /* The options: */
     REFUSE_INIT_FORM,
-    REFUSE_JOIN_WORDS,
     REFUSE_GATEWAY_WITHOUT_TOKEN,
     REFUSE_REPLACE_AND_ADD,
+    REFUSE_SHARD_FORM,
     /* The task: */
     REFUSE_SEAT_FOR_GATEWAY,
     REFUSE_GATEWAY_OPTION,
     REFUSE_IS_GATEWAY,
     REFUSE_IS_MEMBER,
+    REFUSE_IS_NO_MEMBER,
     /* The data: */
     REFUSE_OTHER_LIST,
     REFUSE_OTHER_CLUSTER,

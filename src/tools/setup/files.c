@@ -85,7 +85,7 @@ static bool set_file_rights(const struct setup *s, int file, const char *path, m
 {
     const struct group *service = s->request.dir == NULL ? getgrnam("simple-kv") : NULL;
     struct stat model;
-    if (stat(path, &model) == 0)
+    if (path != s->planned.members_file && stat(path, &model) == 0)
         mode = model.st_mode & 0777;
     else if ((mode & S_IRGRP) == 0)
         return fchmod(file, mode) == 0;
@@ -102,7 +102,8 @@ static int write_whole_file(const struct setup *s, const char *path, mode_t mode
     char real[PATH_MAX], temporary[TOOL_UNFINISHED_BYTES];
     if (text[0] == '\0' && (path != s->config || s->task == SETUP_ADD_GATEWAY))
         return unlink(path) == 0 ? 0 : setup_fail_at_path(s, "remove", path);
-    if (realpath(path, real) != NULL)
+    /* The service could have put a link there. */
+    if (path != s->planned.members_file && realpath(path, real) != NULL)
         path = real;
     snprintf(temporary, sizeof temporary, "%s.XXXXXX", path);
     const int file = mkstemp(temporary);
@@ -133,6 +134,9 @@ static bool make_home(const struct setup *s)
 {
     if (mkdir(s->home, 0750) != 0 && errno != EEXIST)
         return false;
+    /* systemd gives it to the service at the next start. */
+    if (s->request.dir == NULL && setup_planned_file(s, s->planned.members_file) != NULL)
+        (void)mkdir(SETUP_MEMBERS_DIR, 0750);
     return s->task != SETUP_ADD_GATEWAY || s->role == SETUP_GATEWAY || chmod(s->home, 0755) == 0;
 }
 

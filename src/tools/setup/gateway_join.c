@@ -26,8 +26,7 @@ static int try_leader_ports(struct setup *s)
 {
     const char *failures = "",
                *advice = "Start them, and open these TCP ports to this machine. If machines were "
-                         "replaced, `sudo simple-kv init --token --gateway` prints a current token "
-                         "on any member; add --again to keep the URL";
+                         "replaced, add the addresses of the present members to this command";
     bool has_answer = false;
     for (struct machine *m = s->machines; m < s->machines + s->machine_count; m++) {
         struct remote *r = setup_prepare(s, m, m->address.port);
@@ -176,7 +175,7 @@ int setup_join_as_gateway(struct setup *s)
     const bool is_second = s->task == SETUP_ADD_GATEWAY;
     int status = setup_check_data(s);
     status = status != 0 || !is_second ? status : setup_load_second_service(s);
-    status = status != 0 ? status : setup_add_machines(s, s->token.fields[JOIN_PEERS]);
+    status = status != 0 ? status : setup_add_token_machines(s);
     status = status != 0 ? status : try_leader_ports(s);
     status = status != 0 ? status : plan_gateway(s);
     status = status != 0 ? status : setup_save(s);

@@ -71,13 +71,11 @@ static int list_leader_ports(struct setup *s, struct join_token *token)
     for (struct machine *m = s->machines; m < s->machines + s->machine_count; m++) {
         if (m != s->self && m->runs)
             setup_ask(s, m);
-        const uint64_t port = m->answer == MACHINE_READY ? remote_number(&m->remote, "leader_port")
-                                                         : s->old.leader_port;
+        const unsigned port = setup_leader_port_of(s, m);
         if (m->is_gone || port == 0)
             continue;
         if (may_be_listed(s, m))
-            list = setup_text(s, "%s,%s", list,
-                              setup_address_text(s, m->address.host, (unsigned)port));
+            list = setup_text(s, "%s,%s", list, setup_address_text(s, m->address.host, port));
         else
             tool_warn(
                 s->tool,
@@ -151,10 +149,17 @@ static int ask_to_store(struct setup *s)
                : tool_fail(s->tool, STATUS_FAILED, "nothing was changed");
 }
 
-/* Leaves a failure of the connection in `r`. */
-static int check_old_token(struct setup *s, struct remote *r, struct token_login *gateway,
-                           struct token_login *app)
+/* A cluster, or one of its shards. Each has its own stored users. */
+struct login_store {
+    struct machine *entrance; /* its remote is connected to a leader port */
+    struct token_login gateway, app;
+};
+
+/* Leaves a failure of the connection in the remote. must_ask: is set with the first warning. */
+static int check_old_token(struct setup *s, struct login_store *store, bool *must_ask)
 {
+    struct remote *r = &store->entrance->remote;
+    struct token_login *gateway = &store->gateway, *app = &store->app;
     struct node_users users;
     node_users_read(&users, r);
     const struct upstream_reply reply = remote_try(r, "TRANSFER USERS TOKENS");
@@ -172,7 +177,7 @@ static int check_old_token(struct setup *s, struct remote *r, struct token_login
                          "this cluster has revoked the token of %s; nothing was changed. Without "
                          "--again, you get a new token",
                          app->name);
-    if (gateway->is_stored && app->is_stored)
+    if (*must_ask || (gateway->is_stored && app->is_stored))
         return 0;
     const bool is_empty = remote_number(r, "keys") == 0;
     if (!is_new)
@@ -184,27 +189,107 @@ static int check_old_token(struct setup *s, struct remote *r, struct token_login
     if (is_empty)
         tool_warn(s->tool, "this cluster has no keys. If you have a backup, restore first: the "
                            "application can write at once, and a later restore overwrites that");
-    return is_new && !is_empty ? 0 : ask_to_store(s);
+    *must_ask = !is_new || is_empty;
+    return 0;
 }
 
-static int store_logins(struct setup *s, const struct join_token *token)
+/* Returns the version of the shard's stored users; 0 = it has never had any, or has not answered. */
+static uint64_t connect_to_shard(struct setup *s, const struct shard_map *map, uint32_t shard,
+                                 struct machine *m)
 {
-    struct token_login gateway = describe_token_login(s, token, JOIN_GATEWAY_PASSWORD);
-    struct token_login app = describe_token_login(s, token, JOIN_APP_PASSWORD);
+    const struct shard *listed = &map->shards[shard];
+    struct node_users users = {0};
+    s->tool->challenge.has_shards = true;
+    for (uint32_t i = 0; i == 0 || (i < listed->node_count && m->remote.status != 0); i++) {
+        const struct shard_node *n = &map->nodes[listed->first_node + i];
+        memcpy(m->address.host, n->host, sizeof n->host);
+        struct remote *r = setup_prepare(s, m, n->port);
+        r->address.challenge = &s->tool->challenge;
+        remote_connect(r);
+        node_users_read(&users, r);
+        node_users_close(&users);
+    }
+    return users.version;
+}
+
+/* `reshard` copies the users into a shard that has never had any, and otherwise demands equal ones. So a shard without slots
+ * gets the logins only if it has stored users. The caller closes all remotes. */
+static int find_login_stores(struct setup *s, const struct shard_map *map,
+                             struct login_store *stores, size_t *count)
+{
+    const uint32_t own = map != NULL ? shard_map_index(map, bytes_text(s->old.shard)) : 0;
+    if (map != NULL && own < map->shard_count && map->shards[own].slot_count == 0)
+        return tool_fail(s->tool, STATUS_FAILED,
+                         "shard %s has no slots. First run `simple-kv reshard --even`, or run this "
+                         "command in another shard",
+                         s->old.shard);
+    stores[(*count)++].entrance = s->self;
     struct remote *r = setup_prepare(s, s->self, s->old.leader_port);
     remote_connect(r);
     r->io.is_known = true;
-    const int status = s->request.is_again ? check_old_token(s, r, &gateway, &app) : 0;
-    if (status != 0)
-        return status;
+    for (uint32_t i = 0; map != NULL && i < map->shard_count; i++) {
+        if (i == own)
+            continue;
+        struct machine *m = (void *)setup_allocate(s, sizeof *m);
+        if (connect_to_shard(s, map, i, m) == 0 && map->shards[i].slot_count == 0) {
+            remote_close(&m->remote);
+            continue;
+        }
+        stores[(*count)++].entrance = m;
+        if (m->remote.status != 0)
+            return tool_fail(s->tool, m->remote.status,
+                             "shard %s must store the token's logins, too, but %s fails: %s. "
+                             "Nothing was changed",
+                             map->shards[i].name, m->remote.name, m->remote.io.reason);
+    }
+    return 0;
+}
+
+static int write_logins(struct setup *s, struct login_store *store)
+{
+    struct remote *r = &store->entrance->remote;
+    const struct token_login *gateway = &store->gateway, *app = &store->app;
     /* In this order, a running gateway lets no application in before its login exists. */
-    if (!app.is_stored && !s->request.is_trial)
-        remote_run(r, "ACL SETUSER %s on #%s " TOKEN_APP_RULES, app.name, app.hash);
-    if (!gateway.is_stored && !s->request.is_trial)
-        remote_run(r, "ACL SETUSER %s on #%s " TOKEN_GATEWAY_RULES, gateway.name, gateway.hash);
+    if (!app->is_stored && !s->request.is_trial)
+        remote_run(r, "ACL SETUSER %s on #%s " TOKEN_APP_RULES, app->name, app->hash);
+    if (!gateway->is_stored && !s->request.is_trial)
+        remote_run(r, "ACL SETUSER %s on #%s " TOKEN_GATEWAY_RULES, gateway->name, gateway->hash);
     if (r->status != 0)
         return tool_fail(s->tool, r->status, "cannot store the token's logins at %s: %s", r->name,
                          r->io.reason);
+    return 0;
+}
+
+/* A token that one shard has revoked changes no other. */
+static int store_in_all_shards(struct setup *s, const struct shard_map *map,
+                               struct token_login gateway, struct token_login app)
+{
+    struct login_store *stores = (void *)setup_allocate(s, SHARDS_MAX * sizeof *stores);
+    size_t count = 0;
+    bool must_ask = false;
+    int status = find_login_stores(s, map, stores, &count);
+    for (size_t i = 0; status == 0 && i < count; i++) {
+        stores[i].gateway = gateway;
+        stores[i].app = app;
+        status = s->request.is_again ? check_old_token(s, &stores[i], &must_ask) : 0;
+    }
+    status = status != 0 || !must_ask ? status : ask_to_store(s);
+    for (size_t i = 0; i < count; i++) {
+        status = status != 0 ? status : write_logins(s, &stores[i]);
+        remote_close(&stores[i].entrance->remote);
+    }
+    return status;
+}
+
+/* map: NULL = there are no shards. */
+static int store_logins(struct setup *s, const struct join_token *token,
+                        const struct shard_map *map)
+{
+    const struct token_login gateway = describe_token_login(s, token, JOIN_GATEWAY_PASSWORD);
+    const struct token_login app = describe_token_login(s, token, JOIN_APP_PASSWORD);
+    const int status = store_in_all_shards(s, map, gateway, app);
+    if (status != 0)
+        return status;
     if (s->request.is_trial)
         tool_say("Would create %s users, and print a token for %s.",
                  s->request.is_again ? "the missing" : "two", token->fields[JOIN_PEERS]);
@@ -222,8 +307,6 @@ static int store_logins(struct setup *s, const struct join_token *token)
 
 static const char *find_gateway_obstacle(const struct options *o)
 {
-    if (o->shards_file[0] != '\0')
-        return "a gateway does not work with shards; use a client for Redis Cluster";
     if (o->tls_ca[0] != '\0')
         return "the nodes demand client certificates, and a token has no key; see "
                "docs/guide/gateway.md#tls-to-the-nodes";
@@ -244,7 +327,8 @@ int setup_print_gateway_token(struct setup *s)
     status = status != 0 ? status : choose_trusted(s, &token);
     status = status != 0 ? status : setup_ask_own_node(s);
     status = status != 0 ? status : await_leader(s);
+    const struct shard_map *map = status == 0 ? setup_ask_for_map(s, s->self) : NULL;
     status = status != 0 ? status : list_leader_ports(s, &token);
-    status = status != 0 ? status : store_logins(s, &token);
+    status = status != 0 ? status : store_logins(s, &token, map);
     return status != 0 || s->request.is_trial ? status : join_token_print(s->tool, &token);
 }

@@ -8,12 +8,13 @@ void setup_print_url(struct setup *s, const char *password)
     const struct options *o = &s->planned;
     if (join_token_has(&s->token, JOIN_CERTIFICATE))
         tool_say("Clients must trust the certificate %s.", setup_path(s, SETUP_TRUSTED_FILE));
-    tool_say("Once all machines have joined, `%s --token --gateway` leads to a URL that outlives "
-             "any of them.\n"
-             "The URL of this machine alone, with the password from %s:",
-             s->request.dir == NULL ? "sudo simple-kv init"
-                                    : setup_text(s, "simple-kv init --dir %s", s->home),
-             o->password_file);
+    /* The gateways of a running cluster find a further machine or shard by themselves. */
+    if (s->request.replaced == NULL && !s->request.is_added && o->shard[0] == '\0')
+        tool_say("Once all machines have joined, `%s --token --gateway` leads to a URL that "
+                 "outlives any of them.",
+                 s->request.dir == NULL ? "sudo simple-kv init"
+                                        : setup_text(s, "simple-kv init --dir %s", s->home));
+    tool_say("The URL of this machine alone, with the password from %s:", o->password_file);
     printf("%s://default:", o->tls_cert[0] != '\0' ? "rediss" : "redis");
     for (const char *at = password; *at != '\0'; at++)
         printf(isalnum((unsigned char)*at) ? "%c" : "%%%02X", (unsigned char)*at);
@@ -34,11 +35,13 @@ static int fill_token(struct setup *s)
 }
 
 /* A member's own list has the order from which the first nodes have their names. */
-static int recall_machines(struct setup *s)
+int setup_recall_machines(struct setup *s)
 {
-    for (s->machine_count = 0; s->machine_count < s->old.peer_count; s->machine_count++) {
-        s->machines[s->machine_count].address = s->old.peers[s->machine_count];
-        if (s->old.peers[s->machine_count].port == 0)
+    const struct options_address *peers;
+    const size_t count = setup_present_peers(s, &peers);
+    for (s->machine_count = 0; s->machine_count < count; s->machine_count++) {
+        s->machines[s->machine_count].address = peers[s->machine_count];
+        if (peers[s->machine_count].port == 0)
             return tool_fail(s->tool, STATUS_FAILED,
                              "a token cannot hold these peers; list IP addresses");
     }
@@ -52,7 +55,7 @@ int setup_recall_cluster(struct setup *s)
         return tool_fail(s->tool, STATUS_FAILED,
                          "%s lacks peers or a password; first run `init HOST…`, or ask a member",
                          s->config);
-    int status = recall_machines(s);
+    int status = setup_recall_machines(s);
     status = status != 0 ? status : fill_token(s);
     if (status == 0 && own->host[0] != '\0' && setup_find_machine(s, own) == NULL &&
         s->machine_count < OPTIONS_PEERS_MAX)
@@ -60,11 +63,29 @@ int setup_recall_cluster(struct setup *s)
     return status;
 }
 
+/* Without a members file, only the running node knows of changes. */
+static void correct_token_by_node(struct setup *s)
+{
+    s->self = setup_find_machine(s, &s->old.advertise);
+    if (s->self == NULL || !s->node_runs)
+        return;
+    setup_ask(s, s->self);
+    if (s->self->answer == MACHINE_READY)
+        setup_learn_members(s, s->self);
+    if (s->informant != NULL && !setup_has_same_peers(s))
+        s->token.fields[JOIN_PEERS] = setup_list_by_name(s, ",");
+}
+
 int setup_print_token(struct setup *s)
 {
     int status = setup_recall_cluster(s);
+    if (status == 0)
+        correct_token_by_node(s);
     status = status != 0 ? status : setup_pack_settings(s);
-    return status != 0 ? status : join_token_print(s->tool, &s->token);
+    if (status != 0)
+        return status;
+    setup_take_map_of_members(s);
+    return join_token_print(s->tool, &s->token);
 }
 
 static bool answers_as_cluster(struct setup *s, struct machine *m)
@@ -94,7 +115,7 @@ int setup_init(struct setup *s)
     for (char **word = s->tool->words; *word != NULL && status == 0; word++)
         status = setup_add_machines(s, *word);
     if (status == 0 && setup_has_same_list(s))
-        status = recall_machines(s);
+        status = setup_recall_machines(s);
     status = status != 0 ? status : fill_token(s);
     status = status != 0 ? status : setup_find_self(s);
     status = status != 0 ? status : setup_check_data(s);
@@ -142,19 +163,41 @@ static int forget_left_addresses(struct setup *s)
                : tool_fail(s->tool, r->status, "%s: %s; restart the node", r->name, r->io.reason);
 }
 
+/* The operator vouches for the configuration, because no node may be able to. */
+static int replace_members_file(struct setup *s)
+{
+    int status = setup_plan_members_file(s);
+    status = status != 0 ? status : setup_save(s);
+    if (status == 0 && !s->request.is_trial)
+        tool_warn(s->tool,
+                  "without data, this node now begins a cluster with %s. If it has had other "
+                  "members, first correct `peers` and `bootstrap-expect` in %s",
+                  setup_list(s, ", "), s->config);
+    return status;
+}
+
 int setup_update(struct setup *s)
 {
+    const bool lacks_file = s->old.members_file[0] != '\0' && !s->choice.may_begin;
     int status = setup_recall_cluster(s);
     status = status != 0 ? status : setup_find_self(s);
+    if (status == 0 && lacks_file && !s->node_runs)
+        return replace_members_file(s);
     status = status != 0 ? status : setup_ask_own_node(s);
     if (status != 0)
         return status;
     setup_plan_peers(s);
     status = setup_plan_tls(s);
+    status = status != 0 ? status : setup_plan_present_map(s);
+    status = status != 0 ? status : setup_plan_members_file(s);
     status = status != 0 ? status : setup_save(s);
     if (status != 0 || s->request.is_trial)
         return status;
-    tool_say("The members are %s. The node needs no restart.", setup_list(s, ", "));
+    const bool is_new = strcmp(s->old.members_file, s->planned.members_file) != 0;
+    tool_say("The members are %s. %s", setup_list(s, ", "),
+             is_new       ? "After its next start, the node follows their changes by itself."
+             : lacks_file ? "If that is right, restart the node."
+                          : "The node needs no restart.");
     return forget_left_addresses(s);
 }
 

@@ -119,7 +119,12 @@ static void report_outcome(struct setup *s)
         if (m != s->self && m->remote.name != NULL)
             silent = setup_text(s, "%s\n  %s: %s", silent, m->remote.name, m->remote.io.reason);
     }
-    if (!has_answer)
+    if (s->machine_count == 1 && s->old.peer_count == 0)
+        tool_warn(s->tool, "the token lists no other machine, so this node begins a new cluster "
+                           "unless a member dials it. If the "
+                           "cluster has grown since, stop the node, and repeat this command with "
+                           "the addresses of all members");
+    else if (!has_answer)
         tool_warn(
             s->tool,
             "this machine has not joined yet, because no member answers:%s\nStart them, and open "
@@ -131,10 +136,6 @@ static void report_outcome(struct setup *s)
     else if (s->informant != NULL && !s->request.is_trial)
         tool_say("Once the node runs, repeat this command to check its links and settings%s.",
                  s->request.is_added ? ". Only then add another machine" : "");
-    if (s->request.replaced != NULL || s->request.is_added)
-        tool_say("Finally, run on each other member: %s",
-                 s->request.dir == NULL ? "sudo simple-kv init --update"
-                                        : "simple-kv init --update --dir DIR");
 }
 
 /* No token carries the timer or the bucket's keys, and only a node that has begun to copy raises an alert. */
@@ -154,6 +155,7 @@ static void warn_of_offsite_copies(const struct setup *s)
 
 static int take_settings(struct setup *s)
 {
+    setup_take_map_of_members(s);
     int status = setup_unpack_settings(s);
     if (status != 0)
         return status;
@@ -186,11 +188,64 @@ static int keep_settings(struct setup *s)
     return s->node_runs ? 0 : setup_restart(s);
 }
 
+static bool seeks_seat(const struct setup *s)
+{
+    return s->request.replaced != NULL || s->request.is_added;
+}
+
+/* New machines with the token's password would be a twin of its cluster, and merge with it once they meet. */
+static int check_others_are_lost(struct setup *s)
+{
+    for (const char *at = s->token.fields[JOIN_PEERS]; *at != '\0'; at += *at == ',') {
+        const struct bytes word = bytes_of(at, strcspn(at, ","));
+        struct machine m = {0};
+        at += word.size;
+        if (!address_read(word, &m.address) || setup_find_machine(s, &m.address) != NULL)
+            continue;
+        setup_ask(s, &m);
+        remote_close(&m.remote);
+        if (m.runs)
+            return tool_fail(s->tool, STATUS_FAILED,
+                             "the token's cluster still runs at %s; nothing was changed.\nTo join "
+                             "it, add --replace OLD or --add. For a recovery, first stop that node",
+                             m.address.host);
+    }
+    return 0;
+}
+
+static int check_member_answers(struct setup *s)
+{
+    const char *reasons = "";
+    for (const struct machine *m = s->machines; m < s->machines + s->machine_count; m++) {
+        if (m->answer != MACHINE_SILENT)
+            return 0;
+        if (m->remote.name != NULL)
+            reasons = setup_text(s, "%s\n  %s: %s", reasons, m->remote.name, m->remote.io.reason);
+    }
+    return tool_fail(s->tool, STATUS_CONNECT,
+                     "no member answers; nothing was changed:%s\nIf these machines were replaced, "
+                     "add the address of a present member to this command",
+                     reasons);
+}
+
+/* A machine that has been a member of the token's cluster knows more than the token. */
+static int choose_machines_to_ask(struct setup *s)
+{
+    const int status = setup_add_token_machines(s);
+    if (status != 0)
+        return status;
+    if (s->request.has_hosts)
+        return seeks_seat(s) ? 0 : check_others_are_lost(s);
+    return s->choice.file_wins && setup_known_count(s) > 0 && setup_has_token_password(s)
+               ? setup_recall_machines(s)
+               : 0;
+}
+
 int setup_join(struct setup *s)
 {
     const bool has_certificate = join_token_has(&s->token, JOIN_CERTIFICATE);
     const struct setup_host host = setup_describe_host(s);
-    int status = setup_add_machines(s, s->token.fields[JOIN_PEERS]);
+    int status = choose_machines_to_ask(s);
     if (status != 0)
         return status;
     if (setup_takes_settings(&host, false) && join_token_has_tls(&s->token) && !has_certificate &&
@@ -202,7 +257,8 @@ int setup_join(struct setup *s)
     setup_ask_all(s);
     const bool takes_settings =
         setup_takes_settings(&host, has_certificate && s->informant != NULL);
-    status = check_answers(s, takes_settings);
+    status = seeks_seat(s) && s->role != SETUP_MEMBER ? check_member_answers(s) : 0;
+    status = status != 0 ? status : check_answers(s, takes_settings);
     status = status != 0 ? status : setup_find_self(s);
     status = status != 0 ? status : setup_check_data(s);
     status = status != 0 ? status : (takes_settings ? take_settings : keep_settings)(s);
@@ -211,7 +267,9 @@ int setup_join(struct setup *s)
     if (!s->request.is_trial && s->planned.leader_port != 0)
         setup_print_url(s, "PASSWORD"); /* so that the output can be logged */
     report_outcome(s);
-    if (s->role != SETUP_MEMBER)
+    if (s->role != SETUP_MEMBER) {
         warn_of_offsite_copies(s);
+        setup_advise_new_shard(s);
+    }
     return 0;
 }

@@ -2,27 +2,7 @@
 #include "setup.h"
 
 #include "kv/server/docker_bridge.h"
-
-#include <unistd.h>
-
-bool setup_port_is_taken(const char *host, uint16_t port)
-{
-    union {
-        struct sockaddr any;
-        struct sockaddr_in v4;
-        struct sockaddr_in6 v6;
-    } address;
-    if (port == 0 ||
-        (uv_ip4_addr(host, port, &address.v4) != 0 && uv_ip6_addr(host, port, &address.v6) != 0))
-        return false;
-    const int probe = socket(address.any.sa_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    if (probe < 0)
-        return false;
-    setsockopt(probe, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int));
-    const bool is_taken = bind(probe, &address.any, sizeof address) != 0 && errno == EADDRINUSE;
-    close(probe);
-    return is_taken;
-}
+#include "kv/server/socket.h"
 
 static bool is_freed_by_restart(const struct setup *s, uint16_t port)
 {
@@ -52,7 +32,7 @@ uint16_t setup_find_gateway_port(const struct setup *s, const char *host)
     for (unsigned i = 0; i < SETUP_GATEWAY_PORTS; i++) {
         const uint16_t port = (uint16_t)(SETUP_REDIS_PORT + i);
         is_taken[i] = is_port_of_member(s, port) || port == s->old.http_port ||
-                      (!is_freed_by_restart(s, port) && setup_port_is_taken(host, port));
+                      (!is_freed_by_restart(s, port) && socket_port_is_taken(host, port));
     }
     return setup_choose_gateway_port(is_taken);
 }
@@ -61,9 +41,9 @@ uint16_t setup_find_gateway_port(const struct setup *s, const char *host)
 static bool is_taken_on_bridge(const struct setup *s, uint16_t port)
 {
     char ip[INET_ADDRSTRLEN];
-    const bool is_own = s->old.gateway.containers && setup_port_is_taken(s->old.bind, port);
+    const bool is_own = s->old.gateway.containers && socket_port_is_taken(s->old.bind, port);
     return s->planned.gateway.containers && !is_own && port == s->planned.port &&
-           docker_bridge_address(ip) && setup_port_is_taken(ip, port);
+           docker_bridge_address(ip) && socket_port_is_taken(ip, port);
 }
 
 int setup_check_ports(struct setup *s)
@@ -80,7 +60,7 @@ int setup_check_ports(struct setup *s)
     for (size_t i = 0; i < sizeof ports / sizeof ports[0]; i++) {
         if (is_taken_on_bridge(s, ports[i].number) ||
             (!is_freed_by_restart(s, ports[i].number) &&
-             setup_port_is_taken(ports[i].host, ports[i].number)))
+             socket_port_is_taken(ports[i].host, ports[i].number)))
             return tool_fail(s->tool, STATUS_FAILED,
                              "another program listens on port %u; nothing was changed. Stop it, or "
                              "set another `%s` in %s",

@@ -75,11 +75,17 @@ int setup_refuse(const struct setup *s, enum setup_refusal refusal)
         return tool_misused(
             s->tool, "init takes either the addresses of all machines, as in `init 10.0.0.1 "
                      "10.0.0.2 10.0.0.3`, or on a member one of --token, --update and --tls");
-    case REFUSE_JOIN_WORDS:
-        return tool_misused(s->tool,
-                            "join takes only options, and reads the token from the standard input");
     case REFUSE_GATEWAY_WITHOUT_TOKEN:
         return tool_misused(s->tool, "--gateway needs --token");
+    case REFUSE_SHARD_FORM:
+        return tool_misused(s->tool,
+                            "--shard takes the addresses of the new machines, as in `init --shard "
+                            "10.0.0.4 10.0.0.5 10.0.0.6`, and none of --token, --update and --tls");
+    case REFUSE_IS_NO_MEMBER:
+        return tool_fail(s->tool, STATUS_FAILED,
+                         "this machine is in no cluster. Run `init --shard` on a member, and "
+                         "`simple-kv join` on the new machines.\nWithout a cluster, first run "
+                         "`simple-kv init HOST…`");
     case REFUSE_REPLACE_AND_ADD:
         return tool_misused(s->tool, "join takes either --replace or --add");
     case REFUSE_SEAT_FOR_GATEWAY:

@@ -110,6 +110,12 @@ void setup_ask(struct setup *s, struct machine *m)
     m->answer = log_in_at_member(s, m);
 }
 
+unsigned setup_leader_port_of(const struct setup *s, const struct machine *m)
+{
+    return m->answer == MACHINE_READY ? (unsigned)remote_number(&m->remote, "leader_port")
+                                      : s->old.leader_port;
+}
+
 static bool peer_word_is(struct bytes line, const char *word, const char *value)
 {
     return bytes_equal(info_text_word(line, word), bytes_text(value));

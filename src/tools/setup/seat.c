@@ -9,8 +9,8 @@ static const char *advise_on_lost_cluster(const struct setup *s)
     bool is_silent = s->task == SETUP_JOIN && s->role != SETUP_MEMBER;
     for (size_t i = 0; i < s->machine_count; i++)
         is_silent &= s->machines[i].answer == MACHINE_SILENT;
-    return is_silent ? ".\nNo member answers. If all are lost, begin with `init HOST…` and the new "
-                       "addresses, and restore a backup"
+    return is_silent ? ".\nNo member answers. If all are lost, run `join HOST…` with all new "
+                       "addresses on each machine, and restore a backup"
                      : "";
 }
 
@@ -75,8 +75,16 @@ static bool is_seat(const struct machine *m)
     return m != NULL && (!m->is_gone || m->name != NULL);
 }
 
+/* With the token of the wrong shard, `join --add` would add the machine to that one. */
 static int refuse_unlisted(struct setup *s, const char *address)
 {
+    const char *shard =
+        s->informant != NULL ? setup_copy(s, remote_field(&s->informant->remote, "shard")) : "";
+    if (shard[0] != '\0' && s->request.replaced != NULL)
+        return tool_misused(s->tool,
+                            "%s is not in shard %s; expected one of %s. For a machine of another "
+                            "shard, run `simple-kv init --token` on a member of that shard",
+                            address, shard, setup_list(s, ","));
     return tool_misused(
         s->tool,
         "%s is not in the cluster; expected one of %s. A further machine needs `join --add`, and "
@@ -152,14 +160,32 @@ struct machine *setup_find_name(struct setup *s, const char *name)
     return NULL;
 }
 
+/* The nodes of shard b are b1, b2 and b3, so that the tools can tell them from those of the first shard. */
+static const char *name_prefix(const char *shard, const char *cluster)
+{
+    const size_t letters = strspn(shard, "abcdefghijklmnopqrstuvwxyz");
+    const bool is_generated = letters > 0 && letters <= 2 && shard[letters] == '\0';
+    return is_generated && strcmp(shard, cluster) == 0 ? shard : "node";
+}
+
+bool setup_has_numbered_name(const struct setup *s)
+{
+    const char *name = s->old.name, *prefix = name_prefix(s->old.shard, s->old.cluster);
+    const size_t size = strlen(prefix);
+    return strncmp(name, prefix, size) == 0 &&
+           name[size + strspn(name + size, "0123456789")] == '\0';
+}
+
 const char *setup_choose_name(struct setup *s)
 {
+    const char *shard = config_value(s, "shard");
+    const char *prefix = name_prefix(shard != NULL ? shard : "", s->token.fields[JOIN_CLUSTER]);
     size_t number = 1;
     if (s->self->name != NULL)
         return s->self->name;
     for (const struct machine *m = s->machines; m < s->self; m++)
         number += !m->is_gone;
-    while (setup_find_name(s, setup_text(s, "node%zu", number)) != NULL)
+    while (setup_find_name(s, setup_text(s, "%s%zu", prefix, number)) != NULL)
         number++;
-    return setup_text(s, "node%zu", number);
+    return setup_text(s, "%s%zu", prefix, number);
 }

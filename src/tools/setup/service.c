@@ -2,6 +2,8 @@
 #define _GNU_SOURCE /* environ */
 #include "setup.h"
 
+#include "kv/server/socket.h"
+
 #include <signal.h>
 #include <spawn.h>
 #include <sys/wait.h>
@@ -15,10 +17,10 @@ static bool needs_restart(const struct setup *s)
     const struct local_node *n = &s->tool->local;
     const bool is_renewed =
         setup_planned_file(s, s->old.tls_cert) != NULL; /* the node reloads it */
-    if (s->file_count > (size_t)is_renewed)
+    if (s->file_count > (size_t)is_renewed || s->task == SETUP_ADD_SHARD)
         return true;
     if (s->role == SETUP_GATEWAY)
-        return !setup_port_is_taken(s->old.bind, s->old.port);
+        return !socket_port_is_taken(s->old.bind, s->old.port);
     return !n->is_found || n->leader_port != s->old.leader_port ||
            strcmp(n->password, s->old_password) != 0 ||
            (s->old.name[0] != '\0' && strcmp(n->name, s->old.name) != 0) ||
@@ -58,6 +60,24 @@ static bool run_systemctl(const struct setup *s, char *verb)
     return waitpid(child, &result, 0) == child && result == 0;
 }
 
+/* The verdict goes to stderr, because stdout is for the token. No variable may choose another node. */
+bool setup_await_safe_to_stop(const struct setup *s)
+{
+    char name[sizeof s->old.name];
+    char *argv[] = {(char[]){"simple-kv"}, (char[]){"safe-to-stop"}, name, NULL};
+    posix_spawn_file_actions_t actions;
+    pid_t child;
+    int result;
+    snprintf(name, sizeof name, "%s", s->self->name);
+    if (posix_spawn_file_actions_init(&actions) != 0)
+        return false;
+    const bool runs =
+        posix_spawn_file_actions_adddup2(&actions, STDERR_FILENO, STDOUT_FILENO) == 0 &&
+        posix_spawn(&child, "/proc/self/exe", &actions, NULL, argv, (char *[]){NULL}) == 0;
+    posix_spawn_file_actions_destroy(&actions);
+    return runs && waitpid(child, &result, 0) == child && result == 0;
+}
+
 int setup_enable(struct setup *s)
 {
     if (run_systemctl(s, (char[]){"enable"}))
@@ -86,7 +106,8 @@ int setup_roll_back(struct setup *s, const char *reason)
 
 int setup_restart(struct setup *s)
 {
-    if (s->request.dir != NULL && !s->request.is_trial && (s->file_count > 0 || !s->node_runs))
+    const bool is_due = s->file_count > 0 || !s->node_runs || s->task == SETUP_ADD_SHARD;
+    if (s->request.dir != NULL && !s->request.is_trial && is_due)
         tool_say("%s the %s with: simple-kv --config %s",
                  s->node_runs || s->role == SETUP_GATEWAY ? "Restart" : "Start",
                  options_are_for_gateway(&s->planned) ? "gateway" : "node", s->config);

@@ -30,48 +30,15 @@ static void warn_of_vacant_addresses(struct setup *s)
     }
 }
 
-struct listed_peer {
-    const char *name, *address;
-};
-
-/* Puts node9 before node10. */
-static int compare_names(const void *one, const void *other)
-{
-    const char *a = ((const struct listed_peer *)one)->name;
-    const char *b = ((const struct listed_peer *)other)->name;
-    return strlen(a) != strlen(b) ? (strlen(a) < strlen(b) ? -1 : 1) : strcmp(a, b);
-}
-
-/* If no member answers, `join` names a machine by its place in the token's list. So a node keeps its place when it moves.
- * Each address has its own line, because the length of a line is limited. */
-static const char *list_peers_by_name(struct setup *s)
-{
-    struct listed_peer members[OPTIONS_PEERS_MAX];
-    const char *list = "";
-    size_t count = 0;
-    bool all_have_names = true;
-    for (const struct machine *m = s->machines; m < s->machines + s->machine_count; m++) {
-        if (m->is_gone)
-            continue;
-        members[count++] =
-            (struct listed_peer){m->name, setup_address_text(s, m->address.host, m->address.port)};
-        all_have_names &= m->name != NULL;
-    }
-    if (all_have_names)
-        qsort(members, count, sizeof members[0], compare_names);
-    for (size_t i = 0; i < count; i++)
-        list = setup_text(s, "%s%s%s", list, i > 0 ? ",\n        " : "", members[i].address);
-    return list;
-}
-
 void setup_plan_peers(struct setup *s)
 {
     if (s->task == SETUP_UPDATE)
         warn_of_vacant_addresses(s);
-    if (!setup_has_same_list(s))
-        config_set(s, "peers", list_peers_by_name(s));
-    (setup_has_same_list(s) ? config_add : config_set)(s, "bootstrap-expect",
-                                                       setup_text(s, "%zu", setup_member_count(s)));
+    /* Each address has its own line, because the length of a line is limited. */
+    if (!setup_has_same_peers(s))
+        config_set(s, "peers", setup_list_by_name(s, ",\n        "));
+    (setup_has_same_peers(s) ? config_add : config_set)(
+        s, "bootstrap-expect", setup_text(s, "%zu", setup_member_count(s)));
 }
 
 /* Any member's name counts, because /etc/hosts may give this machine's own one a loopback address. */
@@ -90,11 +57,9 @@ static int plan_name(struct setup *s)
 {
     const char *old = s->old.name;
     const struct machine *owner = setup_find_name(s, old);
-    const bool is_numbered =
-        strncmp(old, "node", 4) == 0 && old[4 + strspn(old + 4, "0123456789")] == '\0';
     const bool is_outdated = owner != NULL || s->self->name != NULL || !setup_has_same_list(s) ||
                              setup_find_machine(s, &s->old.advertise) != s->self;
-    if (old[0] == '\0' || (s->role == SETUP_DRAFT && is_numbered && is_outdated))
+    if (old[0] == '\0' || (s->role == SETUP_DRAFT && setup_has_numbered_name(s) && is_outdated))
         config_set(s, "name", setup_choose_name(s));
     else if (owner != NULL && owner != s->self && owner->runs)
         return tool_fail(s->tool, STATUS_FAILED,
@@ -107,7 +72,8 @@ static int plan_network(struct setup *s)
 {
     const struct options_address *self = &s->self->address, *old = &s->old.advertise;
     const char *old_bind = options_is_loopback(old->host) ? old->host : "0.0.0.0";
-    setup_plan_peers(s);
+    if (!s->choice.file_wins || !setup_has_same_list(s))
+        setup_plan_peers(s);
     if (plan_name(s) != 0)
         return STATUS_FAILED;
     generate_setting(s, "advertise", setup_address_text(s, self->host, self->port),
@@ -247,5 +213,5 @@ int setup_plan_member(struct setup *s)
         return STATUS_FAILED;
     plan_storage(s);
     plan_memory(s);
-    return 0;
+    return setup_plan_members_file(s);
 }

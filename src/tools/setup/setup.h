@@ -5,12 +5,15 @@
 
 #include "decide.h"
 #include "kv/options/options.h"
+#include "kv/server/present_file.h"
 #include "token.h"
 
 #define SETUP_FILES_MAX    16u
 #define SETUP_POLL_MS      100u
 #define SETUP_SECRET_FILE  "kv.secret"
+#define SETUP_SHARDS_FILE  "shards.conf"
 #define SETUP_TRUSTED_FILE "cluster.crt"
+#define SETUP_MEMBERS_DIR  "/var/lib/simple-kv-members" /* a StateDirectory of the service */
 #define SETUP_WAY_TO_CA    "docs/reference/security.md#from-one-certificate-to-a-ca"
 
 /* From the worst to the best. */
@@ -50,6 +53,9 @@ struct setup {
     struct options old;
     struct options neighbor; /* of the node beside a second service; otherwise zeroed */
     char old_password[UPSTREAM_PASSWORD_BYTES];
+    struct present_file present; /* its --members-file; without members if that is of no use */
+    struct present_choice choice;
+    const char *present_text; /* "" = the file is missing or damaged */
     enum setup_role role;
     bool node_runs;
 
@@ -68,17 +74,21 @@ struct setup {
     struct options planned; /* what `text` says, after setup_save() */
 };
 
-/* --- the commands: init.c, join.c, gateway_token.c, gateway_join.c --- */
+/* --- the commands: init.c, join.c, shard.c, gateway_token.c, gateway_join.c --- */
 
 int setup_init(struct setup *s);
 int setup_print_token(struct setup *s);
 int setup_update(struct setup *s);
 int setup_renew(struct setup *s);
 int setup_join(struct setup *s);
+int setup_add_shard(struct setup *s);
 int setup_print_gateway_token(struct setup *s);
 int setup_join_as_gateway(struct setup *s);
 
-/* Fills the token and the machines from a member's configuration. */
+/* Sets the machines to the members that this machine knows. */
+int setup_recall_machines(struct setup *s);
+
+/* The same, and fills the token from a member's configuration. */
 int setup_recall_cluster(struct setup *s);
 
 /* Makes s->self the informant. */
@@ -143,8 +153,6 @@ int setup_undo(struct setup *s);
 
 /* --- ports.c --- */
 
-/* port: 0 = none. */
-bool setup_port_is_taken(const char *host, uint16_t port);
 int setup_check_ports(struct setup *s);
 
 /* Returns 0 if none is free. */
@@ -154,6 +162,9 @@ uint16_t setup_find_gateway_port(const struct setup *s, const char *host);
 
 /* If the service needs a restart and does not start, the old configuration returns. */
 int setup_restart(struct setup *s);
+
+/* Runs `simple-kv safe-to-stop` for the service's node, and returns its verdict. */
+bool setup_await_safe_to_stop(const struct setup *s);
 
 /* Lets the service start at each boot. */
 int setup_enable(struct setup *s);
@@ -178,6 +189,9 @@ const char *setup_address_text(struct setup *s, const char *host, unsigned port)
 /* Appends "HOST[:PORT],…" to the machines. */
 int setup_add_machines(struct setup *s, const char *list);
 
+/* Appends the hosts of the command line, or without any, those of the token. A host's default port is that of the token. */
+int setup_add_token_machines(struct setup *s);
+
 /* Also finds a host name by its IP address. Port 0 matches any. NULL if there is none. */
 struct machine *setup_find_machine(struct setup *s, const struct options_address *a);
 
@@ -185,9 +199,50 @@ struct machine *setup_find_machine(struct setup *s, const struct options_address
 const char *setup_list(struct setup *s, const char *separator);
 size_t setup_member_count(const struct setup *s);
 
-/* How many of those the old configuration lists, and whether it lists exactly those. */
+/* Gives the peers with which the node would start, and returns their number. */
+size_t setup_present_peers(const struct setup *s, const struct options_address **peers);
+
+/* How many of those this machine knows, and whether it knows exactly those: by its configuration, or by its members file. */
 size_t setup_known_count(const struct setup *s);
 bool setup_has_same_list(const struct setup *s);
+
+/* The latter, only by its configuration. */
+bool setup_has_same_peers(const struct setup *s);
+
+/* Like setup_list(), but in the order of the names if all have one. */
+const char *setup_list_by_name(struct setup *s, const char *separator);
+
+/* --- present_members.c --- */
+
+/* Sets s->present, s->choice and s->present_text. */
+void setup_load_present(struct setup *s);
+
+/* Returns the text of a map of the shards, with their present members. */
+const char *setup_present_map(struct setup *s, const char *map);
+int setup_plan_present_map(struct setup *s);
+
+/* Sets `members-file`, and plans a file that lets the configuration count. Call it when all else is planned. */
+int setup_plan_members_file(struct setup *s);
+
+/* --- token_map.c. Maps live until the command ends --- */
+
+struct shard_map *setup_allocate_map(struct setup *s);
+
+/* Returns NULL if the text is no valid file of --shards. error: gets the reason; may be NULL. */
+struct shard_map *setup_parse_map(struct setup *s, const char *text, const char **error);
+const char *setup_map_text(struct setup *s, const struct shard_map *map);
+
+/* Returns the map in force. NULL if the machine is not ready, or runs without --shards. */
+struct shard_map *setup_ask_for_map(struct setup *s, struct machine *m);
+
+/* Makes the token one for this shard of the map. */
+void setup_put_map(struct setup *s, const struct shard_map *map, const char *shard);
+
+/* The same, with the newest map of the machines that are ready, if any has one. */
+void setup_take_map_of_members(struct setup *s);
+
+/* After `join` into a shard without slots, says which steps are missing. */
+void setup_advise_new_shard(struct setup *s);
 
 /* --- seat.c --- */
 
@@ -196,6 +251,9 @@ int setup_find_self(struct setup *s);
 
 /* NULL if the members know no such name. */
 struct machine *setup_find_name(struct setup *s, const char *name);
+
+/* True if `join` could have generated the name that the configuration had. */
+bool setup_has_numbered_name(const struct setup *s);
 
 /* Returns the name of the node that this one replaces, or a free one. */
 const char *setup_choose_name(struct setup *s);
@@ -207,6 +265,9 @@ struct remote *setup_prepare(struct setup *s, struct machine *m, uint16_t port);
 
 /* Lets the machine prove that it has the token's password, logs in, and sets m->answer. */
 void setup_ask(struct setup *s, struct machine *m);
+
+/* That of this machine if the other one is not ready. 0 = it has none. */
+unsigned setup_leader_port_of(const struct setup *s, const struct machine *m);
 
 /* Corrects the machines and their names by what this one knows. It must be ready. */
 void setup_learn_members(struct setup *s, struct machine *informant);

@@ -38,6 +38,8 @@ int setup_pack_settings(struct setup *s)
             continue;
         if (option.path != NULL && pack_file(s, option.path, &setting) != 0)
             return STATUS_FAILED;
+        if (strcmp(option.name, "shards") == 0)
+            setting.content = setup_present_map(s, setting.content);
         if (setting.value != NULL)
             s->token.settings[s->token.setting_count++] = setting;
     }

@@ -127,6 +127,7 @@ int setup_load(struct setup *s)
     else if (error != NULL)
         return tool_fail(s->tool, STATUS_FAILED, "correct %s first: %s", s->config, error);
     look_at_node(s);
+    setup_load_present(s);
     return load_password(s);
 }
 

@@ -1,4 +1,6 @@
 /* The arguments and variables that all subcommands have in common. They are those of kv-cli.sh. */
+#include "kv/options/options.h"
+#include "stopped_node.h"
 #include "target.h"
 
 #include <ctype.h>
@@ -83,7 +85,7 @@ static void prepare_challenge(struct tool *t)
 static int read_nodes(struct tool *t)
 {
     const char *text = tool_nodes_text(t);
-    size_t most = 1 + TOOL_LEARNED_MAX;
+    size_t most = 1 + OPTIONS_PEERS_MAX + TOOL_LEARNED_MAX;
     int status = 0;
     for (const char *at = text; *at != '\0'; at++)
         most += strchr(NODE_SEPARATORS, *at) != NULL;
@@ -138,7 +140,7 @@ static int choose_node(struct tool *t, const char *name)
     return tool_misused(t, "-n: no node \"%s\"; the nodes are%s", name, names);
 }
 
-static int take_url(const struct tool *t, const char *url, size_t count)
+static int take_url(struct tool *t, const char *url, size_t count)
 {
     struct upstream problem;
     /* The script has already chosen a password and data directories, for its own nodes. */
@@ -146,7 +148,19 @@ static int take_url(const struct tool *t, const char *url, size_t count)
         return tool_misused(t, "only simple-kv takes -u; here, set KV_NODES=HOST:PORT");
     if (count > 1)
         return tool_misused(t, "give -u only once; KV_NODES takes several nodes");
-    return upstream_adopt_url(&problem, url) == 0 ? 0 : tool_misused(t, "-u: %s", problem.reason);
+    if (upstream_adopt_url(&problem, url, &t->database) != 0)
+        return tool_misused(t, "-u: %s", problem.reason);
+    if (t->database != 0 && !t->command->takes_command)
+        return tool_misused(t, "-u: the tools work on all databases; leave out the /NUMBER");
+    return 0;
+}
+
+static int check_command_word(const struct tool *t)
+{
+    const char *word = t->words[0];
+    if (word == NULL)
+        return tool_misused(t, "%s takes a command, such as GET KEY", t->command->name);
+    return word[0] == '-' || tool_is_address(word) ? tool_unknown_word(t, word) : 0;
 }
 
 int tool_read_arguments(struct tool *t, char **arguments)
@@ -166,10 +180,13 @@ int tool_read_arguments(struct tool *t, char **arguments)
             url_count++;
         } else {
             *kept++ = *at;
+            only_words |= t->command->takes_command;
         }
     }
     *kept = NULL;
     t->typed_node = name;
+    if (t->command->takes_command && check_command_word(t) != 0)
+        return STATUS_USAGE;
     if (url != NULL && take_url(t, url, url_count) != 0)
         return STATUS_USAGE;
     find_local_node(t);
@@ -180,6 +197,8 @@ int tool_read_arguments(struct tool *t, char **arguments)
         status = target_require_one(t);
     if (status != 0)
         return status;
+    if (t->command->needs_only_info || t->command->takes_command)
+        stopped_node_add_members(t);
     prepare_challenge(t);
     return choose_node(t, name);
 }

@@ -266,7 +266,7 @@ const char *tool_repeat(const struct tool *t, bool needs_sudo, const struct loca
         put_subcommand(text, t->command->name, t->typed_node);
     for (char **word = t->words; *word != NULL; word++) {
         fputc(' ', text);
-        put_quoted(text, without_login(*word, shown));
+        put_quoted(text, t->command->takes_command ? *word : without_login(*word, shown));
     }
     fclose(text);
     return out;

@@ -35,6 +35,8 @@ const struct tool_node *tool_find_node(const struct tool *t, const char *name)
 void tool_complete(const struct tool *t, const struct tool_node *node, struct upstream_address *a)
 {
     local_node_complete(&t->local, a);
+    if (t->command->takes_command)
+        a->is_only_port = false; /* without a leader, the node would act as a local port */
     if (node->source_host[0] != '\0')
         a->other_host = node->source_host;
 }
@@ -185,6 +187,12 @@ int tool_complain(const struct tool *t, const struct tool_node *node, const stru
     if (r->status != STATUS_CONNECT)
         return tool_fail(t, r->status, "%s (%s): %s", name_in_error(t, node), node->address,
                          reason);
+    const bool is_stopped = local_node_is_stopped(&t->local) && !r->io.is_connected;
+    if (is_stopped && node == t->nodes)
+        return tool_fail(t, r->status,
+                         "the node of this machine, at %s, is stopped; to start it, run: sudo "
+                         "systemctl start simple-kv",
+                         node->address);
     if (r->io.is_distrusted && r->address.known_certificate != NULL)
         strcpy(help, "KV_CA names the authority that has signed it");
     else if (strstr(reason, "certificate") != NULL && r->address.ca != NULL)
@@ -195,6 +203,8 @@ int tool_complain(const struct tool *t, const struct tool_node *node, const stru
         snprintf(help, sizeof help, "no node runs there; %s starts the nodes of this machine%s",
                  start,
                  t->named != NULL || t->node_count == 1 ? "" : "; -n NODE asks another node");
+    else if (is_stopped)
+        strcpy(help, "the stopped node knows it as a member");
     else if (!r->io.is_connected)
         snprintf(help, sizeof help, "KV_NODES says where the nodes are, now %s",
                  tool_nodes_text(t));

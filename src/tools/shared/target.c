@@ -37,6 +37,14 @@ static int refuse_gateways(const struct tool *t)
 {
     const struct local_candidates *c = &t->candidates;
     char command[TOOL_COMMAND_BYTES];
+    if (t->command->takes_command)
+        return tool_fail(
+            t, STATUS_CONNECT,
+            "no node answers at " LOCAL_NODE_USUAL
+            ", and the login of this machine's gateway serves only `simple-kv status`.\n"
+            "Run this command on a member. Or give the application's URL, which "
+            "`simple-kv join` has printed: simple-kv %s -u URL COMMAND…",
+            t->command->name);
     if (!t->command->needs_only_info || t->typed_node != NULL)
         return tool_fail(
             t, STATUS_CONNECT,

@@ -28,11 +28,23 @@ static const char COMMON_USAGE[] =
     "  3  cannot connect\n"
     "  4  a server answered with an error, or refused the login\n";
 
+static bool skips_connection_option(char ***at)
+{
+    return tool_option_value(at, "-n") != NULL || tool_option_value(at, "--node") != NULL ||
+           tool_option_value(at, "-u") != NULL;
+}
+
 /* Beside -p or -a, -h means a host, as for redis-cli. */
-static bool asks_for_help(char **arguments)
+static bool asks_for_help(const struct subcommand *command, char **arguments)
 {
     bool has_h = false, means_host = false;
     for (; *arguments != NULL && strcmp(*arguments, "--") != 0; arguments++) {
+        if (command->takes_command && skips_connection_option(&arguments))
+            continue;
+        if (command->takes_command && **arguments != '-') {
+            means_host = true; /* -h HOST */
+            break;
+        }
         if (strcmp(*arguments, "--help") == 0)
             return true;
         if (strcmp(*arguments, "-h") == 0)
@@ -47,7 +59,7 @@ int tool_run(const struct subcommand *command, const char *program, char **argum
 {
     char start[TOOL_COMMAND_BYTES];
     const char *cli = getenv("SIMPLE_KV_CLI");
-    if (command->usage != NULL && asks_for_help(arguments)) {
+    if (command->usage != NULL && asks_for_help(command, arguments)) {
         printf("%s%s", command->usage, COMMON_USAGE);
         return 0;
     }

@@ -32,6 +32,7 @@ struct tool {
     struct local_node local; /* the first node, if it is found; never with KV_NODES */
     struct local_candidates candidates; /* for `local`: nodes, or else gateways */
     struct challenge challenge; /* of `local` */
+    uint64_t database; /* of -u; only with takes_command */
     const char *typed_node; /* the value of -n; NULL = none */
     const struct tool_node *named; /* by -n; NULL = none */
     const struct tool_node
@@ -62,6 +63,7 @@ struct subcommand {
     bool reads_no_keys; /* so its connections refuse a long reply */
     bool holds_data; /* so it gets only the memory that its container has left: container.h */
     bool needs_only_info; /* so a local gateway and its login can stand in for a node */
+    bool takes_command; /* for a leader port. Its first word ends the options */
     bool may_need_no_node; /* so it calls target_require_one() itself, if it needs one */
     int (*run)(struct tool *t); /* returns the exit status */
 };

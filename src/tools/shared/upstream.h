@@ -89,8 +89,9 @@ int upstream_parse_login_address(struct upstream *c, const char *text, struct up
 bool upstream_read_password_file(const char *path, char password[UPSTREAM_PASSWORD_BYTES]);
 
 /* Sets KV_NODES, and the variables for the login and for TLS, from the URL of a node. So all connections and all advice
- * follow it. The password goes into UPSTREAM_URL_PASSWORD, which no advice shows. Sets only the `reason` of c. */
-int upstream_adopt_url(struct upstream *c, const char *text);
+ * follow it. The password goes into UPSTREAM_URL_PASSWORD, which no advice shows. Sets only the `reason` of c.
+ * database: gets that of the URL, or 0. */
+int upstream_adopt_url(struct upstream *c, const char *text, uint64_t *database);
 #define UPSTREAM_URL_PASSWORD "SIMPLE_KV_URL_PASSWORD"
 
 /* Reads the password of that URL, or the first one of KV_PASSWORD_FILE; "" if there is none. Sets only the `reason` of c. */

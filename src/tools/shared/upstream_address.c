@@ -81,14 +81,13 @@ static int parse_url(struct upstream *c, const char *text, struct upstream_addre
     return 0;
 }
 
-int upstream_adopt_url(struct upstream *c, const char *text)
+int upstream_adopt_url(struct upstream *c, const char *text, uint64_t *database)
 {
     char password[UPSTREAM_PASSWORD_BYTES] = "";
     struct upstream_address a;
     if (parse_url(c, text, &a, password) != 0)
         return -1;
-    if (a.database != 0)
-        return upstream_fail(c, "the tools work on all databases; leave out the /NUMBER");
+    *database = a.database;
     int failed = setenv("KV_NODES", strstr(a.url, "://") + 3, 1);
     if (password[0] != '\0' || a.user[0] != '\0')
         failed |= setenv("KV_USER", a.user, 1);

@@ -52,7 +52,8 @@ static void advise_to_forget(const struct tool *t, const struct absentees *a)
         words[i + 1] = a->names[i];
     tool_say(
         "To get a leader, start the missing nodes, or repair the network. If they are switched "
-        "off for good, this command removes them, and loses the writes that only they have:");
+        "off for good, remove them, and then replace them. This command removes them, and loses "
+        "the writes that only they have:");
     tool_say("  %s", tool_command(t, NULL, words, command));
 }
 

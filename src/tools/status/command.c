@@ -1,6 +1,7 @@
 /* `simple-kv status` */
 #include "../shared/namesakes.h"
 #include "events.h"
+#include "gateways.h"
 #include "overview.h"
 
 #include <errno.h>
@@ -12,14 +13,16 @@
 static const char STATUS_HELP[] =
     "Usage: simple-kv status [-n NODE] [--json] [--history] [NAME…]\n"
     "       simple-kv status [-n NODE] --events\n"
+    "       simple-kv status [-n NODE] --gateways [--json]\n"
     "\n"
     "Shows all nodes of all shards, or the named ones, and their problems. Exits with\n"
     "1 if a node is not up, or if the leader ports have no leader.\n"
     "\n"
-    "  -n NODE    ask only this node for its view of the cluster\n"
-    "  --events   list the failovers, restarts and other events that one node saw\n"
-    "  --json     print JSON, with the load of each node\n"
-    "  --history  show how far back each node can rewind (default on a terminal)\n";
+    "  -n NODE     ask only this node for its view of the cluster\n"
+    "  --events    list the failovers, restarts and other events that one node saw\n"
+    "  --gateways  list all gateways that the leader serves or refuses\n"
+    "  --json      print JSON, with the load of each node\n"
+    "  --history   show how far back each node can rewind (default on a terminal)\n";
 
 /* A healthy cluster has no leader for a moment after its start, and during a failover. */
 static bool is_electing(const struct overview *s)
@@ -127,6 +130,10 @@ static int run_status(struct tool *t)
 {
     if (status_wants_events(t))
         return status_print_events(t);
+    for (char **word = t->words; *word != NULL; word++) {
+        if (strcmp(*word, "--gateways") == 0)
+            return status_list_gateways(t);
+    }
     struct overview s;
     bool as_json = false, has_names = false, shows_history = tool_is_terminal(STDOUT_FILENO);
     for (char **word = t->words; *word != NULL; word++) {
@@ -149,7 +156,8 @@ static int run_status(struct tool *t)
     if (!as_json && !has_names)
         overview_advise(&s, t);
     overview_close(&s);
-    return status;
+    /* Scripts tell their machine's stopped node from a failure elsewhere by this status. */
+    return status == STATUS_FAILED && local_node_is_stopped(&t->local) ? STATUS_CONNECT : status;
 }
 
 const struct subcommand status_subcommand = {.name = "status",

@@ -1,4 +1,5 @@
 /* Prints an overview for programs. Each member has all keys; a value that is not known is null. */
+#include "gateways.h"
 #include "overview.h"
 
 #include "kv/options/escape.h"
@@ -72,9 +73,10 @@ bool overview_print_json(const struct overview *s)
     int error = 0;
     for (size_t i = 0; i < s->count; i++)
         error |= append_member_json(members, overview_member(s, i));
-    json_t *all = json_pack("{s:b, s:b, s:o}", "all_up",
+    json_t *all = json_pack("{s:b, s:b, s:o, s:o}", "all_up",
                             s->status == 0 && overview_count(s, "state", "up") == s->count,
-                            "data_equal", overview_has_equal_data(s), "members", members);
+                            "data_equal", overview_has_equal_data(s), "members", members,
+                            "gateways", status_gateways_as_json(overview_gateways(s)));
     bool is_whole = error == 0 && all != NULL;
     if (is_whole) {
         json_dumpf(all, stdout, JSON_INDENT(2));

@@ -2,7 +2,12 @@
 
 #include "../shared/info_text.h"
 
+#include "kv/peer/members.h"
+
 #include <stdlib.h>
+
+/* Healthy peers confirm a write sooner. */
+#define OVERVIEW_LAG_MS 2000u
 
 static int compare_members(struct bytes a, struct bytes b)
 {
@@ -164,6 +169,19 @@ static void overview_other_shards(struct overview *s, struct tool *t, struct byt
     }
 }
 
+/* With a gateway's login, a node cannot prove itself to this tool, so it would get no password. */
+static void overview_shards_of_gateway(struct overview *s, struct tool *t)
+{
+    for (size_t i = 0; i < t->local.shard_port_count; i++) {
+        struct tool_node port = t->nodes[0];
+        struct remote r;
+        address_text(t->local.host, t->local.shard_ports[i], port.address);
+        if (!overview_ask(s, t, &port, &r))
+            s->status = tool_complain(t, &port, &r);
+        remote_close(&r);
+    }
+}
+
 void overview_take(struct overview *s, struct tool *t)
 {
     struct buffer with_map;
@@ -184,7 +202,10 @@ void overview_take(struct overview *s, struct tool *t)
                      "cluster even without a leader.");
         remote_close(&r);
     }
-    overview_other_shards(s, t, buffer_bytes(&with_map));
+    if (t->local.is_gateway)
+        overview_shards_of_gateway(s, t);
+    else
+        overview_other_shards(s, t, buffer_bytes(&with_map));
     buffer_close(&with_map);
 }
 
@@ -203,18 +224,60 @@ size_t overview_count(const struct overview *s, const char *field, const char *v
     return count;
 }
 
+static bool is_up_beside(struct bytes other, struct bytes member)
+{
+    return fields_is(other, "state", "up") &&
+           bytes_equal(fields_text(other, "shard"), fields_text(member, "shard"));
+}
+
+static bool differs_from_shard(const struct overview *s, struct bytes member)
+{
+    const struct bytes digest = fields_text(member, "digest");
+    for (size_t i = 0; i < s->count && fields_is(member, "state", "up") && digest.size > 0; i++) {
+        const struct bytes other = overview_member(s, i), its = fields_text(other, "digest");
+        if (is_up_beside(other, member) && its.size > 0 && !bytes_equal(its, digest))
+            return true;
+    }
+    return false;
+}
+
 bool overview_has_equal_data(const struct overview *s)
 {
-    struct bytes last = bytes_text("");
     for (size_t i = 0; i < s->count; i++) {
-        struct bytes member = overview_member(s, i), digest = fields_text(member, "digest");
-        if (!fields_is(member, "state", "up") || digest.size == 0)
-            continue;
-        if (last.size > 0 &&
-            bytes_equal(fields_text(last, "shard"), fields_text(member, "shard")) &&
-            !bytes_equal(fields_text(last, "digest"), digest))
+        if (differs_from_shard(s, overview_member(s, i)))
             return false;
-        last = member;
     }
     return true;
+}
+
+static bool replicates_promptly(const struct overview *s, struct bytes member)
+{
+    uint64_t running = 0;
+    for (size_t i = 0; i < s->count; i++)
+        running += is_up_beside(overview_member(s, i), member);
+    return fields_number(member, "peers_linked") + 1 >= running &&
+           fields_number(member, "lag_ms") < OVERVIEW_LAG_MS;
+}
+
+/* The digests are of different moments. Linked nodes compare their data themselves, and report what they repair. */
+bool overview_doubts_data(const struct overview *s)
+{
+    for (size_t i = 0; i < s->count; i++) {
+        const struct bytes member = overview_member(s, i);
+        if (differs_from_shard(s, member) && !replicates_promptly(s, member))
+            return true;
+    }
+    return false;
+}
+
+struct bytes overview_gateways(const struct overview *s)
+{
+    struct bytes best = bytes_text("");
+    for (size_t i = 0; i < s->count; i++) {
+        const struct bytes member = overview_member(s, i);
+        if (fields_is(member, "is_leader", "1") && !fields_is(member, "gateways", "") &&
+            (best.size == 0 || fields_number(member, "gateways") > fields_number(best, "gateways")))
+            best = member;
+    }
+    return best;
 }

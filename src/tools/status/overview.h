@@ -28,6 +28,13 @@ size_t overview_count(const struct overview *s, const char *field, const char *v
 /* True if the members that are up have the same data as the others of their shard. */
 bool overview_has_equal_data(const struct overview *s);
 
+/* True if the data differs, and writes that are on their way do not explain it. */
+bool overview_doubts_data(const struct overview *s);
+
+/* Returns the lines of the leader that tell its gateways; empty if there are none. A gateway connects to each shard, so with
+ * shards, the leader with the most stands for all. */
+struct bytes overview_gateways(const struct overview *s);
+
 /* table.c: prints the table of `kv-cli.sh status`. shows_history: also how far back each node can rewind. */
 void overview_print_table(const struct overview *s, bool shows_history);
 

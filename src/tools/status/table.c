@@ -1,4 +1,5 @@
 /* Prints an overview for people. Scripts read this table, too: a new column goes to the end. */
+#include "gateways.h"
 #include "overview.h"
 
 #include "kv/options/escape.h"
@@ -121,10 +122,10 @@ static void print_voters_of(struct bytes m)
     fputs("voters: ", stdout);
     for (const char *c = voters.text; *c != '\0'; c++)
         printf(*c == ',' ? "%c " : "%c", *c);
-    if (fields_is(m, "voters_state", "changing"))
-        fputs("; a change is running", stdout);
-    else if (fields_is(m, "leader", "-"))
+    if (fields_is(m, "leader", "-"))
         fputs("; they have no leader", stdout);
+    else if (fields_is(m, "voters_state", "changing"))
+        fputs("; a change is running", stdout);
     else if (fields_number(m, "voters_may_fail") == 0)
         fputs("; no more may fail", stdout);
     else
@@ -170,7 +171,7 @@ static void print_overview_summary(const struct overview *s)
     for (size_t i = 0; i < sizeof STATES / sizeof STATES[0]; i++)
         print_count_of(overview_count(s, "state", STATES[i]), STATES[i]);
     print_count_of(loose, "not linked to all peers");
-    if (!overview_has_equal_data(s))
+    if (overview_doubts_data(s))
         fputs(", data not equal yet", stdout);
     if (unled > 0 && unled == with_port)
         fputs(", no leader", stdout);
@@ -190,6 +191,7 @@ void overview_print_table(const struct overview *s, bool shows_history)
         print_member_lines(overview_member(s, i));
     if (shows_history)
         print_history_ages(s);
+    status_print_gateways_line(overview_gateways(s));
     print_voters_of_shards(s);
     print_overview_summary(s);
 }

@@ -1,0 +1,28 @@
+/* What the leader shows of its gateways. Nothing is stored: the list is made from the carriers, and from refused_gateways.h.
+ * It has only numbers, addresses of sockets and names of members and shards, and never a text that a gateway has sent. */
+#ifndef KV_CLIENT_GATEWAY_LIST_H
+#define KV_CLIENT_GATEWAY_LIST_H
+
+#include "kv/base/buffer.h"
+#include "kv/base/moment.h"
+
+struct clients;
+
+/* The rows in the leader's report to its peers, and so on each status page. */
+#define GATEWAY_LIST_REPORTED 20u
+
+struct gateway_totals {
+    uint32_t connected, relayed;
+    uint32_t refused; /* machines */
+    uint64_t connections;
+};
+
+/* Returns zeros unless this node leads. */
+struct gateway_totals gateway_list_totals(const struct clients *clients, struct moment now);
+
+/* Appends the lines of "INFO gateways" in docs/reference/metrics.md, or nothing unless this node leads.
+ * rows_max: of connected gateways; troubled ones come first. */
+void gateway_list_print(const struct clients *clients, struct moment now, uint32_t rows_max,
+                        struct buffer *out);
+
+#endif

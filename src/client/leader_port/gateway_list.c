@@ -1,0 +1,208 @@
+#include "kv/client/gateway_list.h"
+
+#include "carrier_internal.h"
+#include "route_internal.h"
+
+#include "kv/client/clients.h"
+#include "kv/client/shard_map.h"
+#include "kv/peer/link.h"
+#include "kv/peer/mesh.h"
+
+#include <inttypes.h>
+
+/* Further versions count as "other". */
+#define LISTED_VERSIONS_MAX 8u
+
+/* A gateway that changes its way or its leader has a second carrier for a moment. */
+static bool is_listed(const struct carrier *c)
+{
+    return c->has_secret && !c->has_yielded;
+}
+
+/* Returns NULL if the gateway is connected directly. */
+static const struct member *listed_relay(const struct carrier *c)
+{
+    const struct session *s = c->job.session;
+    const struct link *relay = s->is_guest ? tunnel_link(s->route->tunnel) : NULL;
+    return relay != NULL ? relay->member : NULL;
+}
+
+struct gateway_totals gateway_list_totals(const struct clients *clients, struct moment now)
+{
+    const struct refused_gateway *refused[REFUSED_GATEWAYS_MAX];
+    const struct election *e = &clients->mesh->election;
+    struct gateway_totals totals = {0};
+    if (e->leader != &e->self)
+        return totals;
+    list_for_each (item, &clients->carriers) {
+        const struct carrier *c = carrier_of_item(item);
+        if (!is_listed(c))
+            continue;
+        totals.connected++;
+        totals.relayed += listed_relay(c) != NULL;
+        totals.connections += HASH_COUNT(c->tunnels.all);
+    }
+    totals.refused = refused_gateways_shown(&clients->refused_gateways, now, refused);
+    return totals;
+}
+
+/* --- versions -------------------------------------------------------------------------------- */
+
+static void list_version(const uint16_t version[3], struct buffer *out)
+{
+    buffer_printf(out, "%u.%u.%u", (unsigned)version[0], (unsigned)version[1],
+                  (unsigned)version[2]);
+}
+
+static void list_versions(const struct clients *clients, struct buffer *out)
+{
+    const uint16_t *versions[LISTED_VERSIONS_MAX];
+    uint32_t counts[LISTED_VERSIONS_MAX + 1] = {0}, known = 0, older = 0;
+    list_for_each (item, &clients->carriers) {
+        const struct carrier *c = carrier_of_item(item);
+        older += is_listed(c) && !c->has_version;
+        if (!is_listed(c) || !c->has_version)
+            continue;
+        uint32_t i = 0;
+        while (i < known && memcmp(versions[i], c->version, sizeof c->version) != 0)
+            i++;
+        if (i == known && known < LISTED_VERSIONS_MAX)
+            versions[known++] = c->version;
+        counts[i]++;
+    }
+    buffer_append_text(out, "gateway_versions:");
+    for (uint32_t i = 0; i < known; i++) {
+        buffer_append_text(out, i > 0 ? "," : "");
+        list_version(versions[i], out);
+        buffer_printf(out, "=%" PRIu32, counts[i]);
+    }
+    if (counts[LISTED_VERSIONS_MAX] > 0)
+        buffer_printf(out, ",other=%" PRIu32, counts[LISTED_VERSIONS_MAX]);
+    if (older > 0)
+        buffer_printf(out, "%solder=%" PRIu32, known > 0 ? "," : "", older);
+    buffer_append_text(out, "\n");
+}
+
+/* --- members that gateways depend on --------------------------------------------------------- */
+
+/* Returns this node for 0, and then its peers; NULL for one that is not linked, or has no leader port. */
+static const struct member *running_way(const struct mesh *mesh, uint32_t index)
+{
+    if (index == 0)
+        return &mesh->election.self;
+    const struct member *m = mesh->members.list[index - 1];
+    return m->leader_port != 0 && mesh_is_linked(m) ? m : NULL;
+}
+
+static bool reaches_only(const struct carrier *c, const struct member *only, struct moment now)
+{
+    const struct mesh *mesh = c->job.session->clients->mesh;
+    bool has_others = false;
+    for (uint32_t i = 0; i <= mesh->members.count; i++) {
+        const struct member *m = running_way(mesh, i);
+        if (m == NULL || m == only)
+            continue;
+        if (!unreached_has(c, m, now))
+            return false;
+        has_others = true;
+    }
+    return has_others;
+}
+
+static void list_only_ways(const struct clients *clients, struct moment now, struct buffer *out)
+{
+    char ip[TUNNEL_ADDRESS_BYTES];
+    for (uint32_t i = 0, lines = 0; i <= clients->mesh->members.count; i++) {
+        const struct member *m = running_way(clients->mesh, i);
+        uint32_t count = 0;
+        list_for_each (item, &clients->carriers) {
+            const struct carrier *c = carrier_of_item(item);
+            if (m != NULL && is_listed(c) && reaches_only(c, m, now) && count++ == 0)
+                gateway_ip_of(c->theirs, ip);
+        }
+        if (count > 0)
+            buffer_printf(out, "only_way%" PRIu32 ":node=%s,ip=%s,gateways=%" PRIu32 "\n", lines++,
+                          m->name, ip, count);
+    }
+}
+
+/* --- rows ------------------------------------------------------------------------------------ */
+
+static void list_refused(const struct clients *clients, struct moment now, struct buffer *out)
+{
+    const struct refused_gateway *rows[REFUSED_GATEWAYS_MAX];
+    const uint32_t count = refused_gateways_shown(&clients->refused_gateways, now, rows);
+    for (uint32_t i = 0; i < count; i++)
+        buffer_printf(out,
+                      "refused_gateway%" PRIu32 ":ip=%s,first_ms=%" PRIu64 ",last_ms=%" PRIu64 "\n",
+                      i, rows[i]->ip, now.wall_ms - (now.mono_ms - rows[i]->first_mono_ms),
+                      now.wall_ms - (now.mono_ms - rows[i]->last_mono_ms));
+}
+
+static bool is_troubled(const struct carrier *c, struct moment now)
+{
+    for (size_t i = 0; i < c->unreached.count; i++) {
+        if (unreached_has(c, c->unreached.members[i], now))
+            return true;
+    }
+    return listed_relay(c) != NULL;
+}
+
+static void list_ports(const struct carrier *c, const struct shard_map *map, struct buffer *out)
+{
+    buffer_append_text(out, ",ports=");
+    for (uint32_t i = 0, named = 0; i < map->shard_count; i++) {
+        const uint16_t port = greeting_find_port(c->tunnels.ports, map->shards[i].name).port;
+        if (port != 0)
+            buffer_printf(out, "%s%s:%u", named++ > 0 ? " " : "", map->shards[i].name,
+                          (unsigned)port);
+    }
+}
+
+static void list_gateway(const struct carrier *c, uint32_t index, struct moment now,
+                         struct buffer *out)
+{
+    const struct mesh *mesh = c->job.session->clients->mesh;
+    const struct member *relay = listed_relay(c);
+    char ip[TUNNEL_ADDRESS_BYTES];
+    gateway_ip_of(c->theirs, ip);
+    buffer_printf(out, "gateway%" PRIu32 ":ip=%s,version=", index, ip);
+    if (c->has_version)
+        list_version(c->version, out);
+    else
+        buffer_append_text(out, "older");
+    buffer_printf(out, ",connections=%u,relay=%s,unreached=", HASH_COUNT(c->tunnels.all),
+                  relay != NULL ? relay->name : "");
+    for (uint32_t i = 0, named = 0; i <= mesh->members.count; i++) {
+        const struct member *m = running_way(mesh, i);
+        if (m != NULL && unreached_has(c, m, now))
+            buffer_printf(out, "%s%s", named++ > 0 ? " " : "", m->name);
+    }
+    if (c->job.session->clients->shards != NULL)
+        list_ports(c, c->job.session->clients->shards, out);
+    buffer_append_text(out, "\n");
+}
+
+void gateway_list_print(const struct clients *clients, struct moment now, uint32_t rows_max,
+                        struct buffer *out)
+{
+    const struct election *e = &clients->mesh->election;
+    const struct gateway_totals totals = gateway_list_totals(clients, now);
+    if (e->leader != &e->self)
+        return;
+    buffer_printf(out,
+                  "gateways:%" PRIu32 "\ngateway_connections:%" PRIu64 "\ngateways_relayed:%" PRIu32
+                  "\ngateways_refused:%" PRIu32 "\n",
+                  totals.connected, totals.connections, totals.relayed, totals.refused);
+    if (totals.connected > 0)
+        list_versions(clients, out);
+    list_only_ways(clients, now, out);
+    list_refused(clients, now, out);
+    for (uint32_t pass = 0, rows = 0; pass < 2; pass++) {
+        list_for_each (item, &clients->carriers) {
+            const struct carrier *c = carrier_of_item(item);
+            if (rows < rows_max && is_listed(c) && is_troubled(c, now) == (pass == 0))
+                list_gateway(c, rows++, now, out);
+        }
+    }
+}

@@ -1,0 +1,62 @@
+/* Decides which shard gets the clients of a port. A URL may name the port of a shard that has lost its slots, or is gone. */
+#include "gateway_internal.h"
+
+static struct gateway *core_behind(struct gateway_shards *s, const struct gateway_shard *port)
+{
+    if (port->has_slots)
+        return port->core;
+    struct gateway *other = NULL;
+    for (struct gateway_shard *shard = s->list; shard != NULL;
+         shard = gateway_shards_next(s, shard)) {
+        if (shard->has_slots &&
+            (other == NULL || (!gateway_has_leader(other) && gateway_has_leader(shard->core))))
+            other = shard->core;
+    }
+    return other != NULL ? other : s->list->core;
+}
+
+uint32_t gateway_shards_count_clients(const struct gateway_shards *s)
+{
+    uint32_t count = 0;
+    for (const struct gateway_shard *shard = s->list; shard < s->list + s->count; shard++)
+        count += shard->core != NULL ? shard->core->client_count : 0;
+    return count;
+}
+
+void gateway_shards_open_client(struct gateway_shards *s, struct gateway_shard *at,
+                                struct gateway_client *c, const char *theirs, const char *ours)
+{
+    struct gateway *g = core_behind(s, at);
+    g->other_client_count = gateway_shards_count_clients(s) - g->client_count;
+    gateway_client_open(c, g, theirs, ours);
+    c->port = at;
+}
+
+/* A client keeps one connection for each address. If the port's own shard gets slots, MOVED would lead it in a circle. And a
+ * removed shard misses later moves, so it would answer with errors. But its clients first get time to meet a MOVED. */
+static void client_follow_port(struct gateway_shards *s, const struct gateway_shard *at,
+                               struct gateway_client *c)
+{
+    struct gateway *right = core_behind(s, c->port);
+    const bool is_removed =
+        !at->is_listed && at->name[0] != 0 &&
+        s->tick_mono_ms >= at->removed_mono_ms + at->core->leader_timeout_ms / 2;
+    c->is_astray = false;
+    if (right == c->gateway)
+        return;
+    if (c->passage.state == PASSAGE_NEW) {
+        client_hand_over(c, right);
+        return;
+    }
+    c->is_astray = c->port->has_slots || is_removed;
+    client_end_if_astray(c);
+}
+
+void shard_clients_follow(struct gateway_shards *s)
+{
+    for (struct gateway_shard *shard = s->list; shard != NULL && s->count > 1;
+         shard = gateway_shards_next(s, shard)) {
+        list_for_each (item, &shard->core->clients)
+            client_follow_port(s, shard, container_of(item, struct gateway_client, all));
+    }
+}

@@ -1,0 +1,74 @@
+/* What a gateway keeps of its shards for its next start: the first core's memory (memory.c), and then a HELLO frame for each
+ * shard, beginning with the first:
+ *
+ *     its name (text), its port (2), 1 if it has slots (2), and but for the first, the memory of its core
+ *
+ * A gateway of 0.10.0 ignores these frames. */
+#include "gateway_internal.h"
+
+static void shard_put_memory(struct buffer *out, const struct gateway_shard *shard, bool is_first)
+{
+    const size_t begun = frame_begin(out);
+    frame_put_text(out, bytes_text(shard->name));
+    frame_put_u16(out, shard->port);
+    frame_put_u16(out, shard->has_slots);
+    if (!is_first)
+        buffer_append(out, buffer_bytes(&shard->core->memory));
+    frame_end(out, begun, FRAME_HELLO);
+}
+
+struct bytes gateway_shards_memory(struct gateway_shards *s)
+{
+    const struct bytes first = buffer_bytes(&s->list->core->memory);
+    if (s->count == 1 || first.size == 0)
+        return first;
+    buffer_close(&s->memory);
+    buffer_append(&s->memory, first);
+    for (struct gateway_shard *shard = s->list; shard != NULL;
+         shard = gateway_shards_next(s, shard)) {
+        if (shard == s->list || shard->is_listed)
+            shard_put_memory(&s->memory, shard, shard == s->list);
+    }
+    if (buffer_failed(&s->memory))
+        buffer_close(&s->memory);
+    return buffer_bytes(&s->memory);
+}
+
+static void shard_recall(struct gateway_shards *s, struct moment now, struct frame_reader *payload,
+                         bool is_first)
+{
+    const struct bytes name = frame_read_text(payload);
+    const uint16_t port = frame_read_u16(payload);
+    const bool has_slots = frame_read_u16(payload) != 0;
+    if (payload->failed || !(roster_name_is_valid(name) || (is_first && name.size == 0)))
+        return;
+    if (is_first) {
+        snprintf(s->list->name, sizeof s->list->name, "%.*s", (int)name.size,
+                 (const char *)name.data);
+        shard_list(s->list, now, has_slots);
+        return;
+    }
+    struct gateway_shard *shard = shards_add(s, now, name);
+    if (shard == NULL || shard->is_listed)
+        return;
+    shard_list(shard, now, has_slots);
+    (void)gateway_recall(shard->core, now, payload->rest);
+    carriers_hurry(shard->core); /* it has no given addresses that could go first */
+    shard->port = port != 0 ? s->open_port(s, shard, port) : 0;
+}
+
+bool gateway_shards_recall(struct gateway_shards *s, struct moment now, struct bytes memory)
+{
+    struct gateway *first = s->list->core;
+    struct frame_reader payload;
+    enum frame_type type;
+    if (!gateway_recall(first, now, memory))
+        return false;
+    if (first->cluster[0] != 0) /* a node has answered sooner than the disk */
+        return true;
+    struct bytes rest = bytes_after(memory, buffer_size(&first->memory));
+    for (bool is_first = true;
+         greeting_take_frame(&rest, &type, &payload) > 0 && type == FRAME_HELLO; is_first = false)
+        shard_recall(s, now, &payload, is_first);
+    return true;
+}

@@ -1,0 +1,49 @@
+#include "leader_port.h"
+
+#include <ctype.h>
+#include <inttypes.h>
+
+/* The port may be that of the old Redis, so it gets no password. Only simple-kv answers this line with a number or "ERROR". */
+static bool is_node_port(const struct remote *node, uint64_t port)
+{
+    struct allocator allocator = allocator_of_c_library();
+    struct remote r;
+    remote_init(&r, node->name, &allocator);
+    r.address = node->address;
+    char *digits = strrchr(r.address.url, ':') + 1;
+    snprintf(digits, sizeof r.address.url - (size_t)(digits - r.address.url), "%" PRIu64, port);
+    buffer_append_text(&r.io.requests, "INFO\n");
+    bool answers = upstream_connect(&r.io, &r.address) == 0 && upstream_read_more(&r.io) == 0;
+    uint8_t first = answers ? buffer_bytes(&r.io.replies).data[0] : 0;
+    remote_close(&r);
+    return isdigit(first) || first == 'E';
+}
+
+/* In a container, a port can be published under another number. */
+uint16_t leader_port_find_reachable(const struct remote *node)
+{
+    uint64_t own = remote_number(node, "leader_port");
+    uint64_t published = remote_number(node, "leader_port_published");
+    if (remote_field_is(node, "tcp_port", node->address.port) && is_node_port(node, own))
+        return (uint16_t)own;
+    uint64_t other = published != 0 ? published : own;
+    return is_node_port(node, other) ? (uint16_t)other : 0;
+}
+
+enum leader_port_way leader_port_way_of(struct remote *node)
+{
+    enum leader_port_way way = LEADER_PORT_NOT_USED;
+    for (struct bytes rest = remote_try(node, "CLIENT INFO").text; rest.size > 0;) {
+        struct bytes value = bytes_take_until(&rest, ' ');
+        const struct bytes field = bytes_take_until(&value, '=');
+        if (bytes_equal(field, bytes_text("fd")) && bytes_equal(value, bytes_text("-1")))
+            return LEADER_PORT_FORWARDED;
+        if (!bytes_equal(field, bytes_text("laddr")))
+            continue;
+        while (value.size > 0 && memchr(value.data, ':', value.size) != NULL)
+            bytes_take_until(&value, ':');
+        if (bytes_equal(value, remote_field(node, "leader_port")))
+            way = LEADER_PORT_DIRECT;
+    }
+    return way;
+}

@@ -1,0 +1,247 @@
+#include "gateways.h"
+
+#include "kv/options/escape.h"
+#include "kv/peer/members.h"
+#include "kv/server/description.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <time.h>
+
+#define PORT_LINES_MAX 20u
+
+struct gateway_cell {
+    char text[UPSTREAM_TEXT_BYTES];
+};
+
+static struct gateway_cell gateway_cell_of(struct bytes text)
+{
+    struct gateway_cell cell = {"-"};
+    if (text.size > 0)
+        escape_text(cell.text, sizeof cell.text, (const char *)text.data, text.size, ESCAPE_TEXT);
+    return cell;
+}
+
+static struct gateway_cell gateway_value(struct bytes row, const char *name)
+{
+    return gateway_cell_of(description_pair(row, name));
+}
+
+/* Takes the lines up to the next one such as "gateway12:…". description_item() would read all rows for each row. */
+static bool take_gateway_row(struct bytes *rest, const char *field, struct bytes *row)
+{
+    const size_t size = strlen(field);
+    uint64_t index;
+    while (rest->size > 0) {
+        *row = bytes_take_until(rest, '\n');
+        if (row->size > 0 && row->data[row->size - 1] == '\r')
+            row->size--;
+        const struct bytes name = bytes_take_until(row, ':');
+        if (name.size > size && memcmp(name.data, field, size) == 0 &&
+            bytes_parse_u64(bytes_after(name, size), &index))
+            return true;
+    }
+    return false;
+}
+
+/* --- for people ------------------------------------------------------------------------------ */
+
+void status_print_gateways_line(struct bytes leader)
+{
+    struct allocator allocator = allocator_of_c_library();
+    struct buffer summary;
+    if (fields_number(leader, "gateways") == 0)
+        return;
+    buffer_init(&summary, &allocator);
+    description_sum_up_gateways(leader, &summary);
+    printf("gateways: %s\n", gateway_cell_of(buffer_bytes(&summary)).text);
+    buffer_close(&summary);
+}
+
+/* Returns false if the gateway serves no shards. */
+static bool print_ports_of(FILE *out, struct bytes row)
+{
+    if (description_pair(row, "ports").size == 0)
+        return false;
+    fprintf(out, "The gateway at %s has the ports %s.\n", gateway_value(row, "ip").text,
+            gateway_value(row, "ports").text);
+    return true;
+}
+
+void status_print_gateway_ports(FILE *out, struct bytes leader)
+{
+    struct bytes row;
+    unsigned lines = 0;
+    while (lines < PORT_LINES_MAX && take_gateway_row(&leader, "gateway", &row))
+        lines += print_ports_of(out, row);
+    if (take_gateway_row(&leader, "gateway", &row))
+        fputs("`simple-kv status --gateways` shows the ports of the other gateways.\n", out);
+}
+
+static struct gateway_cell attempt_time(struct bytes row, const char *name)
+{
+    struct gateway_cell cell = {"-"};
+    const time_t at = (time_t)(description_pair_number(row, name) / 1000);
+    struct tm parts;
+    if (gmtime_r(&at, &parts) != NULL)
+        strftime(cell.text, sizeof cell.text, "%Y-%m-%d %H:%M:%S", &parts);
+    return cell;
+}
+
+static void print_gateway_table(struct bytes leader)
+{
+    struct bytes row;
+    int width = 15;
+    for (struct bytes rest = leader; take_gateway_row(&rest, "gateway", &row);) {
+        const int size = (int)strlen(gateway_value(row, "ip").text);
+        width = size > width ? size : width;
+    }
+    if (fields_number(leader, "gateways") > 0)
+        printf("%-*s  VERSION  CONNECTIONS  RELAY       CANNOT REACH\n", width, "GATEWAY");
+    for (struct bytes rest = leader; take_gateway_row(&rest, "gateway", &row);)
+        printf("%-*s  %-7s  %11s  %-10s  %s\n", width, gateway_value(row, "ip").text,
+               gateway_value(row, "version").text, gateway_value(row, "connections").text,
+               gateway_value(row, "relay").text, gateway_value(row, "unreached").text);
+    for (struct bytes rest = leader; take_gateway_row(&rest, "gateway", &row);)
+        print_ports_of(stdout, row);
+    for (struct bytes rest = leader; take_gateway_row(&rest, "refused_gateway", &row);)
+        printf("refused: %s, from %s to %s UTC\n", gateway_value(row, "ip").text,
+               attempt_time(row, "first_ms").text, attempt_time(row, "last_ms").text);
+    if (fields_number(leader, "gateways") == 0)
+        puts("no gateway is connected");
+    status_print_gateways_line(leader);
+}
+
+/* --- for programs ---------------------------------------------------------------------------- */
+
+static json_int_t gateway_number(struct bytes row, const char *name)
+{
+    return (json_int_t)description_pair_number(row, name);
+}
+
+json_t *status_gateways_as_json(struct bytes leader)
+{
+    if (fields_is(leader, "gateways", ""))
+        return json_null();
+    const struct bytes pairs = fields_text(leader, "gateway_versions");
+    json_t *versions = json_object();
+    int error = 0;
+    for (struct bytes rest = pairs, version, count;
+         description_take_pair(&rest, &version, &count);) {
+        const struct gateway_cell name = gateway_cell_of(version);
+        error |= json_object_set_new(versions, name.text,
+                                     json_integer(gateway_number(pairs, name.text)));
+    }
+    json_t *totals = json_pack(
+        "{s:I, s:I, s:I, s:I, s:o}", "connected", (json_int_t)fields_number(leader, "gateways"),
+        "connections", (json_int_t)fields_number(leader, "gateway_connections"), "relayed",
+        (json_int_t)fields_number(leader, "gateways_relayed"), "refused",
+        (json_int_t)fields_number(leader, "gateways_refused"), "versions", versions);
+    if (error == 0)
+        return totals;
+    json_decref(totals);
+    return NULL;
+}
+
+/* Returns 0, or -1 if the memory is full. */
+static int append_gateway_json(json_t *list, struct bytes row)
+{
+    const struct gateway_cell relay = gateway_value(row, "relay");
+    json_t *unreached = json_array();
+    int error = 0;
+    for (struct bytes rest = description_pair(row, "unreached"); rest.size > 0;)
+        error |= json_array_append_new(unreached,
+                                       json_string(gateway_cell_of(bytes_take_word(&rest)).text));
+    json_t *object = json_pack(
+        "{s:s, s:s, s:I, s:s?, s:o}", "address", gateway_value(row, "ip").text, "version",
+        gateway_value(row, "version").text, "connections", gateway_number(row, "connections"),
+        "relay", description_pair(row, "relay").size > 0 ? relay.text : NULL, "unreached",
+        unreached);
+    return error | json_array_append_new(list, object);
+}
+
+/* False if the memory is full. */
+static bool print_gateway_json(struct bytes leader)
+{
+    json_t *connected = json_array(), *refused = json_array();
+    struct bytes row;
+    int error = 0;
+    for (struct bytes rest = leader; take_gateway_row(&rest, "gateway", &row);)
+        error |= append_gateway_json(connected, row);
+    for (struct bytes rest = leader; take_gateway_row(&rest, "refused_gateway", &row);)
+        error |= json_array_append_new(
+            refused,
+            json_pack("{s:s, s:I, s:I}", "address", gateway_value(row, "ip").text, "first_ms",
+                      gateway_number(row, "first_ms"), "last_ms", gateway_number(row, "last_ms")));
+    json_t *all = json_pack("{s:o, s:o}", "connected", connected, "refused", refused);
+    const bool is_whole = error == 0 && all != NULL;
+    if (is_whole) {
+        json_dumpf(all, stdout, JSON_INDENT(2));
+        putchar('\n');
+    }
+    json_decref(all);
+    return is_whole;
+}
+
+/* --- asking the leader ----------------------------------------------------------------------- */
+
+/* The caller closes `r`. Returns the exit status. */
+static int ask_for_gateways(struct tool *t, const struct tool_node *node, struct remote *r)
+{
+    tool_connect(t, node, r);
+    remote_query(r, "INFO default gateways");
+    return r->status != 0 ? tool_complain(t, node, r) : 0;
+}
+
+/* A follower knows only the first rows, but its leader port forwards the question. False if it has none. */
+static bool find_leader_port(const struct remote *r, struct tool_node *node)
+{
+    char address[ADDRESS_TEXT_BYTES];
+    uint64_t port = remote_number(r, "leader_port");
+    if (remote_number(r, "leader_port_published") != 0 &&
+        !remote_field_is(r, "tcp_port", r->address.port))
+        port = remote_number(r, "leader_port_published");
+    address_text(r->address.host, (uint16_t)port, address);
+    snprintf(node->address, sizeof node->address, "%s", address);
+    return port != 0;
+}
+
+static int print_gateways(const struct tool *t, struct bytes leader, bool as_json)
+{
+    if (fields_is(leader, "gateways", ""))
+        return tool_fail(t, STATUS_FAILED,
+                         "the leader lists no gateways, because it is older than 0.11.0");
+    if (!as_json)
+        print_gateway_table(leader);
+    else if (!print_gateway_json(leader))
+        return tool_fail(t, STATUS_FAILED, "out of memory");
+    if (fflush(stdout) != 0)
+        return tool_fail(t, STATUS_FAILED, "cannot write the gateways: %s", strerror(errno));
+    return 0;
+}
+
+int status_list_gateways(struct tool *t)
+{
+    struct tool_node leader_port = *t->node;
+    struct remote r;
+    bool as_json = false;
+    for (char **word = t->words; *word != NULL; word++) {
+        if (strcmp(*word, "--json") == 0)
+            as_json = true;
+        else if (strcmp(*word, "--gateways") != 0)
+            return tool_misused(t, "--gateways can be combined only with -n NODE and --json");
+    }
+    int status = ask_for_gateways(t, t->node, &r);
+    if (status == 0 && !remote_field_is(&r, "is_leader", "1")) {
+        const bool has_port = find_leader_port(&r, &leader_port);
+        remote_close(&r);
+        status = has_port ? ask_for_gateways(t, &leader_port, &r)
+                          : tool_fail(t, STATUS_FAILED,
+                                      "only the leader knows the gateways, and %s has no leader "
+                                      "port; name another node with -n",
+                                      t->node->address);
+    }
+    status = status != 0 ? status : print_gateways(t, buffer_bytes(&r.info), as_json);
+    remote_close(&r);
+    return status;
+}
