@@ -33,6 +33,19 @@ def network() -> Iterator[str]:
     kv.docker("network", "rm", made)
 
 
+@pytest.fixture
+def swarm_bridge() -> Iterator[str]:
+    """The network through which Swarm's containers leave, as Swarm creates it. An engine in a swarm has it."""
+    name = "docker_gwbridge"
+    is_ours = name not in kv.docker("network", "ls", "--format", "{{.Name}}").split()
+    if is_ours:
+        kv.docker("network", "create", "-o", f"com.docker.network.bridge.name={name}",
+                  "-o", "com.docker.network.bridge.enable_icc=false", name)
+    yield name
+    if is_ours:
+        kv.docker("network", "rm", name)
+
+
 def ask(network: str, url: str, *commands: str) -> list[str]:
     where = urlsplit(url)
     request = "".join(f"*{len(words)}\r\n" + "".join(f"${len(word)}\r\n{word}\r\n" for word in words)
@@ -42,7 +55,8 @@ def ask(network: str, url: str, *commands: str) -> list[str]:
                      "bash", "-c", script, request).splitlines()
 
 
-def test_containers_use_the_printed_url_also_after_a_restart(program: None, site: Site, network: str) -> None:
+def test_containers_use_the_printed_url_also_after_a_restart(program: None, site: Site, network: str,
+                                                             swarm_bridge: str) -> None:
     # The cluster tests run meanwhile, with other addresses and ports.
     *members, app = (site.machine(number) for number in range(241, 245))
     app.add("port = 8077")
@@ -55,7 +69,7 @@ def test_containers_use_the_printed_url_also_after_a_restart(program: None, site
     for start in 1, 2:
         app.start()
         kv.until("the gateway has a leader", lambda: "the leader is at" in app.log.read_text())
-        for name in "bridge", network:
+        for name in "bridge", network, swarm_bridge:
             refusal, *replies = ask(name, url, f"INCR {name}", login, f"INCR {name}")
             assert refusal.startswith("-NOAUTH") and replies == ["+OK", f":{start}"]
         app.kill()

@@ -25,6 +25,7 @@ TASKS = [
     (ALL, "simple-kv backup /dev/shm/all.backup", 0, ""),
     (ALL, "simple-kv check /dev/shm/all.backup", 0, ""),
     (CLUSTER, "simple-kv backup -n node3 /dev/shm/other.backup", 0, ""),
+    (ALL, "simple-kv call GETRANGE fruit 0 -1", 0, "apple"),
     (ALL, "kv-cli del fruit", 0, "1"),
     (ALL, "simple-kv restore --yes /dev/shm/all.backup", 0, ""),
     (ALL, "simple-kv export", 0, "apple"),

@@ -3,6 +3,7 @@
 import json
 import re
 import shlex
+import time
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -10,7 +11,7 @@ import pytest
 
 import compose_cluster as kv
 from machines import Machine, build_image, build_package
-from released import released_program
+from released import LAST, released_program
 
 NETWORK = "simple-kv-tour"
 DOCUMENTED, USED = "10.0.0.", "172.21.0."
@@ -21,9 +22,13 @@ SLOW_S = 180
 LIKE_REDIS = "[Service]\nType=notify\nExecStart=simple-kv --port 6379\n[Install]\nWantedBy=multi-user.target"
 
 
+def section(heading: str, page: str) -> str:
+    text = (kv.REPOSITORY / f"docs/guide/{page}.md").read_text().replace(DOCUMENTED, USED)
+    return text.partition(f"# {heading}\n")[2].partition("\n##")[0]
+
+
 def blocks(heading: str, page: str = "deploy") -> list[str]:
-    section = (kv.REPOSITORY / f"docs/guide/{page}.md").read_text().partition(f"# {heading}\n")[2].partition("\n##")[0]
-    return re.findall(r"^```sh\n(.*?)^```", section.replace(DOCUMENTED, USED), re.M | re.S)
+    return re.findall(r"^```sh\n(.*?)^```", section(heading, page), re.M | re.S)
 
 
 class Host(Machine):
@@ -52,6 +57,19 @@ class Host(Machine):
         ask = f"KV_NODES={host}:{port} KV_USER={user} KV_PASSWORD_FILE=/root/app.secret kv-cli call GET fruit"
         self.run(f"echo {password} >/root/app.secret")
         kv.until(f"an answer at {host}:{port}", lambda: "apple" in self.run(ask, None), SLOW_S)
+
+    def pause_after_kill_s(self, service: str, run_s: int = 3) -> float:
+        """Kills the service once it has run for so long. Returns the time until systemd has started it again."""
+        def started_s() -> float:
+            return int(self.run(f"systemctl show --value -p ExecMainStartTimestampMonotonic {service}")) / 1e6
+
+        kv.until(f"{service} to run", lambda: self.run(f"systemctl is-active {service}", None) == "active\n")
+        before_s = started_s()
+        kv.until(f"{service} to have run for {run_s} s", lambda: time.monotonic() > before_s + run_s)
+        killed_s = time.monotonic()  # containers share this clock
+        self.run(f"kill -KILL $(systemctl show --value -p MainPID {service})")
+        kv.until(f"{service} to start again", lambda: started_s() > before_s)
+        return started_s() - killed_s
 
     def die(self) -> None:
         """Without a last packet."""
@@ -110,7 +128,8 @@ def site(package: Path) -> Iterator[Site]:
     kv.run("docker", "network", "rm", NETWORK, expect=None)
 
 
-def deploy(members: list[Host], app: Host) -> Counter:
+def deploy(members: list[Host], app: Host) -> tuple[Counter, str]:
+    """Also returns the token for members."""
     init, join, make_token, join_app = blocks("On several machines")[0].splitlines()
     token = members[0].type(init)
     for member in members[1:]:
@@ -118,37 +137,45 @@ def deploy(members: list[Host], app: Host) -> Counter:
     members[1].run("rm -f /usr/local/bin/simple-kv")
     url = app.type(join_app, members[1].type(make_token)).split()[-1]
     assert url.endswith("@127.0.0.1:6379")
-    app.wait_status("1 more may fail\n3 of 3 up")
-    return Counter(app, url)
+    app.wait_status("1 more may fail.*3 of 3 up")
+    return Counter(app, url), token
 
 
-def admit(members: list[Host], new: Host, option: str) -> None:
-    said = new.type(f"simple-kv join {option}", members[0].type("simple-kv init --token"))
-    assert "This machine has joined" in said
-    for member in members:
-        member.type(f'before=$({PROCESS}); {said.rpartition(": ")[2]} test "$({PROCESS})" = "$before"')
+def wait_whole(members: list[Host]) -> None:
+    members[-1].wait_status(f"{(len(members) - 1) // 2} more may fail.*{len(members)} of {len(members)} up")
+
+
+def admit(members: list[Host], new: Host, option: str, token: str) -> None:
+    """Names a member, because all machines of the token may be gone."""
+    assert "This machine has joined" in new.type(f"simple-kv join {option} {members[0].address}", token)
     members.append(new)
-    new.wait_status(f"{(len(members) - 1) // 2} more may fail.*{len(members)} of {len(members)} up")
+    wait_whole(members)
 
 
-def replace_each(site: Site, members: list[Host], counter: Counter) -> None:
-    for number in 1, 2, 3:
+def replace_each(site: Site, members: list[Host], counter: Counter, token: str, count: int = 3) -> None:
+    for number in range(1, count + 1):
         dead = members.pop(0)
         dead.lead(f"node{number}")
         dead.die()
         counter.goes_on()
-        admit(members, *site.hosts(10 + number), f"--replace {dead.address}")
+        admit(members, *site.hosts(10 + number), f"--replace {dead.address}", token)
         members[0].lead(f"node{number}")
         counter.goes_on()
 
 
-def test_one_connection_outlives_every_machine(site: Site) -> None:
+def restart_each(members: list[Host], first: str) -> None:
+    for member in members:
+        member.type(f"{first}; systemctl restart simple-kv")
+        wait_whole(members)
+
+
+def test_one_connection_and_the_first_token_outlive_every_machine(site: Site, tmp_path: Path) -> None:
     *members, app = site.hosts(1, 2, 3, 9)
     members[0].run(f"echo 'fsync = always' >>{CONFIG}")
-    counter = deploy(members, app)
-    replace_each(site, members, counter)
+    counter, token = deploy(members, app)
+    replace_each(site, members, counter, token)
     for new in site.hosts(14, 15):
-        admit(members, new, "--add")
+        admit(members, new, "--add", token)
     members[0].lead("node5")
     counter.goes_on()
     for member in members:
@@ -162,16 +189,47 @@ def test_one_connection_outlives_every_machine(site: Site) -> None:
 
     app.type("systemctl restart simple-kv")  # its configuration lists only dead machines
     app.wait_status("5 of 5 up")
+    members[0].type("systemctl stop simple-kv; rm -r /var/lib/simple-kv/*")  # and this one lists no other living one
+    members[0].reboot()
+    wait_whole(members)
+    assert "5 peers given" in members[0].run("journalctl -b -u simple-kv")
+    assert not re.search("init --update|members-file", members[0].type("simple-kv status; journalctl -u simple-kv"))
+
+    kv.docker("cp", f"{members[0].name}:/root/all.backup", str(tmp_path))
+    for member in members:
+        member.die()
+    members = site.hosts(21, 22, 23)
+    for member in members:
+        member.type(f"simple-kv join {' '.join(one.address for one in members)}", token)
+    members[0].copy(tmp_path / "all.backup", "/root/")
+    assert int(members[0].type("simple-kv restore --yes all.backup >/dev/null 2>&1; simple-kv call GET count")) > 0
+
+
+def test_a_cluster_of_the_last_release_is_upgraded_and_goes_back(site: Site) -> None:
+    *members, app = site.hosts(1, 2, 3, 9)
+    for member in members:  # for the shell, and for systemd
+        member.copy(released_program(LAST), "/usr/local/bin/simple-kv")
+    counter, token = deploy(members, app)
+    restart_each(members, "rm -f /usr/local/bin/simple-kv")
+    restart_each(members, "simple-kv init --update")
+    replace_each(site, members, counter, token, 1)
+    assert "init --update" not in members[0].type("simple-kv status")
+    for member in members:
+        member.type(f"simple-kv init --update; sed -i /^members-file/d {CONFIG}")
+        member.copy(released_program(LAST), "/usr/local/bin/simple-kv")
+    restart_each(members, "true")
+    assert "init --update" not in members[0].type("simple-kv status")
+    counter.goes_on()
 
 
 def test_one_connection_outlives_every_machine_that_0_8_0_has_set_up(site: Site) -> None:
     *members, app = site.hosts(1, 2, 3, 9)
     for member in members:  # for the shell, and for systemd
         member.copy(released_program("0.8.0"), "/usr/local/bin/simple-kv")
-    counter = deploy(members, app)
+    counter, token = deploy(members, app)
     for member in members:
         member.run("rm -f /usr/local/bin/simple-kv; test -e /etc/simple-kv/cluster.key")
-    replace_each(site, members, counter)
+    replace_each(site, members, counter, token)
 
 
 def start_reconnecting_writer(app: Host, url: str) -> None:
@@ -182,7 +240,20 @@ def start_reconnecting_writer(app: Host, url: str) -> None:
              f"while sleep 0.1; do count=$({write}) && echo $count >>counts; done")
 
 
-def test_a_running_application_outlives_the_loss_of_all_machines(site: Site, tmp_path: Path) -> None:
+def add_shard(members: list[Host], new: list[Host], app: Host) -> None:
+    init, join, reshard = re.findall(r"^ +(?:\$ )?(sudo .*)", section("Add a shard", "sharding"), re.M)
+    for member in members:
+        token = member.type(f"{init} --yes")
+    for host in new:
+        host.type(join, token)
+    said = members[1].type(reshard)
+    assert said.endswith(f"The gateway at {app.address} has the ports a:6379 b:6380.\nEvery key is on its shard.\n")
+    app.wait_status(r"1 more may fail \(shard a\).*1 more may fail \(shard b\).*6 of 6 up")
+    before = app.run("cat /root/counts")
+    kv.until("the application to count on", lambda: app.run("cat /root/counts") != before, SLOW_S)
+
+
+def test_a_running_application_outlives_the_loss_of_all_machines_and_a_new_shard(site: Site, tmp_path: Path) -> None:
     *lost, app = site.hosts(1, 2, 3, 9)
     init, join, make_token, _ = blocks("On several machines")[0].splitlines()
     recover, recover_metrics = blocks("All nodes have lost their disks", "backups")
@@ -218,6 +289,7 @@ def test_a_running_application_outlives_the_loss_of_all_machines(site: Site, tmp
     members[0].type(recover_metrics)
     scrape = f"curl -s --fail -u metrics:$(cat /root/metrics.secret) {members[1].address}:8090/metrics"
     kv.until("the old login of Prometheus to work", lambda: members[0].run(scrape, None))
+    add_shard(members, site.hosts(4, 5, 6), app)
 
 
 def add_gateway_beside(member: Host, token: str) -> str:
@@ -232,6 +304,21 @@ def add_gateway_beside(member: Host, token: str) -> str:
     assert member.type("simple-kv join", token).split()[-1] == url and member.run(GATEWAY_PROCESS) == gateway
     assert member.run(node) == before
     return url
+
+
+def fail_at_each_start(app: Host) -> None:
+    """The gateway's starts are 5 s apart, and no number of them makes systemd give up."""
+    def starts_s() -> list[float]:
+        lines = app.run("journalctl -b -q -o short-monotonic -u simple-kv --grep 'already in use'", None)
+        return [float(seconds) for seconds in re.findall(r"^\[ *([\d.]+)\]", lines, re.M)]
+
+    app.type("for _ in 1 2 3 4 5 6; do systemctl restart simple-kv; done; systemctl stop simple-kv")
+    app.type("systemd-run -u squatter -p Type=notify simple-kv --port 6380")
+    app.type("systemctl start simple-kv", expect=1)
+    kv.until("a second start", lambda: len(starts_s()) >= 2)
+    first_s, second_s = starts_s()[:2]
+    assert second_s - first_s > 4
+    app.type("systemctl stop squatter")
 
 
 def upgrade_and_remove(member: Host, url: str) -> None:
@@ -261,6 +348,12 @@ def test_a_gateway_beside_a_member_or_beside_redis_outlives_a_reboot(site: Site)
         host.wait_served(url)
         host.wait_status("1 more may fail.*3 of 3 up")
         kv.until("the file of members", lambda: host.run(f"ls /var/lib/{service}/gateway.members", None))
+        assert host.pause_after_kill_s(service) < 4  # usually below 1 s, but the machine can be busy
+        host.wait_served(url)
+    fail_at_each_start(app)
+    assert member.pause_after_kill_s("simple-kv") >= 5
+    app.wait_served(url)
+    member.wait_status("1 more may fail.*3 of 3 up")
     assert "name:node3" in member.type("simple-kv healthcheck; simple-kv backup all.backup; kv-cli call INFO")
     member.type("systemctl stop simple-kv")
     member.type("simple-kv healthcheck", expect=1)
@@ -297,7 +390,7 @@ def test_a_node_with_data_survives_mistakes_and_gets_peers_haproxy_and_prometheu
     third.type(f"dpkg --purge simple-kv; dpkg -i simple-kv_*.deb </dev/null; {join}", token)
     kv.until("the new node to have the keys", lambda: third.run("kv-cli get early", None) == "bird\n")
 
-    desk.type(blocks("Load balancing")[0])
+    desk.type(blocks("Load balancing", "../reference/networks")[0])
     for name in "kv.secret", "cluster.crt":
         desk.type(f"cat >/{name}", first.run(f"cat /etc/simple-kv/{name}"))
     for port in 6379, 8080:

@@ -56,7 +56,7 @@ def test_after_the_skew_of_a_peer_was_adopted(kv, tmp_path):
     times = {}
     for hours in (1, 2, 3):
         node.cmd("SET", "k", hours)
-        times[hours] = moment()
+        times[hours] = moment(1)  # an adopted skew is too small by the delay of the message that has brought it
         clock.set(hours * HOUR_S)
         eventually(lambda: "clock" in node.peer(name="other")["reason"], 20, "the peer is refused")
         clock.set(0)

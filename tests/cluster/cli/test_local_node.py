@@ -19,7 +19,7 @@ import pytest
 
 from gateway import start_gateway
 from kvtest import BINARY, REPOSITORY, SLOWNESS, Lab, clean_environment, eventually, free_ports
-from leadertest import wait_voters
+from leadertest import wait_leader, wait_voters
 from netns import Network
 from released import released_program
 from securitytest import PASSWORD, Authority, SafeLab
@@ -127,7 +127,7 @@ def test_the_tools_find_a_node_with_the_settings_of_redis(here, arguments):
     assert "apple" in here.run("simple-kv", "export")
     here.run("kv-cli", "call", "FLUSHALL")
     here.run("kv-cli", "rewind", "before-flush", "--yes")
-    assert here.run("kv-cli", "get", "fruit") == "apple\n"
+    assert here.run("kv-cli", "get", "fruit") == here.run("simple-kv", "call", "GET", "fruit") == "apple\n"
     if "unixsocket" not in arguments:
         here.run("simple-kv", "healthcheck")
 
@@ -153,6 +153,7 @@ def test_status_leads_a_node_with_one_port_out_of_its_old_cluster(here: Place, s
         node.kill()
     eventually(lambda: status().endswith("\n  simple-kv forget n1 n2\n"), 60, "status gives the command")
     assert "LOADING no leader" in get_as_application()
+    assert "LOADING no leader" in here.run("simple-kv", "call", "DEL", "fruit", status=4)
     assert "NOAUTH" in here.run("simple-kv", "forget", "n1", status=4, KV_PASSWORD_FILE="none")
     assert "may lack their writes" in here.run("simple-kv", "backup", "all.backup")
     here.run("simple-kv", "forget", "n1", "n2")
@@ -289,12 +290,48 @@ def test_only_the_node_with_the_file_of_the_package_is_its_node(here: Place, rel
         assert "staging" in run("status")
         staging.kill()
         staging.wait()
-        assert "at localhost:7000" in run("export", status=3)
+        for tool in "export", "status":
+            assert "at localhost:7000, is stopped" in run(tool, status=3)
         run("healthcheck", status=1)
         start(8080)
         for words, status in (["export"], 3), (["rewind", "latest", "--yes"], 3), (["healthcheck"], 1):
             said = run(*words, status=status)
             assert "2 nodes could be meant" in said and "localhost:7000" in said and "localhost:8080" in said
+
+
+def test_beside_a_stopped_node_the_other_members_are_asked(here: Place, safe: SafeLab, net: Network) -> None:
+    def run(*words: str, status: int | None = 0) -> str:
+        return here.run(*machine, "simple-kv", *words, status=status)
+
+    machine = ["unshare", "-m", "sh", "-c", 'mount --bind etc /etc && exec "$@"', "sh"]
+    certificate, key = Authority(here.directory, "ca").sign("shared")
+    peers = ",".join(f"{net[name].address}:8080" for name in "abc")
+    nodes = [safe.node(name, net=net[name], bind="0.0.0.0", port=8080, leader_port=6379, peers=peers,
+                       tls_cert=certificate, tls_key=key) for name in "abc"]
+    wait_voters([node.wait_ready() for node in nodes])
+    assert "\nentrance:a\n" in here.run("simple-kv", "call", "INFO", "everything")
+    assert ":6379 fd=" in here.run("simple-kv", "call", "CLIENT", "INFO")
+    (here.directory / "etc/simple-kv").mkdir(parents=True)
+    (here.directory / "etc/hosts").write_text("127.0.0.1 localhost\n")
+    (here.directory / "etc/passwd").write_text("simple-kv:x:65534:65534::/:/bin/false\n")
+    (here.directory / "etc/simple-kv/simple-kv.conf").write_text(
+        f"bind = 0.0.0.0\nadvertise = {net['a'].address}:8080\npeers = {peers}\ntls-cert = {certificate}\n"
+        f"tls-key = {key}\npassword-file = {here.directory}/a.password\n")
+    nodes[0].stop()
+    wait_leader(nodes[1:])
+    eventually(lambda: "2 of 3 up" in run("status", status=3), 30, "the others tell")
+    said = run("status", status=3)
+    assert "is stopped; to start it" in said and "KV_NODES" not in said and "cannot reach" not in said
+    assert "OK\n" in run("call", "SET", "fruit", "apple")
+    run("export", status=3)
+    with open(here.directory / "etc/simple-kv/simple-kv.conf", "a") as config:
+        config.write("cluster = other\npassword-file = none\n")
+    assert "it is no member of" in here.run(*machine, "simple-kv", "call", "DEL", "fruit", status=1,
+                                            KV_PASSWORD_FILE="a.password")
+    for node in nodes[1:]:
+        node.kill()
+    said = run("status", status=3)
+    assert said.count("cannot reach") == 2 and "KV_NODES" not in said
 
 
 def test_all_shards_get_the_found_password(here, safe):
@@ -307,10 +344,12 @@ def test_all_shards_get_the_found_password(here, safe):
         shards.wait_ready()
     here.run("simple-kv", "backup", "--all-shards", "all.backup")
     here.run("simple-kv", "restore", "--yes", "all.backup")
+    assert here.run("simple-kv", "call", "INCR", "foo") == "1\n"  # a key of shard b
     here.run("simple-kv", "reshard", "-", stdin=shards.text({"a": "0-8190", "b": "8191-16383"}))
     shards["b"][0].kill()
     with here.host.entered(), stranger_at(int(leader_address(shards["b"][0]).split(":")[1])) as heard:
         assert "has not proved" in here.run("simple-kv", "status", status=1)
+        assert "has not proved" in here.run("simple-kv", "call", "GET", "foo", status=4)
     assert heard and not any(b"AUTH" in request for request in heard)
 
 
@@ -417,12 +456,30 @@ def test_status_asks_through_a_gateway_only_if_there_is_no_node(here: Place, saf
     for line in ("simple-kv backup all.backup", "simple-kv failover", "simple-kv rewind", "simple-kv status -n far",
                  "kv-cli get fruit", "kv-cli status"):
         assert "Run this command on a member" in here.run(*line.split(), status=3)
+    assert "the application's URL" in here.run("simple-kv", "call", "INFO", status=3)
     here.run("kv-cli", "set", "fruit", "apple", KV_NODES=safe.nodes[-1].address, KV_PASSWORD_FILE="far.password")
     start("second")
     _, *commands = here.run("simple-kv", "status", status=3).splitlines()
     assert ["\nfar " in here.run("sh", "-c", command) for command in commands] == [True, True]
     safe.node("near", net=here.host, port=8080).wait_ready()
     assert "\nnear " in here.run("simple-kv", "status")
+
+
+def test_status_asks_all_shards_through_the_ports_of_a_gateway(here: Place, safe: SafeLab) -> None:
+    def status() -> str:
+        return here.run("simple-kv", "status", status=None)
+
+    (here.directory / "gateway.secret").write_text("the-password-of-the-gateway\n")
+    (here.directory / "kv.acl").write_text("user door on >the-password-of-the-gateway +gateway +info\n")
+    (here.directory / "my.conf").write_text("gateway-user = door\n")
+    with here.host.entered():
+        shards = Shards(safe, {"a": "0-8191", "b": "8192-16383"}, acl_file=here.directory / "kv.acl")
+        start_gateway(safe, shards["a"], config=here.directory / "my.conf",
+                      gateway_password_file=here.directory / "gateway.secret")
+    eventually(lambda: status().endswith("(shard b)\n2 of 2 up\n"), 30, "both shards are shown")
+    here.run("simple-kv", "status", "b1")
+    shards["b"][0].kill()
+    eventually(lambda: "no leader" in here.run("simple-kv", "status", status=1), 30, "the loss of a shard is shown")
 
 
 def test_root_finds_the_gateway_of_the_package(here: Place, safe: SafeLab, gateway_conf: str) -> None:

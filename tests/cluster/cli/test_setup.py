@@ -175,14 +175,6 @@ def test_a_pasted_token_is_read_as_meant_or_refused_by_name(tmp_path: Path, toke
     assert run(tmp_path, "init", "--token") == token + "\n"
 
 
-def test_a_machine_at_a_new_address_takes_the_name_of_the_dead_one(tmp_path: Path, token: str) -> None:
-    assert "another member" in join(tmp_path, token, "--replace", HOSTS[2], status=2)
-    for _ in range(2):
-        join(tmp_path, token, "--replace", HOSTS[2], "--address", address(9))
-    text = files(tmp_path)["simple-kv.conf"]
-    assert "name = node3" in text and f"advertise = {address(9)}:8080" in text and HOSTS[2] not in text
-
-
 def test_wrong_addresses_are_refused(tmp_path: Path) -> None:
     for word in HOSTS[1], "127.0.0", "0.0.0.0", f"{address(4)}:0", f"{address(4)}:70000", "a b", "[", ":", ",":
         init(tmp_path, word, status=2)

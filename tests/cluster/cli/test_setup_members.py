@@ -94,7 +94,7 @@ def test_the_first_token_works_after_machines_were_retired_replaced_and_added(si
     assert "node4 still runs" in site.machine(4).refusal("join", token=token)
     dead.kill()
     eventually(lambda: "1 down" in second.tool("status"), 20, "the loss is noticed")
-    assert "init --update" in moved.join(second.token(), "--replace", dead.host)
+    assert "--token --gateway" not in moved.join(second.token(), "--replace", dead.host)
     assert moved.setting("name") == "node4"
     moved.start()
     assert "has joined" in moved.join(token, "--replace", dead.host)
@@ -114,7 +114,12 @@ def test_the_first_token_works_after_machines_were_retired_replaced_and_added(si
     eventually(lambda: second.tool("status").count(" 4/4 ") == 5, 20, "no node looks for an old address")
 
 
-def test_the_status_names_a_forgotten_update(site: Site) -> None:
+def test_the_status_names_a_forgotten_update_of_a_node_without_a_members_file(site: Site) -> None:
+    def update(member: Machine) -> str:
+        said = member.run("init", "--update").stderr
+        member.drop("members-file")
+        return said
+
     def wait_reminded(*members: Machine) -> None:
         homes = [str(member.home) for member in members]
         eventually(lambda: re.findall(r"simple-kv init --update --dir (\S+)", first.tool("status")) == homes, 30,
@@ -122,6 +127,11 @@ def test_the_status_names_a_forgotten_update(site: Site) -> None:
 
     first, second, dead = machines = site.machines()
     begin(machines)
+    for member in first, second:
+        member.drop("members-file")
+        member.kill()
+        member.start()
+    first.wait_whole(3)
     dead.kill()
     eventually(lambda: "1 down" in first.tool("status"), 20, "the loss is noticed")
     wait_reminded()
@@ -130,25 +140,37 @@ def test_the_status_names_a_forgotten_update(site: Site) -> None:
     new.start()
     new.wait_whole(3)
     wait_reminded(first, second)
-    first.run("init", "--update")
+    update(first)
     second.kill()
     second.start()
     wait_reminded(second)
-    second.run("init", "--update")
+    update(second)
     wait_reminded()
     first.wait_whole(3)
     assert "has forgotten" in first.tool("forget", "node3")
     new.kill()
     wait_reminded(first, second)
-    first.run("init", "--update")
+    update(first)
     second.kill()
     second.start()
     wait_reminded(second)
     eventually(lambda: f"run simple-kv forget {new.host}:8080, and then" in second.tool("status"), 30, "the first step")
-    assert f"`simple-kv forget {new.host}:8080`" in second.run("init", "--update").stderr
+    assert f"`simple-kv forget {new.host}:8080`" in update(second)
     second.tool("forget", f"{new.host}:8080")
-    assert new.host not in second.run("init", "--update").stderr
+    assert new.host not in update(second)
     wait_reminded()
+
+
+def test_a_machine_at_a_new_address_takes_the_place_of_a_listed_one(site: Site) -> None:
+    first, second, third = machines = site.machines()
+    token, new = first.run("init", *(machine.host for machine in machines)).stdout, site.machine(9)
+    for words in ["--replace", third.host], ["--add"]:
+        assert "no member answers" in new.refusal("join", *words, token=token, status=3)
+    first.start()
+    assert "another member" in second.refusal("join", "--replace", third.host, token=token, status=2)
+    for _ in range(2):
+        new.join(token, "--replace", third.host)
+    assert new.setting("name") == "node3" and set(new.setting("peers").split(",")) == peers(first, second, new)
 
 
 def test_two_machines_that_were_added_at_once_get_different_names_from_a_repeated_join(site: Site) -> None:

@@ -73,13 +73,13 @@ def test_the_url_outlives_all_members(site: Site, tmp_path: Path, way: str) -> N
     lost.kill()
 
     if way == "new addresses":
-        assert "`init HOST…`" in (new := site.machine(2)).refusal("join", token=members_token, status=2)
+        assert "`join HOST…`" in (new := site.machine(2)).refusal("join", token=members_token, status=2)
         begin_alone(new, "--tls")
     else:
         (new := site.machine(1)).join(members_token)
         new.start()
     eventually(lambda: answers(new.client()), 30, "the new member leads")
-    assert "--again" in app.refusal("join", token=token)
+    assert ("present members" if way == "new addresses" else "--again") in app.refusal("join", token=token)
     assert "restore first" in new.refusal(*AGAIN, token=token, status=2) and not answers(client)
     if way == "history":
         new.tool("rewind", "--yes", "latest", "--from", f"{lost.home}/data", "--save", f"{tmp_path}/undo")
@@ -105,6 +105,7 @@ def test_only_the_first_token_of_another_cluster_needs_no_consent(site: Site) ->
     for machine in other, member:
         begin_alone(machine)
     first, second = other.token("--gateway"), other.token("--gateway")
+    member.wait_whole(1)
     member.client(db="1", password=member.files()["kv.secret"].strip()).set("key", "value")
     member.run(*AGAIN, token=first)
     assert "belongs to another cluster" in member.refusal(*AGAIN, token=second, status=2)
@@ -131,7 +132,6 @@ def test_machines_get_their_old_names_after_one_has_moved(site: Site) -> None:
     (moved := site.machine(4)).join(others[0].token(), "--replace", dead.host)
     moved.start()
     moved.wait_whole(3)
-    others[0].run("init", "--update")
     tokens = others[0].token(), moved.token()
     for machine in *others, moved:
         machine.kill()

@@ -13,7 +13,10 @@ from setuptest import Site, address, begin, environment, site_fixture  # noqa: F
 def test_one_file_trusts_two_clusters_and_a_machine_at_a_new_address(site: Site, tmp_path: Path) -> None:
     staging, production, new = site.machines()
     staging.run("init", "--tls", staging.host)
-    new.join(production.run("init", "--tls", production.host, address(9)).stdout, "--replace", address(9))
+    token = production.run("init", "--tls", production.host, address(9)).stdout
+    production.start()
+    new.join(token, "--replace", address(9))
+    production.kill()
     both = tmp_path / "both.crt"
     both.write_text(staging.files()["cluster.crt"] + production.files()["cluster.crt"])
     for machine in staging, production, new:

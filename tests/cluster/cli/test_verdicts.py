@@ -10,10 +10,11 @@ from typing import Any
 import pytest
 
 from clitest import CLI, CONNECT, SERVER, Cli, fails, rows
-from kvtest import BINARY, SLOWNESS, Cluster, Node, eventually
+from kvtest import BINARY, SLOWNESS, Cluster, Node, eventually, free_ports
 from leadertest import followers, prepare_nodes, start_cluster, wait_voters
 from securitytest import PASSWORD
 from sentineltest import PATIENT
+from webtest import shows
 
 TOOLS = {BINARY: {"no leader": 1}, CLI: {"no leader": 0}}
 
@@ -42,6 +43,28 @@ def test_status_lists_voters_that_are_long_gone_and_forget_warns(kv: Any) -> Non
     for tool, node in zip(TOOLS, lost):
         done = on_terminal(at(last, tool), "forget", node.name)
         assert done.returncode == 0 and b"second leader" in done.stdout, done
+
+
+def test_no_change_of_the_voters_runs_without_a_leader(kv: Any) -> None:
+    cluster = Cluster(prepare_nodes(kv, **PATIENT))
+    for node in cluster:
+        node.options["http_port"] = free_ports(1)[0]
+        node.start()
+    last, lost = wait_voters(cluster, 60), followers(cluster)
+    for node in lost:
+        node.pause()
+    with last.connect(timeout_s=90) as operator:
+        operator.send(f"FORGET {lost[0].name}\n".encode())
+        eventually(lambda: last.info()["voters_state"] == "changing", 15, "the change has begun")
+        for node in lost:
+            node.kill()
+        assert operator.line() == b"OK"  # without a quorum, so the other lost node still counts
+    assert (last.info()["leader"], last.info()["voters_state"]) == ("-", "changing")
+    shows(last, "; they have no leader")
+    for tool in TOOLS:
+        assert b"; they have no leader" in at(last, tool)("status").stdout
+    at(last, CLI).out("forget", lost[1].name)
+    wait_voters([last], 60)
 
 
 def test_status_counts_a_node_with_two_addresses_once(kv: Any) -> None:

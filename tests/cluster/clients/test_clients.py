@@ -295,7 +295,7 @@ def test_the_examples_of_the_document(kv, node_packages, tmp_path):
     ports = {"8081": trio[0].port, "8082": trio[1].port, "8079": start_gateway(kv, trio).port,
              **{f"807{i}": leader_port(node) for i, node in enumerate(trio, 1)}}
     text = re.sub("|".join(ports), lambda found: str(ports[found[0]]), text)
-    python, script, sentinel, lock, channel, cached = re.findall(r"^```(?:bash|python|js)\n(.*?)^```", text,
+    python, script, lock, channel, cached, sentinel = re.findall(r"^```(?:bash|python|js)\n(.*?)^```", text,
                                                                  re.M | re.S)
     shell = "".join(re.findall(r"^\$ (redis-cli .*\n)", text, re.M))
     assert run("bash", "-e", "-c", shell) == "OK\na ripe apple\n"
@@ -343,7 +343,7 @@ def test_the_queue_settings_of_the_document(kv, node_packages, tmp_path):
 
 
 HELPING_PACKAGES = {"axe-core", "express-session", "playwright-core", "socket.io", "socket.io-client"}
-DEBIAN_LIBRARIES = {"redis-py": "python3-redis", "celery": "python3-celery", "rq": "python3-rq", "redis-rb": "ruby-redis",
+DEBIAN_LIBRARIES = {"redis-py": "python3-redis", "rq": "python3-rq", "redis-rb": "ruby-redis",
                     "sidekiq": "ruby-sidekiq", "phpredis": "php-redis", "laravel": "php-laravel-framework",
                     "hiredis": "libhiredis-dev"}
 
@@ -356,6 +356,7 @@ def test_the_document_lists_the_versions_of_the_tested_libraries():
     tested = {(re.sub(r"^redis$", "node-redis", re.sub(r"^.*/|\d$", "", name)), version)
               for name, version in packages.items() if name not in HELPING_PACKAGES}
     tested |= {(name, run("dpkg-query", "-W", "-f", "${Version}", package)) for name, package in DEBIAN_LIBRARIES.items()}
+    tested |= set(re.findall(r" (celery|redis-py)=(\S+)", (REPOSITORY / "tests/run.sh").read_text()))  # the benchmarks'
     assert listed == {(name, re.search(r"\d+\.\d+", version)[0]) for name, version in tested}
 
 

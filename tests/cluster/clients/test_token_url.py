@@ -98,5 +98,6 @@ def test_the_guide_moves_from_a_machine_on_which_redis_has_the_usual_port(site: 
                               env=environment(), capture_output=True, text=True, timeout=120)
     assert done.returncode == 0, done
     assert "of 3 nodes, at 127.0.0.1:6380." in done.stdout.partition("Keys copied")[0]
-    assert "Redirect the applications now, to redis://127.0.0.1:6380\n" in done.stdout
+    assert ("Redirect the applications now, to redis://USER:PASSWORD@127.0.0.1:6380 (with a gateway, use the URL that "
+            "`simple-kv join` has printed)\n") in done.stdout
     assert redis.from_url(url).incr("visits") == 42 and members[2].client().get("visits") == b"42"

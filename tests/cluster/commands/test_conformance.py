@@ -839,11 +839,11 @@ def test_info_errorstats_counts_as_redis_does(kv, redis):
 
 
 def described(row):
-    """A row of COMMAND INFO, without the tips and the notes for people."""
-    return [*row[:7], [spec[2:] if spec[0] == b"notes" else spec for spec in row[8]]]
+    """A row of COMMAND INFO, without the notes for people."""
+    return [*row[:8], [spec[2:] if spec[0] == b"notes" else spec for spec in row[8]]]
 
 
-def test_command_info_has_the_keys_flags_and_categories_of_redis(kv, redis):
+def test_command_info_has_the_keys_flags_categories_and_tips_of_redis(kv, redis):
     node = kv.node()
     with redis.connect() as theirs, Resp(node.host, node.port) as ours:
         their, our = ({row[0]: described(row) for command in conn.value("COMMAND") for row in (command, *command[9])}
@@ -852,6 +852,8 @@ def test_command_info_has_the_keys_flags_and_categories_of_redis(kv, redis):
         their[name][6] = [b"@slow", b"@blocking", b"@connection"]
     for name in b"hexpire", b"hexpireat", b"hpexpire", b"hpexpireat":  # as in Redis 8.8, a full node runs them
         their[name][2].remove(b"denyoom")
+    for name in b"httl", b"hpttl":  # as in Redis 8.8
+        their[name][7] = [b"nondeterministic_output"]
     shared = our.keys() & their.keys()
     assert len(shared) > 230
     assert [(our[name], their[name]) for name in sorted(shared) if our[name] != their[name]] == []

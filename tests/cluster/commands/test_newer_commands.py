@@ -180,6 +180,14 @@ def test_deletions_have_the_events_and_rights_of_the_newest_redis(kv, newer):
         assert our_end.value(*words) == their_end.value(*words)
 
 
+@pytest.mark.parametrize("newer", ["redis"], indirect=True)
+def test_commands_have_the_tips_of_the_newest_redis(kv, newer) -> None:
+    node = kv.node()
+    with newer[0].connect() as their_end, Resp(node.host, node.port) as our_end:
+        theirs, ours = ({row[0]: row[7] for row in end.value("COMMAND")} for end in (their_end, our_end))
+    assert ours[b"msetex"] and [name for name in ours if ours[name] != theirs.get(name, [])] == []
+
+
 def test_deletions_in_an_append_only_file_load_as_in_the_newest_redis(kv, tmp_path):
     def redis():
         return closing(RedisServer(path, "--appendonly", "yes", program=conda_server("redis", "redis")))

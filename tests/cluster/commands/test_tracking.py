@@ -94,7 +94,7 @@ def cached_read(conn, key):
     return next(reply for reply in replies if reply.kind == "*").plain()[1]
 
 
-def test_caches_on_leader_ports_stay_right_and_end_with_their_leader(kv, node_packages):
+def test_caches_on_leader_ports_stay_right_and_are_dropped_with_their_leader(kv, node_packages):
     cluster = start_cluster(kv, leader_timeout="20s")
     leader = wait_leader(cluster)
     one, other = (node for node in cluster if node is not leader)
@@ -113,5 +113,5 @@ def test_caches_on_leader_ports_stay_right_and_end_with_their_leader(kv, node_pa
         assert target.reply().plain() == [b"message", b"__redis__:invalidate", [b"k"]]
         assert cached_read(rueidis, "k") == b"new"
         leader.kill()
-        for conn in (rueidis, target):
-            conn.rest()  # returns when the connection ends
+        assert rueidis.reply().raw == b">2\r\n$10\r\ninvalidate\r\n_\r\n"
+        target.rest()  # returns when the connection ends

@@ -12,7 +12,6 @@ import pytest
 
 from disktest import TINY, Faults, Ledger, Writer, contents, names, ready, restarted
 from kvtest import SLOWNESS, Closed, Cluster, eventually
-from shortrun import skip_in_short_run
 
 SNAPSHOT_BY_HAND = {**TINY, "snapshot_size": "1GiB"}
 RECOVERS_WITHIN_S = 5  # a failed write is tried again every second
@@ -60,6 +59,7 @@ def snapshot(node, succeeds=True):
     counter = "snapshots" if succeeds else "snapshots_failed"
     eventually(lambda: node.number(counter) > int(before[counter]), 20, f"{counter} grows")
     assert node.info()["rdb_last_bgsave_status"] == ("ok" if succeeds else "err")
+    eventually(lambda: node.info()["rdb_bgsave_in_progress"] == "0", 20, "a backup job stops waiting")
 
 
 # --- writes --------------------------------------------------------------------------------------
@@ -287,7 +287,6 @@ def run(*command):
 
 @contextmanager
 def mounted(path, *arguments):
-    skip_in_short_run("root")
     path.mkdir()
     run("mount", *arguments, str(path))
     try:
@@ -437,7 +436,6 @@ def wait_for_rest(node):
 def test_a_file_system_that_becomes_read_only(kv, tmp_path):
     """As ext4 makes itself after an error, until it is mounted anew: nobody can by hand while a file is
     open for writing. One that can be written again meanwhile is the EROFS above."""
-    skip_in_short_run("root")
     image = tmp_path / "image"
     with open(image, "wb") as file:
         file.truncate(32 << 20)

@@ -45,7 +45,7 @@ def write_mib(node, mib):
 
 
 def assert_one_whole_chain(data):
-    (chain,) = (data / "history").iterdir()
+    (chain,) = {path.parent for path in kept(data)}  # a kill before the first link leaves an empty folder
     numbers = [file_number(name) for name in names(chain, "journal-")]
     assert numbers == list(range(1, file_number(names(data, "journal-")[-1]) + 1))
 

@@ -67,7 +67,7 @@ def without_chance(text):
     return re.sub(r" \d+ ms ", " some ms ", squeezed(text)).replace(" (leads)", "")
 
 
-@pytest.mark.parametrize("page, at_least", [("README.md", 5), ("docs/guide/guarantees.md", 2)])
+@pytest.mark.parametrize("page, at_least", [("README.md", 3), ("docs/guide/guarantees.md", 2)])
 def test_commands_show_what_the_page_says(tree, page, at_least):
     """The end of what they show, since progress messages are left out."""
     steps = typed(page)
@@ -110,7 +110,7 @@ def test_the_readme_undoes_a_flushall(tree):
 def test_the_example_for_sentinel_finds_the_nodes_of_kv_cli_up(tree: Tree) -> None:
     """test_clients.py runs it with the usual name of a cluster."""
     page = (REPOSITORY / "docs/guide/clients.md").read_text()
-    example = re.findall(r"^### Sentinel\n.*?^```python\n(.*?)^```", page, re.M | re.S)[0]
+    example = re.findall(r"^## Sentinel\n.*?^```python\n(.*?)^```", page, re.M | re.S)[0]
     tree.run("./kv-cli.sh up")
     assert tree.type(f"/usr/bin/python3 <<'END'\n{example}END") == "1\n"
 

@@ -77,7 +77,9 @@ def test_the_page_names_the_commands_and_options_of_the_script():
 
 
 def missing_lines(shown, output):
-    """The output may have further lines: on a busy machine, a tool says what it waits for."""
+    """The output may have further lines: on a busy machine, a tool says what it waits for. It lists the voters in the
+    order in which they have joined."""
+    output = re.sub(r"(?<=voters: )[^;]*", lambda names: ", ".join(sorted(names[0].split(", "))), output)
     lines = [" ".join(line.split()) for line in output.splitlines()]
     patterns = [re.escape(" ".join(line.split())).replace("…", ".*") for line in shown.splitlines()]
     return [pattern for pattern in patterns if not any(re.fullmatch(pattern, line) for line in lines)]

@@ -1,5 +1,8 @@
 """A gateway in front of the leader ports of some nodes."""
 
+import re
+from collections import Counter
+
 from kvtest import Node, eventually, free_ports
 from leadertest import leader_port
 from resp import Resp
@@ -39,12 +42,16 @@ class Gateway(Node):
             return Resp(self.host, self.port, **options)
 
     def resumed(self):
-        return int(self.metrics()["simplekv_connections_resumed_total"])
+        return sum(int(count) for name, count in self.metrics().items()
+                   if name.startswith("simplekv_connections_resumed_total"))
 
     def not_resumed(self):
         """{reason: connections}, without the zeros."""
-        return {name.split('"')[1]: int(count) for name, count in self.metrics().items()
-                if name.startswith("simplekv_connections_not_resumed_total") and count}
+        counts = Counter()
+        for name, count in self.metrics().items():
+            if found := re.match(r'simplekv_connections_not_resumed_total.*reason="([^"]*)"', name):
+                counts[found[1]] += int(count)
+        return dict(+counts)
 
 
 def prepare_gateway(kv, nodes, name="gateway", **options):

@@ -36,6 +36,7 @@ FORMS = {
 }
 SCRIPTS = {"transfer": TRANSFER, "take-job": TAKE_JOB}
 GROUPS = [(kind, f"{kind}{number}:") for kind in FORMS for number in (1, 2)]  # no request has keys of two groups
+CACHED = ("accounts", "accounts2:")  # the group whose clients use CLIENT TRACKING
 
 
 def as_model(value):
@@ -147,6 +148,47 @@ class GatewayRecorder(Recorder):
         return self.node.client()
 
 
+class Cache:
+    """A connection with CLIENT TRACKING, and the values that no push has invalidated."""
+
+    def __init__(self, conn):
+        self.conn, self.send, self.values = conn, conn.send, {}
+        ask(self, "HELLO", 3)
+        ask(self, "CLIENT", "TRACKING", "ON")
+
+    def reply(self):
+        while (reply := self.conn.reply()).kind == ">":
+            for key in as_model(reply.plain()[1]) or list(self.values):
+                self.values.pop(key, None)
+        return reply
+
+
+class Caching:
+    """Makes a Recorder of accounts answer some GETs from its cache. An invalidation comes before the reply to any
+    later command, so after such a reply the cache must be linearizable, too."""
+
+    def serve(self, conn):
+        with self._begin_session(conn):
+            cache, key = Cache(conn), f"{self.group[1]}a"
+            while self.goes_on():
+                self.send(cache, self.random.choice(FORMS[self.group[0]]))
+                request = Request([["GET", key]], time.monotonic(), client=self.node.name)
+                ask(cache, "EXISTS", "nothing")
+                if key in cache.values:
+                    request.end_s, request.replies = time.monotonic(), [cache.values[key]]
+                    self.sessions[-1].requests.append(request)
+                else:
+                    cache.values[key] = self.record(cache, request.commands).replies[0]
+
+
+class CachingRecorder(Caching, Recorder):
+    pass
+
+
+class CachingGatewayRecorder(Caching, GatewayRecorder):
+    pass
+
+
 class LocalCounter(Client):
     """Increments a key of its own on the local port, which shares the store with the leader's open requests."""
 
@@ -196,8 +238,11 @@ class Histories:
     def __init__(self, nodes, seed, gateways=()):
         self.nodes, numbers = list(nodes), itertools.count(1)
         options = {"pause_s": (len(nodes) + len(gateways)) * (len(GROUPS) + 1) / REQUESTS_PER_S, "seed": seed}
-        self.recorders = [Recorder(group, node, numbers, **options) for node in nodes for group in GROUPS]
-        self.recorders += [GatewayRecorder(group, one, numbers, **options) for one in gateways for group in GROUPS]
+        self.recorders = [(CachingRecorder if group == CACHED else Recorder)(group, node, numbers, **options)
+                          for node in nodes for group in GROUPS]
+        kinds = {CACHED: CachingGatewayRecorder}
+        self.recorders += [kinds.get(group, GatewayRecorder)(group, one, numbers, **options)
+                           for one in gateways for group in GROUPS]
         self.observers = [Observer(node, **options) for node in nodes]
         self.clients = [*self.recorders, *self.observers,
                         *(LocalCounter(f"local:{node.name}", node, **options) for node in nodes)]

@@ -5,19 +5,21 @@ import os
 import subprocess
 from pathlib import Path
 
+import pytest
+
 from shortrun import skip_in_short_run
 
 REPOSITORY = Path(__file__).resolve().parents[3]
 COMMITS = {"0.3.0": "3f2658f8", "0.4.0": "e0135020", "0.5.0": "173fbff4", "0.6.0": "07238d58", "0.7.0": "da29f1b2",
-           "0.8.0": "168f2fdd", "0.9.0": "2746c5ab"}
-LAST = "0.9.0"
+           "0.8.0": "168f2fdd", "0.9.0": "2746c5ab", "0.10.0": "0316fca5"}
+LAST = "0.10.0"
 # Its nodes do not say whether they may stop, so the tools judge them.
 LAST_WITHOUT_VERDICT = "0.6.0"
 # The versions with which this one replicates.
-PEER_VERSIONS = ["0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0"]
-# This version refuses their nodes, but reads their files. Only `tests/run.sh --long` builds 0.3.0.
-REFUSED_VERSIONS = ["0.3.0", "0.4.0"] if os.environ.get("KV_LONG") else ["0.4.0"]
-BUILT_VERSIONS = REFUSED_VERSIONS + PEER_VERSIONS
+PEER_VERSIONS = ["0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0", "0.10.0"]
+# This version refuses their nodes, but reads their files.
+REFUSED_VERSIONS = ["0.3.0", "0.4.0"]
+BUILT_VERSIONS = list(COMMITS) if os.environ.get("KV_LONG") else [LAST]
 
 
 def unpack_release(version, directory, *paths):
@@ -29,8 +31,10 @@ def unpack_release(version, directory, *paths):
 
 
 def released_program(version):
-    """Builds it once, without optimization."""
+    """Builds it once, without optimization. Skips the test if this run does not build that version."""
     skip_in_short_run("the history of git")
+    if version not in BUILT_VERSIONS:
+        pytest.skip(f"needs the program of {version}: tests/run.sh --long")
     directory = REPOSITORY / "build-test" / f"released-{COMMITS[version]}"
     source = directory / "source"
     directory.mkdir(parents=True, exist_ok=True)

@@ -84,11 +84,11 @@ class Terminal:
         return self.process.wait()
 
 
-def moment():
+def moment(margin_s=0.02):
     """A time after all earlier writes, and before all later ones."""
-    time.sleep(0.02)
+    time.sleep(margin_s)
     now = f"@{int(time.time() * 1000)}"
-    time.sleep(0.02)
+    time.sleep(margin_s)
     return now
 
 

@@ -1,11 +1,12 @@
 """Machines for `init` and `join` with --dir: a directory and an address each."""
 
 import re
+import signal
 import socket
 import ssl
 import subprocess
 from collections.abc import Iterator
-from contextlib import nullcontext
+from contextlib import nullcontext, suppress
 from pathlib import Path
 from typing import Any
 
@@ -29,6 +30,8 @@ class Machine:
         self.home, self.host, self.config = home, host, home / "simple-kv.conf"
         self.log = home.with_suffix(".log")
         self.program: Any = BINARY  # of init and join
+        self.node_program: Any = BINARY
+        self.node_flags: list[str] = []
         self.entered: Any = nullcontext
         self.process: subprocess.Popen | None = None
 
@@ -52,7 +55,7 @@ class Machine:
         return message
 
     def files(self) -> dict[str, str]:
-        """Without the one that a running gateway writes."""
+        """Without the one that a running node or gateway writes."""
         return {path.name: path.read_text() for path in self.home.glob("*")
                 if path.is_file() and ".members" not in path.name}
 
@@ -61,13 +64,17 @@ class Machine:
         with open(self.home / name, "a") as file:
             file.write(text + "\n")
 
+    def drop(self, setting: str) -> None:
+        self.config.write_text(re.sub(rf"^{setting} = .*\n", "", self.config.read_text(), flags=re.M))
+
     def setting(self, name: str) -> str | None:
         found = re.search(rf"^{name} = (.*(\n .*)*)", self.config.read_text(), re.M)
         return "".join(found[1].split()) if found else None
 
     def start(self) -> None:
         with open(self.log, "a") as log, self.entered():
-            self.process = subprocess.Popen([BINARY, "--config", self.config], stderr=log, env=environment())
+            self.process = subprocess.Popen([self.node_program, "--config", self.config, *self.node_flags],
+                                            stderr=log, env=environment())
             where = self.setting("bind"), self.setting("port")
             eventually(lambda: socket.create_connection(where).close() is None, 20, f"{self.host} listens")
 
@@ -80,15 +87,26 @@ class Machine:
         return redis.Redis(self.host, port, ssl=bool(self.setting("tls-cert")), ssl_ca_certs=self.home / "cluster.crt",
                            **(login or {"password": self.files()["kv.secret"].strip()}))
 
-    def tool(self, *words: str) -> str:
+    def info(self) -> dict[str, Any]:
+        """Empty while the node does not answer."""
+        with suppress(redis.RedisError), self.client(8080) as client:
+            return client.info("everything")
+        return {}
+
+    def tool(self, *words: str, within: tuple[str, ...] = ()) -> str:
         tls = {"KV_CA": f"{self.home}/cluster.crt"} if self.setting("tls-cert") else {}
         variables = environment(KV_NODES=f"{self.host}:8080", KV_PASSWORD_FILE=f"{self.home}/kv.secret", **tls)
-        return subprocess.run([BINARY, *words], env=variables, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-                              text=True, timeout=120).stdout
+        return subprocess.run([*within, BINARY, *words], env=variables, stdout=subprocess.PIPE,
+                              stderr=subprocess.STDOUT, text=True, timeout=120).stdout
 
     def wait_whole(self, count: int) -> None:
-        end = f"{(count - 1) // 2} more may fail\n(.*\n)*{count} of {count} up\n"
-        eventually(lambda: re.search(end, self.tool("status")), 30, f"{self.host} shows {end}")
+        def is_whole() -> bool:
+            info = self.info()
+            voters = [info.get(field) for field in ("voters_count", "voters_may_fail", "leader_port_ready")]
+            is_up = re.search(r"^(\d+) of \1 up$", self.tool("status"), re.M)  # in all shards
+            return voters == [count, (count - 1) // 2, 1] and bool(is_up)
+
+        eventually(is_whole, 30, f"{self.host} has {count} healthy voters")
 
     def is_trusted_by(self, certificates: Path, host: str = "") -> bool:
         context = ssl.create_default_context(cafile=certificates)
@@ -114,7 +132,7 @@ class Site:
         return [self.machine(number + 1) for number in range(count)]
 
 
-def begin(machines: list[Machine], *words: str) -> str:
+def set_up_and_start(machines: list[Machine], *words: str) -> str:
     """Returns the token. All these clusters have one password, so that its key is derived only once."""
     machines[0].add("a-made-up-cluster-password", "kv.secret")
     token = machines[0].run("init", *words, *(machine.host for machine in machines)).stdout
@@ -122,8 +140,48 @@ def begin(machines: list[Machine], *words: str) -> str:
     for machine in machines[1:]:
         machine.join(token)
         machine.start()
+    return token
+
+
+def begin(machines: list[Machine], *words: str) -> str:
+    token = set_up_and_start(machines, *words)
     machines[0].wait_whole(len(machines))
     return token
+
+
+def add_first_shard(members: list[Machine], new: list[Machine]) -> str:
+    """Runs `init --shard` on these members, and restarts them. Returns the token."""
+    for member in members:
+        voters = member.info()["voters_count"]
+        done = member.run("init", "--shard", "--yes", *(machine.host for machine in new))
+        assert "Restart the node" in done.stderr and member.process
+        member.process.terminate()
+        member.process.wait()
+        member.start()
+        eventually(lambda: [member.info().get(field) for field in ("voters_may_fail", "leader_port_ready")]
+                   == [(voters - 1) // 2, 1], 30, f"{member.host} is back")
+    return done.stdout
+
+
+def join_shard(machines: list[Machine], token: str) -> None:
+    for machine in machines:
+        machine.join(token)
+        machine.start()
+
+
+def write_map(machine: Machine, text: str) -> None:
+    (machine.home / "shards.conf").write_text(text)
+    assert machine.process
+    machine.process.send_signal(signal.SIGHUP)
+
+
+def wait_shards_green(machines: list[Machine]) -> None:
+    def is_green(machine: Machine) -> bool:
+        print(said := machine.tool("status"))
+        warns = re.search("map|slots|TRYAGAIN|no leader|init --update", said)
+        return f"{len(machines)} of {len(machines)} up" in said and not warns
+
+    eventually(lambda: all(map(is_green, machines)), 30, "all shards are up, and agree")
 
 
 @pytest.fixture(name="site")

@@ -1,4 +1,4 @@
-"""The short run of tests/run.sh sets KV_SHORT. It runs the files of short.txt, without the tests that need more."""
+"""The short run of tests/run.sh sets KV_SHORT. If a test of short.txt needs more than this run has, it skips."""
 
 import os
 

@@ -233,6 +233,7 @@ SICKNESSES: dict[str, Sickness] = {
     "app-cut": together(drops(to_app), drops(from_app)),
     "app-deaf": drops(to_app),
     "app-mute": drops(from_app),
+    "app-mtu": together(drops(to_app, LARGE), drops(from_app, LARGE)),
     "script-3s": heavy(lambda: ("EVAL", SPIN % 3, 0), 2),
     "scripts-300ms": heavy(lambda: ("EVAL", SPIN % 0.3, 0), 0.05),
     "overloaded-leader": overloaded_leader(),

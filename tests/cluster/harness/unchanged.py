@@ -36,6 +36,8 @@ LATE_S = 25  # longer than a failover, and shorter than BullMQ's lock
 
 def unacked_jobs(port):
     """Celery would run these jobs after its visibility timeout of an hour, even those that have run."""
+    if port is None:
+        return set()
     with Resp("127.0.0.1", port) as conn:
         return set(re.findall(r"n\d+-\d+-\d+", b" ".join(conn.value("HVALS", "unacked")).decode()))
 
@@ -48,7 +50,7 @@ class Flow:
         self.done = defaultdict(list)  # name: times
         self.progress = []  # times
         self.value, self.unknown = None, 0  # of the counter; the increments since then that have raised an error
-        self.miscounted = 0
+        self.miscounted = self.repeated = 0  # increments that are lost or doubled; only the doubled ones
 
     def note(self, time_s, event, text):
         if event == "accepted":
@@ -65,7 +67,9 @@ class Flow:
     def _count(self, value):
         """An increment that has raised an error may have run, or not."""
         if self.value is not None:
-            self.miscounted += max(self.value + 1 - value, value - (self.value + 1 + self.unknown), 0)
+            repeated = max(value - (self.value + 1 + self.unknown), 0)
+            self.repeated += repeated
+            self.miscounted += max(self.value + 1 - value, repeated)
         self.value, self.unknown = value, 0
 
     def missing(self, since_s):
@@ -85,9 +89,9 @@ class Flow:
 class Application:
     """The processes of one library, and what they have reported."""
 
-    def __init__(self, name, directory, env, interpreter=None):
+    def __init__(self, name, directory, env, interpreter=None, table=APPLICATIONS):
         self.name, self.env = name, env
-        commands, flows, self.producers = APPLICATIONS[name]
+        commands, flows, self.producers = table[name]
         self.commands = [[interpreter or program, *words] for program, *words in commands]
         self.flows = {flow: Flow() for flow in flows}
         self.jobs = self.flows.get("job", Flow())
@@ -161,6 +165,7 @@ class Applications(ExitStack):
         self.directory, self.ports, self.hang_s = directory, ports, timeout_s or HANG_S
         env = {**os.environ, "NODE_PATH": str(node_packages), "SIGNALS": str(directory), "REDIS_PORT": str(ports[0]),
                "SENTINEL_PORTS": " ".join(map(str, sentinels)), **({"TIMEOUT_S": str(timeout_s)} if timeout_s else {})}
+        self.env = env
         self.all = [Application(name, directory, env, celery_python if name == "Celery" else None) for name in names]
         self.begin_s = self.end_s = 0.0
 
@@ -205,7 +210,9 @@ class Applications(ExitStack):
             eventually(lambda: application.works_since(now_s), 120, f"{application.name} works after a restart")
 
     def finish(self, port, deadline_s):
-        """Stops the producers, and gives the workers so long for their last jobs. Returns {application: Counter}."""
+        """Stops the producers, and gives the workers so long for their last jobs. Returns {application: Counter}.
+
+        port: where Celery has its jobs, or None."""
         def is_settled(one):
             return not any(flow.missing(self.begin_s) for flow in one.flows.values()) and \
                 not unacked_jobs(port) & one.jobs.accepted.keys()

@@ -150,6 +150,13 @@ def test_the_chart_knows_the_limits_of_each_option(kv):
         render({"options": {option: row[column] for option, row in limits.items() if option != "min-acks"}})
 
 
+@pytest.mark.parametrize("words", [{"fsync": "no", "leader-gives-way": "no", "link-compression": "off"},
+                                   {"leader-gives-way": "yes", "link-compression": "on"}])
+def test_options_take_the_words_that_yaml_reads_as_booleans(words):
+    options = {option: yaml.safe_load(word) for option, word in words.items()}
+    assert render({"options": options}) == render({"options": words})
+
+
 def test_all_values_with_which_no_node_would_start_are_named():
     options = {"max-query": "1Gi", "max-reply": "1.5GiB", "leader-timeout": 499, "ack-timeout": "5S", "databases": 257,
                "max-clients": "10k", "io-threads": -1, "max-output": "auto", "max-value": "513MiB",

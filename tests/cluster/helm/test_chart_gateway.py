@@ -20,9 +20,9 @@ OLD, NEW = password_of("the-gateway"), password_of("the-next-gateway")
 GATEWAY = {"gateway": {"password": OLD}}
 
 
-def connect(pods: Pods, *login: str) -> Client:
+def connect(pods: Pods, *login: str, port: int = 6379) -> Client:
     with pods.client_host.entered():
-        return Client("127.0.0.1", 6379, login=login, timeout_s=30)
+        return Client("127.0.0.1", port, login=login, timeout_s=30)
 
 
 def reload(pod: Pod, objects: dict) -> None:
@@ -86,6 +86,25 @@ def test_the_sidecar_trusts_the_ca_and_has_its_own_certificate(network: Network,
     assert os.listdir(sidecar.root / "gateway/ca") == ["ca.crt"]
 
 
+def test_the_sidecar_finds_the_other_shard_by_the_names_in_the_notes(network: Network, kv: Lab, tmp_path: Path) -> None:
+    values = {"nodes": 1, "password": PASSWORD, "shards": {"a": "0-8191", "b": "8192-16383"},
+              "tls": {"existingSecret": "tls"}}
+    authority, pods = Authority(tmp_path, "ca"), Pods(kv, network)
+    with Release(tmp_path) as release:
+        release.install(CHART, values)
+        assert "set gateway.password" in release.notes
+        objects = release.upgrade(values=values | GATEWAY)
+    names = re.findall(r"certificate must name (\S+)\.$", release.notes, re.M)
+    files = (*authority.sign("nodes", host=",DNS:".join(names)), authority.certificate)
+    objects["Secret/tls"] = secret(dict(zip(("tls.crt", "tls.key", "ca.crt"), map(Path.read_text, files))))
+    pods.apply(objects)
+    assert "simple-kv-b" not in pods.start_sidecar(release.notes, objects).env["KV_GATEWAY"]
+    with connect(pods, PASSWORD) as app:
+        eventually(lambda: app.ask("INCR", "foo").plain() == b"MOVED 12182 127.0.0.1:6380", 60, "shard a redirects")
+    with connect(pods, PASSWORD, port=6380) as app:
+        assert app.value("INCR", "foo") == 1
+
+
 def test_a_gateway_takes_the_longest_list_of_nodes(network: Network, kv: Lab) -> None:
     values = {**GATEWAY, "password": PASSWORD, "fullnameOverride": "k" * 47, "image": {"pullSecrets": ["registry"]},
               "service": {"ipFamilyPolicy": "PreferDualStack"}}
@@ -96,7 +115,6 @@ def test_a_gateway_takes_the_longest_list_of_nodes(network: Network, kv: Lab) ->
 
 
 @pytest.mark.parametrize("values, message", [
-    ({"shards": {"a": "0-16383"}}, "cannot serve shards"),
     ({"users": [user_line("gateway-sidecar", "read").strip()]}, "name gateway-sidecar is taken"),
     ({"gateway": {"password": OLD + " "}}, "gateway.password must have"),
     ({"gateway": {"password": "none\n" + OLD}}, "gateway.password must have"),

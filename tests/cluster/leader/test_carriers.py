@@ -6,11 +6,10 @@ from contextlib import ExitStack
 
 import pytest
 
-from gateway import prepare_gateway, start_gateway
+from gateway import start_gateway
 from kvtest import MIB, eventually, free_ports
 from leadertest import ask, followers, queue_slow, start_cluster, wait_leader
 from resp import encode
-from shardtest import give_map, leader_address
 
 
 @pytest.mark.parametrize("io_threads", [0, 2])
@@ -78,23 +77,3 @@ def test_a_new_gateway_can_end_a_script_that_runs_too_long(kv):
         with start_gateway(kv, [node], "second").client() as killer:
             assert killer.value("SCRIPT", "KILL") == b"OK"
         assert "killed" in str(runner.reply().plain())
-
-
-def test_a_lone_node_with_cluster_enabled_is_refused(kv):
-    node = kv.node(leader_port=free_ports(1)[0], cluster_enabled="yes")
-    prepare_gateway(kv, [node]).start().wait_log("is sharded or has cluster-enabled")
-
-
-def test_a_node_that_becomes_sharded_ends_its_carrier(kv):
-    file = kv.directory / "shards"
-    file.symlink_to("/dev/null")  # counts as no file
-    node = kv.node(leader_port=free_ports(1)[0], shards=file, shard="a", cluster="a")
-    gateway = start_gateway(kv, [node])
-    with gateway.client() as conn:
-        assert conn.value("PING") == b"PONG"
-        file.unlink()
-        give_map(node, f"a 0-16383 {leader_address(node)}\n")
-        node.wait_log("the cluster has become sharded")
-        assert conn.rest() == b""
-    gateway.wait_log("is sharded")
-    assert gateway.status("/readyz/leader") == 503

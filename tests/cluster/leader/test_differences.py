@@ -9,8 +9,10 @@ from typing import Any
 
 import pytest
 
+from delayed import delayed_cluster
 from kvtest import BINARY, REPOSITORY, Lab, Node, eventually, free_ports
-from leadertest import ask, prepare_nodes
+from leadertest import ask, prepare_nodes, wait_leader
+from netns import Network
 from released import released_program
 from securitytest import Authority
 from webtest import Web
@@ -127,6 +129,17 @@ def test_persistence_tls_and_logins_are_named_without_a_secret(kv: Lab) -> None:
     (kv.directory / "other").write_text("hunter1")
     three.send_signal(signal.SIGHUP)
     wait_differences(one, *lines)
+
+
+def test_equal_users_are_never_reported_while_a_link_begins(net: Network, kv: Lab) -> None:
+    (kv.directory / "users.acl").write_text("user app on >hunter1 ~* +@all\n")
+    with delayed_cluster(kv, net, 0.1, acl_file=kv.directory / "users.acl") as nodes:
+        for node in nodes:
+            node.kill()
+        for node in nodes:
+            node.start()
+        wait_leader(nodes.wait_linked(), 60)
+        assert not [node.name for node in nodes if "files of users differ" in node.log()]
 
 
 def test_the_limit_of_open_files_lowers_that_of_clients(kv: Lab) -> None:

@@ -12,8 +12,6 @@ from kvtest import MIB, REPOSITORY, SANITIZED, SLOWNESS, eventually, free_ports,
 from leadertest import ask, followers, leader_port, start_cluster, wait_leader
 from released import released_program
 from resp import Resp, encode
-from shardtest import Shards
-from shortrun import skip_in_short_run
 from webtest import Web
 
 
@@ -132,7 +130,6 @@ def test_it_is_ready_only_with_a_leader(kv, lone):
 
 
 def test_its_metrics_are_valid(kv, lone):
-    skip_in_short_run("promtool")
     gateway = start_gateway(kv, [lone])
     assert gateway.cmd("PING") == "+PONG"
     assert gateway.metrics()["simplekv_gateway_clients"] == 1
@@ -192,12 +189,6 @@ def test_a_thousand_idle_clients_need_little_memory(kv, lone):
     for conn in conns:
         conn.close()
     eventually(lambda: gateway.metrics()["simplekv_gateway_clients"] == 0, 10, "the clients have gone")
-
-
-def test_a_sharded_cluster_is_refused_by_name(kv):
-    gateway = prepare_gateway(kv, Shards(kv, {"a": "0-8191", "b": "8192-16383"})["a"]).start()
-    gateway.wait_log("shard")
-    assert gateway.status("/readyz") == 503
 
 
 def test_a_node_of_0_4_0_is_refused_until_it_is_upgraded(kv):

@@ -20,7 +20,7 @@ DOCKER0 = "172.17.0.1"
 def net() -> Iterator[netns.Network]:
     if reason := netns.why_not():
         pytest.skip(reason)
-    network = netns.Network(["host", "other", "plain", "compose"])
+    network = netns.Network(["host", "other", "plain", "compose", "swarm"])
     yield network
     network.close()
 
@@ -66,6 +66,7 @@ def test_containers_need_a_login_but_no_tls(net: netns.Network, kv: SafeLab) -> 
     prepare(kv, net, tls_cert=certificate, tls_key=key).start().wait_ready()
     assert writes(plain)
     assert writes(attach(net, "compose", "br-0123456789ab", "172.18.0"))
+    assert writes(attach(net, "swarm", "docker_gwbridge", "172.19.0"))
     assert writes(net["host"], "127.0.0.1") and writes(net["host"])
 
 

@@ -156,6 +156,28 @@ def test_a_closed_leader_port_is_named_but_a_dead_node_is_not(machines: netns.Ne
     eventually(lambda: not alerts(nodes[2]) and not status(), 60, "the report ends")
 
 
+def test_safe_to_stop_warns_of_a_gateway_that_reaches_no_other_node(machines: netns.Network, kv: Lab) -> None:
+    def tool(*words: str) -> tuple[str, str]:
+        with nodes[2].inside():
+            done = kv.run(*words, env={"KV_NODES": nodes[2].address}, deadline_s=60)
+        assert done.returncode == 0, done.stderr
+        return done.stdout, done.stderr
+
+    app = machines["app"].address
+    nodes = start_cluster(kv, nets=[machines[host] for host in "123"], bind="0.0.0.0", leader_port=6379).nodes
+    wait_voters(nodes, 60)
+    let_lead(nodes[0], nodes)
+    for host in "13":
+        machines.deafen(host, "app")
+    start_gateway(kv, nodes[1:2], net=machines["app"])
+    eventually(lambda: re.search(rf"{app} +[\d.]+ +0 +node2 +node1 node3\n", tool("status", "--gateways")[0]), 60,
+               "the list has the relay and the unreached nodes")
+    assert "gateways: 1 with 0 connections; 1 relayed; " in tool("status")[0]
+    eventually(lambda: f"the gateway at {app} reaches no node but node2" in tool("safe-to-stop", "node2")[1], 10,
+               "the warning")
+    assert "gateway" not in tool("safe-to-stop", "node1")[1]
+
+
 def test_an_older_leader_ignores_the_report(kv: Lab) -> None:
     nodes = start_cluster(kv, binary=released_program("0.9.0"), **PATIENT)
     wait_voters(nodes, 60)

@@ -13,6 +13,7 @@ from discoverytest import DnsServer, with_hosts
 from gateway import Gateway, prepare_gateway
 from kvtest import Lab, eventually, free_ports
 from leadertest import followers, leader_port, prepare_nodes, wait_voters
+from securitytest import Authority
 
 SERVFAIL, NXDOMAIN = 2, 3
 
@@ -61,8 +62,9 @@ def dns(tmp_path: Path) -> Iterator[NameServer]:
     server.socket.sendto(b"", (server.address, 53))
 
 
-def open_gateway(kv: Lab, dns: NameServer, address: str) -> Gateway:
-    return prepare_gateway(kv, [], gateway=address, prefix=dns.prefix, log_level="debug").start().wait_ready()
+def open_gateway(kv: Lab, dns: NameServer, address: str, **options: object) -> Gateway:
+    gateway = prepare_gateway(kv, [], gateway=address, prefix=dns.prefix, log_level="debug", **options)
+    return gateway.start().wait_ready()
 
 
 def test_it_looks_up_the_members_before_it_needs_them(kv: Lab, dns: NameServer) -> None:
@@ -96,6 +98,27 @@ def test_it_dials_the_last_answer(kv: Lab, dns: NameServer, fault: str) -> None:
     node.start()
     assert gateway.wait_ready().cmd("SET", "fruit", "apple") == "OK"
     gateway.stop()
+
+
+@pytest.mark.parametrize("has_tls", [True, False], ids=["TLS", "plain"])
+def test_only_tls_keeps_the_last_answer_after_a_false_no_such_name(kv: Lab, dns: NameServer, has_tls: bool) -> None:
+    """A failure reads as "no such name" if a module follows `dns`, such as RHEL's myhostname."""
+    (order := dns.directory / "nsswitch.conf").write_text("hosts: dns files\n")
+    dns.prefix += ["sh", "-c", 'mount --bind "$0" /etc/nsswitch.conf && exec "$@"', str(order)]
+    authority = Authority(kv.directory, "ca")
+    certificate, key = authority.sign("node", host="kv.test") if has_tls else (None, None)
+    node = kv.node(leader_port=free_ports(1)[0], tls_cert=certificate, tls_key=key)
+    dns.hosts = {"kv": "127.0.0.1"}
+    trusted = authority.certificate if has_tls else None
+    gateway = open_gateway(kv, dns, f"kv.test:{leader_port(node)}", gateway_ca=trusted)
+    dns.fault = "fails"
+    node.kill()
+    failure = f"kv.test:{leader_port(node)}: " + ("connection refused" if has_tls else "the name does not resolve")
+    eventually(lambda: gateway.log().count(failure) >= 5, 20, "several dials")
+    node.start()
+    if not has_tls:
+        dns.fault = ""
+    assert gateway.wait_ready().cmd("SET", "fruit", "apple") == "OK"
 
 
 def test_a_new_answer_replaces_the_last_one(kv: Lab, dns: NameServer) -> None:

@@ -35,9 +35,9 @@ def test_it_leaves_its_relay_once_all_connections_can_resume(machines: netns.Net
         with gateway.client() as tracker:
             tracker.value("CLIENT", "TRACKING", "ON")
             machines.rejoin("app", leader.name)
-            gateway.wait_log("cannot change its way now", 60)
+            gateway.wait_log("cannot change its route now", 60)
             assert tracker.value("INCR", "n") == 1
-        gateway.wait_log("the direct way works again", 60)
+        gateway.wait_log("the direct route works again", 60)
         eventually(lambda: gateway.resumed() == 3, 20, "the connections resume")
         producer.value("LPUSH", "jobs", "job")
         producer.value("PUBLISH", "news", "hello")

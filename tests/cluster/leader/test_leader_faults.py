@@ -83,6 +83,7 @@ def test_a_node_without_a_leader_port_is_needed_while_the_others_are_apart(net, 
     del witness.options["leader_port"]
     for node in nodes:
         node.start()
+    wait_voters(nodes, 30)  # the node may also stop before it votes, and no node may while the voters change
     eventually(lambda: witness.info().get("safe_to_stop") == "1", 30, "the node may stop")
 
     net.part("a", "b")

@@ -11,7 +11,7 @@ import pytest
 
 from disktest import TINY
 from histories import Histories, set_deadlines
-from kvtest import SLOWNESS
+from kvtest import SLOWNESS, eventually
 from leadertest import LONG, faults_of, wait_leader
 from linearizable import Request, violation
 from seeds import one_seed
@@ -108,6 +108,19 @@ class Trouble:
                 with self.sick(fault, node):
                     self.wait_progress()
 
+    def relay_and_return(self):
+        """Cuts the gateway from the leader until a follower relays it. Then waits until it has left that relay."""
+        def count(text):
+            return len(self.store.machines.logged(text))
+
+        self.end_all()
+        relays, leader = count("extra hop"), self.leader()
+        with self.sick("app-cut", leader):
+            eventually(lambda: count("extra hop") > relays or self.leader() is not leader, 30, "a follower relays")
+            self.wait_progress()
+        eventually(lambda: "relayed" not in self.store.machines.logged("the leader is at")[-1][2], 60, "it returns")
+        self.wait_progress()
+
     def _end(self, node):
         print("back:", node.name)
         self.faults[self.failed.pop(node)][1](node)
@@ -155,6 +168,7 @@ def test_a_late_leader_gives_way(hosts, kv):
 @pytest.mark.parametrize("count", [3])
 def test_the_relay_or_the_leader_of_a_gateway_fails(hosts, kv):
     def make_trouble(trouble, _):
+        trouble.relay_and_return()
         for fault, victim in ("kill", "relay"), ("mute", "leader"), ("write-200ms", "relay"), ("loss-10", "leader"):
             trouble.while_relayed(fault, victim)
     record_and_check(hosts, kv, make_trouble)

@@ -6,7 +6,7 @@ import pytest
 from clitest import Cli
 from gateway import start_gateway
 from kvtest import BINARY, eventually
-from leadertest import LONG, connect, followers, start_cluster, wait_leader, wait_voters
+from leadertest import connect, followers, start_cluster, wait_leader, wait_voters
 from released import LAST, PEER_VERSIONS, released_program
 from resumetest import Traffic, resume_counts
 from sentineltest import PATIENT
@@ -14,7 +14,7 @@ from sentineltest import PATIENT
 
 # Mostly, the first two nodes take turns as the leader. So the orders mix old and new leaders and entrances.
 @pytest.mark.parametrize("order", [(0, 1, 2), (2, 1, 0)])
-@pytest.mark.parametrize("version", [pytest.param(old, marks=() if old == LAST else LONG) for old in PEER_VERSIONS])
+@pytest.mark.parametrize("version", PEER_VERSIONS)
 def test_leaders_are_killed_at_each_step_of_an_upgrade(kv, version, order):
     cluster = start_cluster(kv, binary=released_program(version), leader_timeout="6s", max_clock_drift="200ms")
 

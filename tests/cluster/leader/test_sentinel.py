@@ -85,7 +85,6 @@ def test_both_ports_of_every_node_name_the_leader(kv):
             assert [list(one) for one in others] == [["name", "ip", "port", "runid", "flags"]] * 2
             assert {(one["name"], f"{one['ip']}:{one['port']}", one["flags"]) for one in others} == \
                 {(other.name, address(other), "sentinel") for other in cluster if other is not node}
-            assert conn.value("SENTINEL", "replicas", "shop") == conn.value("SENTINEL", "slaves", "shop") == []
             assert conn.value("ROLE")[0] == b"master"
     with connect(leader, protocol=3) as conn:
         assert conn.ask("SENTINEL", "master", "shop").kind == "%"
@@ -113,5 +112,6 @@ def test_subscribers_hear_of_a_new_leader_and_a_minority_names_none(kv):
     last = next(node for node in rest if node is not new)
     with Resp(last.host, last.port) as conn:
         eventually(lambda: conn.value("SENTINEL", "masters") == [], 30, "the last node names no master")
+        assert conn.value("SENTINEL", "replicas", "simple-kv") == []
         assert conn.value("SENTINEL", "get-master-addr-by-name", "simple-kv") is None
         assert conn.ask("SENTINEL", "master", "simple-kv").raw.startswith(b"-LOADING no leader")

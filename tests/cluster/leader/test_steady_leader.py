@@ -55,7 +55,7 @@ class Site:
         assert done.returncode == 0, done.stdout + done.stderr
 
     def check(self) -> None:
-        assert [line for node in self.nodes for line in node.log_lines() if "giving up the lead" in line] == []
+        assert [line for node in self.nodes for line in node.log_lines() if "keeps clients waiting" in line] == []
         assert changes(self.nodes) == self.first_changes, "the lead has moved"
         assert all(load.poll() is None for load in self.loads), "a client has failed"
 

@@ -1,5 +1,7 @@
 """A long trim is a few records and needs little memory. It spares groups, readers, and what other nodes have added."""
 
+import time
+
 import pytest
 
 from cgroupfiles import container
@@ -104,20 +106,86 @@ def test_a_rewind_undoes_a_trim(kv):
         assert stream_on(leader) == expected
 
 
-def test_followers_of_0_7_0_apply_a_trim_and_keep_it(kv):
+def start_with_followers_of(kv, version):
+    """The first node is new, and leads. It does not hand over, although a busy machine can make it slow."""
     nodes = prepare_nodes(kv)
-    nodes[0].options["leader_gives_way"] = "no"  # on a busy machine, only this one can count as late
+    nodes[0].options.update(leader_priority=1, leader_gives_way="no")
     for node in nodes[1:]:
-        node.binary = released_program("0.7.0")
-        node.options["leader_priority"] = 0
+        node.binary = released_program(version)
     cluster = Cluster([node.start() for node in nodes]).wait_linked()
     eventually(lambda: wait_voters(cluster) is nodes[0], 30, "the new node leads")
+    return cluster
+
+
+def test_followers_of_0_7_0_apply_a_trim_and_keep_it(kv):
+    nodes = start_with_followers_of(kv, "0.7.0")
     fill_jobs(nodes[0])
     trim_jobs(nodes[0])
-    assert_same_stream(cluster)
+    assert_same_stream(nodes)
     nodes[1].kill()
     nodes[1].start().wait_ready()
-    assert_same_stream(cluster)
+    assert_same_stream(nodes)
+
+
+def test_followers_of_the_last_release_apply_a_large_pop(kv):
+    nodes = start_with_followers_of(kv, "0.10.0")
+    with connect(nodes[0]) as conn:
+        fill(conn, "jobs", "list", 10 * COUNT)
+    eventually(lambda: records_of(nodes[0], "LPOP", "jobs", 128) == 1, 30, "a pop is one record")
+    nodes.wait_equal()
+    assert {node.cmd("LLEN", "jobs") for node in nodes} == {str(ask(nodes[0], "LLEN", "jobs"))}
+
+
+def trim_alone(node):
+    """Leaves two items. Returns when the node is old enough to do so with one record."""
+    def is_cheap():
+        with Resp(node.host, node.port) as conn:
+            conn.value("RPUSH", "jobs", *range(COUNT))
+            before = records_written(node)
+            conn.value("LTRIM", "jobs", -2, -1)
+        return records_written(node) - before == 1
+    eventually(lambda: time.sleep(0.2) or is_cheap(), 30, "a trim is one record")
+
+
+def jobs_on(node):
+    with Resp(node.host, node.port) as conn:
+        return conn.value("LRANGE", "jobs", 0, -1)
+
+
+def test_a_lone_node_trims_and_grows_to_three_with_peers_of_the_last_release(kv):
+    lone, other, empty = nodes = prepare_nodes(kv, leader_port=None, max_clock_drift="2s")
+    other.binary = empty.binary = released_program("0.10.0")
+    lone.options["peers"] = other.options["peers"] = None
+    assert other.start().wait_ready().cmd("RPUSH", "jobs", "other") == "1"
+    trim_alone(lone.start().wait_ready())
+    empty.start()
+    Cluster(nodes).wait_linked().wait_equal()
+    expected = [b"other", b"%d" % (COUNT - 2), b"%d" % (COUNT - 1)]
+    assert [jobs_on(node) for node in nodes] == 3 * [expected]
+    lone.kill()
+    assert jobs_on(lone.start().wait_ready()) == expected
+
+
+def test_the_last_release_reads_the_trim_of_a_lone_node_from_its_journal(kv):
+    node = kv.node(data_dir=kv.directory / "data", max_clock_drift="1s")
+    trim_alone(node)
+    node.stop().binary = released_program("0.10.0")
+    assert jobs_on(node.start().wait_ready()) == [b"%d" % (COUNT - 2), b"%d" % (COUNT - 1)]
+
+
+def test_the_last_release_keeps_what_a_peer_has_brought_after_a_trim_of_many_pages(kv):
+    lone, other, empty = nodes = prepare_nodes(kv, leader_port=None, max_clock_drift="2s")
+    lone.options["peers"] = other.options["peers"] = None
+    assert other.start().wait_ready().cmd("RPUSH", "jobs", "other") == "1"
+    trim_alone(lone.start().wait_ready())
+    with Resp(lone.host, lone.port) as conn:
+        conn.value("RPUSH", "jobs", *COUNT * [200 * "x"])
+        conn.value("EVAL", f"for i = 0, {COUNT // 2 - 1} do redis.call('LSET', 'jobs', i, ('y'):rep(200)) end", 0)
+        conn.value("LTRIM", "jobs", 0, COUNT // 2 - 1)  # the pages that stay still look old
+    empty.start()
+    Cluster(nodes).wait_linked().wait_equal()
+    lone.stop().binary = released_program("0.10.0")
+    assert len(jobs_on(lone.start().wait_ready())) == COUNT // 2 + 1
 
 
 LIMIT_MIB = 16 * 5 // 4 + 25

@@ -8,7 +8,7 @@ from clitest import USAGE, Cli, fails
 from kvtest import BINARY, MIB, Lab, eventually, free_ports
 from leadertest import connect, wait_leader
 from olddata import everything_of
-from released import BUILT_VERSIONS, COMMITS, PEER_VERSIONS, released_program, unpack_release
+from released import COMMITS, PEER_VERSIONS, released_program, unpack_release
 from resp import Resp
 from rewindcli import Rewinder
 
@@ -33,7 +33,7 @@ def content(lines, without=()):
     return sorted(json.dumps(line, sort_keys=True) for line in found if line)
 
 
-@pytest.mark.parametrize("version", BUILT_VERSIONS)
+@pytest.mark.parametrize("version", COMMITS)
 def test_a_released_version_imports_what_was_exported_for_it(kv, tmp_path, version):
     new, old = kv.node(), kv.node(binary=released_program(version))
     with Resp(new.host, new.port) as conn:
@@ -64,7 +64,7 @@ def test_an_export_for_0_3_0_leaves_out_libraries_and_the_expiries_of_fields(kv)
 
 @pytest.mark.parametrize("version", PEER_VERSIONS)
 def test_a_released_version_reads_the_data_directory_the_history_and_the_backup(kv, tmp_path, version):
-    data = tmp_path / "data"
+    data, released = tmp_path / "data", released_program(version)
     node = kv.node(data_dir=data, leader_port=free_ports(1)[0])
     wait_leader([node])
     with connect(node) as conn:
@@ -83,7 +83,7 @@ def test_a_released_version_reads_the_data_directory_the_history_and_the_backup(
     assert plain.stderr == b"This backup lacks the users of ACL SETUSER. To save them, add --with-users.\n"
     with_users = Cli([node], KV_BINARY=BINARY).out("backup", "--with-users", "-")
 
-    node.stop().binary = released_program(version)
+    node.stop().binary = released
     assert everything_of(node.start().wait_ready()) == expected
     with Resp(node.host, node.port) as conn:
         assert conn.value("CONFIG", "GET", "maxmemory")[1] == b"%d" % (300 * MIB)

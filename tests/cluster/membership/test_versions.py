@@ -19,8 +19,8 @@ from disktest import Ledger, TINY, Writer, check, make_snapshot
 from documentpeer import checksum
 from histories import Histories
 from kvtest import BINARY, MIB, Clock, Cluster, Lab, eventually, free_ports
-from leadertest import LONG, connect, prepare_nodes, start_cluster, wait_leader, wait_voters
-from released import LAST, PEER_VERSIONS, REFUSED_VERSIONS, released_program
+from leadertest import connect, prepare_nodes, start_cluster, wait_leader, wait_voters
+from released import PEER_VERSIONS, REFUSED_VERSIONS, released_program
 from resp import RedisServer, Resp
 from rewindcli import Rewinder
 from seeds import one_seed
@@ -119,7 +119,8 @@ later_formats = pytest.mark.parametrize("files, read", [
     pytest.param(olddata.DATA / "format7-0.6.0", olddata.everything_of, id="0.6.0"),
     pytest.param(olddata.DATA / "format7-0.7.0", olddata.everything_of, id="0.7.0"),
     pytest.param(olddata.DATA / "format7-0.8.0", olddata.everything_of, id="0.8.0"),
-    pytest.param(olddata.DATA / "format7-0.9.0", olddata.everything_of, id="0.9.0")])
+    pytest.param(olddata.DATA / "format7-0.9.0", olddata.everything_of, id="0.9.0"),
+    pytest.param(olddata.DATA / "format7-0.10.0", olddata.everything_of, id="0.10.0")])
 
 
 @later_formats
@@ -136,7 +137,7 @@ def test_the_data_directory_of_a_cluster_node_opens_whole(kv, tmp_path, files, r
     assert "damaged" not in node.log() and "torn" not in node.log()
 
 
-@pytest.mark.parametrize("old", ["0.8.0", "0.9.0"])
+@pytest.mark.parametrize("old", ["0.8.0", "0.9.0", "0.10.0"])
 def test_a_volume_of_the_redis_image_opens_from_its_journal(tmp_path: Path, old: str) -> None:
     volume = shutil.copytree(olddata.DATA / f"volume-{old}", tmp_path / "volume")
     (program := tmp_path / "redis-server").symlink_to(BINARY)
@@ -145,12 +146,13 @@ def test_a_volume_of_the_redis_image_opens_from_its_journal(tmp_path: Path, old:
     assert found == json.loads((olddata.DATA / f"format7-{old}/expected.json").read_text())
 
 
-def test_the_compressed_dump_of_0_9_0_opens_whole(kv: Lab, tmp_path: Path) -> None:
+@pytest.mark.parametrize("old", ["0.9.0", "0.10.0"])
+def test_a_compressed_dump_opens_whole(kv: Lab, tmp_path: Path, old: str) -> None:
     (data := tmp_path / "data").mkdir()
-    shutil.copy(olddata.DATA / "volume-0.9.0/dump.rdb", data)
+    shutil.copy(olddata.DATA / f"volume-{old}/dump.rdb", data)
     found = olddata.everything_of(kv.node(data_dir=data))
     del found["0 only-in-the-save"]
-    assert found == json.loads((olddata.DATA / "format7-0.9.0/expected.json").read_text())
+    assert found == json.loads((olddata.DATA / f"format7-{old}/expected.json").read_text())
 
 
 def write_file(node, *words):
@@ -172,7 +174,7 @@ def test_the_backup_and_the_export_of_a_cluster_open_whole(kv, files, read, word
 
 
 @pytest.mark.parametrize("old, overwritten", [("0.7.0", []), ("0.8.0", ["placed1", "placed3"]),
-                                              ("0.9.0", ["placed1", "placed3"])])
+                                              ("0.9.0", ["placed1", "placed3"]), ("0.10.0", ["placed1", "placed3"])])
 def test_small_collections_keep_their_order(kv, tmp_path, old, overwritten):
     files, data = olddata.DATA / f"format7-{old}", tmp_path / "data"
     shutil.copytree(files, data, ignore=shutil.ignore_patterns("backup", "*.json*", "members"))
@@ -393,10 +395,8 @@ def redis(tmp_path):
     server.close()
 
 
-# The versions before the last one take turns with the two orders.
-@pytest.mark.parametrize("old, order", [
-    pytest.param(old, order, marks=() if old == LAST or number % 2 == turn else LONG)
-    for number, old in enumerate(PEER_VERSIONS) for turn, order in enumerate([(0, 1, 2), (2, 1, 0)])])
+@pytest.mark.parametrize("order", [(0, 1, 2), (2, 1, 0)])
+@pytest.mark.parametrize("old", PEER_VERSIONS)
 def test_the_leader_port_stays_linearizable_during_an_upgrade(kv, old, order):
     cluster = start_cluster(kv, binary=released_program(old), **TINY)
     with Histories(cluster, one_seed()) as histories:
@@ -411,7 +411,7 @@ def test_the_leader_port_stays_linearizable_during_an_upgrade(kv, old, order):
     histories.check()
 
 
-@pytest.mark.parametrize("old", [pytest.param(old, marks=() if old == LAST else LONG) for old in PEER_VERSIONS])
+@pytest.mark.parametrize("old", PEER_VERSIONS)
 def test_a_cluster_is_upgraded_and_taken_back_node_by_node_under_load(kv, tmp_path, old, redis):
     cluster = Upgrade(kv, tmp_path, released_program(old), redis)
     for binary in BINARY, released_program(old):
@@ -469,7 +469,6 @@ def test_a_disk_of_0_3_0_turns_on_its_election_until_all_nodes_are_there(kv):
     assert olddata.all_types_of(wait_voters(nodes)) == json.loads((files / "expected.json").read_text())
 
 
-@LONG
 def test_an_upgrade_from_0_3_0_can_give_the_nodes_new_names(kv):
     cluster = start_cluster(kv, binary=released_program("0.3.0"))
     eventually(lambda: all((node.options["data_dir"] / "members").read_text().count(" 5\n") == 2 for node in cluster),

@@ -284,4 +284,5 @@ def test_the_address_has_tls_if_the_node_has(world, tmp_path):
         certificate, key = authority.sign("node")
         node = lab.node("node1", tls_cert=certificate, tls_key=key, leader_port=leader)
         files = {"KV_CA": authority.certificate, "KV_PASSWORD_FILE": node.password_path}
-        world.move(world.redis(), node, *AT_ONCE, **files).ends().says(f"to rediss://127.0.0.1:{leader}\n")
+        world.move(world.redis(), node, *AT_ONCE, **files).ends().says(
+            f"to rediss://USER:PASSWORD@127.0.0.1:{leader}\n")

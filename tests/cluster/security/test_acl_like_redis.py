@@ -15,7 +15,6 @@ from kvtest import REPOSITORY, eventually, free_ports
 from leadertest import leader_port
 from resp import RedisServer, Resp, conda_server, encode, words_of
 from seeds import one_seed
-from shortrun import skip_in_short_run
 
 # These concern every key, or lead to more rights, so we refuse them to a user that lacks some keys. Redis does not.
 NEED_ALL_KEYS = {"randomkey", "flushall", "flushdb", "swapdb", "sync", "monitor", "shutdown", "config|set", "acl|load",
@@ -350,7 +349,6 @@ def test_a_user_sees_only_the_names_of_its_keys(servers):
 
 
 def test_prometheus_redis_exporter_with_few_rights(kv, tmp_path):
-    skip_in_short_run("the exporter of Prometheus")
     acl, port, log_path = tmp_path / "users.acl", free_ports(1)[0], tmp_path / "exporter.log"
     acl.write_text(ADMIN + "user default off\nuser exporter on >x +info +config|get +client|setname +latency|latest "
                    "+latency|histogram +slowlog|get +slowlog|len\n")

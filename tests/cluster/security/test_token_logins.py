@@ -238,8 +238,9 @@ def test_a_backup_without_users_says_so_only_to_another_cluster(kv: Lab, tmp_pat
 
 
 @pytest.mark.parametrize("source", ["directory", "backup"])
-def test_the_logins_in_the_files_of_0_9_0_work(kv: Lab, source: str) -> None:
-    files, data = olddata.DATA / "format7-0.9.0", kv.directory / "data"
+@pytest.mark.parametrize("old", ["0.9.0", "0.10.0"])
+def test_the_logins_in_the_files_of_a_release_work(kv: Lab, source: str, old: str) -> None:
+    files, data = olddata.DATA / f"format7-{old}", kv.directory / "data"
     if source == "directory":
         shutil.copytree(files, data, ignore=shutil.ignore_patterns("backup", "*.json*", "members"))
     else:
@@ -254,12 +255,13 @@ def test_the_logins_in_the_files_of_0_9_0_work(kv: Lab, source: str) -> None:
         assert conn.value("ACL", "WHOAMI").endswith(b"-app")
 
 
-def test_a_token_that_0_9_0_has_revoked_stays_revoked(kv: Lab) -> None:
-    files = olddata.DATA / "tokens-0.9.0"
+@pytest.mark.parametrize("old", ["0.9.0", "0.10.0"])
+def test_a_token_that_a_release_has_revoked_stays_revoked(kv: Lab, old: str) -> None:
+    files = olddata.DATA / f"tokens-{old}"
     shutil.copytree(files, kv.directory / "node1", ignore=shutil.ignore_patterns("backup"))
     node = single(kv, "node1")
     assert users(node) == logins(3) and ask(node, "DEL", "lone") == 1
-    for backup in files / "backup", olddata.DATA / "format7-0.9.0/backup":
+    for backup in files / "backup", olddata.DATA / f"format7-{old}/backup":
         done = Cli([node], KV_BINARY=BINARY)("restore", "--yes", backup)
         assert done.returncode == 0, done
     assert users(node) == {"shop", *logins(1, 3)} and ask(node, "EXISTS", "lone") == 1

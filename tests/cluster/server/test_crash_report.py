@@ -16,7 +16,6 @@ from disktest import FAULTY, Faults
 from gateway import start_gateway
 from kvtest import BINARY, PLAIN_BINARY, SLOWNESS, clean_environment, eventually, free_ports
 from resp import Resp, encode
-from shortrun import skip_in_short_run
 
 FATAL = [signal.SIGSEGV, signal.SIGBUS, signal.SIGILL, signal.SIGFPE, signal.SIGABRT, signal.SIGTRAP, signal.SIGSYS]
 SECRET = "hush"  # is in all keys, values and scripts
@@ -214,7 +213,6 @@ def test_a_node_in_the_background_reports_to_its_log_file(kv, tmp_path):
 
 @pytest.mark.parametrize("rule, status", [("qsort null", -signal.SIGSEGV), ("qsort heap", 128 + signal.SIGABRT)])
 def test_process_1_ends_too(kv, rule, status):
-    skip_in_short_run("root")
     prefix = ["unshare", "--pid", "--kill-child"]
     if subprocess.run([*prefix, "true"], capture_output=True, check=False).returncode != 0:
         pytest.skip("needs a namespace of processes")

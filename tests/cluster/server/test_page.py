@@ -70,7 +70,7 @@ def test_the_page_marks_the_leader_and_says_why_there_is_none(kv):
     node = kv.prepare("one", http_port=free_ports(1)[0], leader_port=free_ports(1)[0], bootstrap_expect=2).start()
     voter = kv.node("two", http_port=free_ports(1)[0], peers=node.address)
     for one in node, voter:
-        shows(one, "All 2 nodes are connected and up to date")
+        shows(one, "Only two nodes vote")
         eventually(lambda one=one: re.findall(r"(\w+) +[\d.:]* +leader ,", page_of(one)) == ["one"], 15, "the mark")
         shows(one, "one, two; no more may fail")
     voter.kill()
@@ -90,7 +90,7 @@ def test_the_page_reports_a_stranger_at_the_address_of_a_member(kv):
 def test_the_page_shows_backticks_of_a_name(kv):
     nodes = start(kv, "one", "t`w`o")
     nodes[1].kill()
-    shows(nodes[0], "simple-kv forget t`w`o")
+    shows(nodes[0], "--name t`w`o")
 
 
 def test_the_page_says_what_to_do_about_a_full_disk(small_disk, kv):

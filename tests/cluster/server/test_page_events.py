@@ -68,6 +68,8 @@ def test_a_node_with_a_slow_disk_blames_no_peer_for_its_own_stop(kv, tmp_path):
 def test_each_node_says_why_the_leader_changed(kv):
     nodes = start_voters(kv, leader_timeout="10s")  # a busy machine must cause no election
     first, (second, third) = wait_leader(nodes), followers(nodes)
+    shows(first, f"{first.name} became the leader")
+    shows(second, f"{second.name} began to follow the leader, ")
     assert ask(third, "FAILOVER", "TO", second.host, leader_port(second)) == b"OK"
     eventually(lambda: wait_leader(nodes) is second, 20, "the failover")
     all_name_cause(nodes, f"{first.name} handed over for a FAILOVER command")

@@ -50,24 +50,24 @@ def write_until(node: Node, condition: Callable[[], object], what: str) -> None:
 def test_a_hung_sync_is_named_once_until_it_ends(kv: Lab, disks: Disks) -> None:
     leader, (sick, other) = wait_leader(list(disks)), followers(list(disks))
     disks[sick].set("fdatasync hang")
-    line = f"node {sick.name} is late: its disk is the likely cause"
+    line = f"node {sick.name} is slow: its disk is the likely cause"
     write_until(leader, lambda: status(kv, other).count(line) == 1, "the status names it")
-    eventually(lambda: f"{sick.name} is late, probably because of its disk" in page_of(other), 30, "the page does")
+    eventually(lambda: f"{sick.name} is slow, probably because of its disk" in page_of(other), 30, "the page does")
     eventually(lambda: blamed(other) == [[sick.name, "disk"]], 30, "the metrics do")
     done = kv.run("status", "--json", sick.name, env={"KV_NODES": sick.address})
     member, = json.loads(done.stdout)["members"]
     assert (done.returncode, member["late"], member["rests"]) == (0, "disk", "none")
     disks[sick].set()
-    eventually(lambda: "late" not in status(kv, other) and not blamed(other), 60, "the report ends")
+    eventually(lambda: "is slow" not in status(kv, other) and not blamed(other), 60, "the report ends")
 
 
 def test_a_rest_is_explained_until_the_next_leader_is_late_too(kv: Lab, disks: Disks) -> None:
     sick, others = wait_leader(list(disks)), followers(list(disks))
     disks[sick].set(*SLOW_WRITES)
-    event = f"because {sick.name} was late and gave way; its disk was the likely cause"
+    event = f"because {sick.name} was slow and handed over; its disk was the likely cause"
     write_until(others[0], lambda: event in status(kv, others[0], "--events"), "the events explain the handover")
     disks[sick].set()
-    line = f"node {sick.name} rests: it was late, and gave up the lead; its disk"
+    line = f"node {sick.name} was slow (likely its disk), and has handed over the lead"
     eventually(lambda: line in status(kv, others[0]) and sick.info()["late"] == "none", 60, "only the rest remains")
     eventually(lambda: blamed(others[0]) == [[sick.name, "disk"]], 30, "the rest raises the alert")
 

@@ -177,7 +177,7 @@ def test_an_upgraded_shard_serves_on_and_stores_the_map_after_the_last_shard(kv,
     eventually(lambda: a.number("shards_down") == 0, 30, "a has probed b")
     start_empty(a)
     eventually(lambda: ask(a, "SET", OF_A, 3) == OK, 30, "the old shard consents")
-    assert a.number("shards_epoch") == b1.number("shards_epoch") == 0
+    assert a.number("shards_epoch") == int(b1.info().get("shards_epoch", 0)) == 0  # 0.3.0 lacks the field
     for node in b1.stop(), b2.stop():
         node.binary = BINARY
         node.start()

@@ -11,7 +11,6 @@ from released import released_program
 from resp import RedisServer, Resp, encode, words_of
 from securitytest import PASSWORD, Authority, Client, SafeLab, password_of, user_line
 from shardtest import Shards, give_map, leader_address, slot_of
-from shortrun import skip_in_short_run
 
 HALVES = {"a": "0-8191", "b": "8192-16383"}
 OF_A, OF_B = "bar", "foo"  # slots 5061 and 12182
@@ -45,8 +44,6 @@ def test_one_node_without_a_file_answers_as_a_redis_with_all_slots(kv):
     redis = RedisServer(kv.directory, "--cluster-enabled", "yes", "--cluster-port", str(free_ports(1)[0]))
     try:
         with redis.connect() as theirs, Resp(node.host, node.port) as ours:
-            if b"redis_version:7.0." not in theirs.value("INFO", "server"):
-                skip_in_short_run("the errors of Redis 7.0")
             theirs.value("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
             eventually(lambda: b"cluster_state:ok" in theirs.value("CLUSTER", "INFO"), 20, "Redis is ready")
             for command in AS_IN_REDIS.strip().replace("\n", ";").split(";"):

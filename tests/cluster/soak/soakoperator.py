@@ -93,8 +93,8 @@ class Operator:
 
     def report_the_lead(self) -> str:
         moves = self.survivor.number("leader_changes") - self.expected_changes
-        given_up = sum(node.log().count("giving up the lead") for node in self.cluster)
-        return f"the lead moved {moves} times without a kill or FAILOVER; a late leader gave way {given_up} times"
+        given_up = sum(node.log().count("keeps clients waiting") for node in self.cluster)
+        return f"the lead moved {moves} times without a kill or FAILOVER; a slow leader handed over {given_up} times"
 
     def _kill(self, node: Node) -> None:
         self.expected_changes += wait_leader(self.cluster) is node

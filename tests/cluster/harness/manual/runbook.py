@@ -8,6 +8,12 @@ import yaml
 from kvtest import REPOSITORY, Lab
 
 PAGE = "guide/runbook.md"
+# The text of these sections has the advice, so their blocks only name the messages.
+WITH_OWN_ADVICE = """a-node-is-not-ready a-gateway-is-refused the-clock-of-a-node-was-wrong there-is-no-leader
+    no-more-voters-may-fail empty-nodes-could-begin-a-new-cluster a-node-has-started-from-an-old-disk
+    the-memory-is-almost-full there-are-too-many-clients two-clusters-have-merged a-node-has-set-its-writes-aside
+    a-backup-is-missing a-certificate-expires writes-fail-with-noreplicas add-a-node remove-a-node-for-good
+    stop-a-node""".split()
 
 
 def alerts() -> dict[str, list[str]]:
@@ -64,8 +70,10 @@ def blocks(lab: Lab) -> dict[str, str]:
     found = defaultdict(str, {section: f"Alert{'s' * (len(names) > 1)}: {', '.join(names)}\n\n"
                               for section, names in alerts().items()})
     for section, advices in problems.items():
-        for words, advice in advices.items():
-            if len(advices) > 1 or not repeats_heading(words, section):
-                found[section] += f"**{words}{'' if words.endswith('…') else '.'}** "
-            found[section] += f"{advice}\n\n"
+        headlines = {words: f"**{words}{'' if words.endswith('…') else '.'}** " for words in advices
+                     if len(advices) > 1 or not repeats_heading(words, section)}
+        if section not in WITH_OWN_ADVICE:
+            found[section] += "".join(f"{headlines.get(words, '')}{advice}\n\n" for words, advice in advices.items())
+        elif headlines:
+            found[section] += f"Message{'s' * (len(headlines) > 1)}: {''.join(headlines.values())}"
     return found

@@ -1,0 +1,195 @@
+"""The gateways in `status`, on the page and in the metrics; and advice that leads to a healthy cluster."""
+
+import json
+import socket
+import struct
+import threading
+from contextlib import ExitStack
+from pathlib import Path
+
+from documentpeer import HEARTBEAT, HELLO, frame, text
+from gateway import prepare_gateway, start_gateway
+from kvtest import Lab, Node, eventually, free_ports
+from leadertest import ask, connect, followers, leader_port, prepare_nodes, start_cluster, wait_leader, wait_voters
+from released import released_program
+from resp import encode
+from securitytest import PASSWORD, SafeLab
+from sentineltest import PATIENT
+from webtest import Web, page_of, rows_of, shows, source_of
+
+
+def status(kv: Lab, node: Node, *words: str) -> str:
+    done = kv.run("status", *words, env={"KV_NODES": node.address}, deadline_s=30)
+    assert done.returncode == 0, done.stderr
+    return done.stdout
+
+
+def wait_all_up(kv: Lab, nodes: list[Node]) -> None:
+    """Each node learns that from the reports of the others."""
+    for node in nodes:
+        eventually(lambda: kv.run("status", env={"KV_NODES": node.address}).returncode == 0, 30, "all are up")
+
+
+def start_with_pages(kv: Lab, **options: object) -> list[Node]:
+    """Returns the leader first."""
+    nodes = prepare_nodes(kv, **options)
+    for node in nodes:
+        node.options["http_port"] = free_ports(1)[0]
+        node.start()
+    leader = wait_voters(nodes, 60)
+    return sorted(nodes, key=lambda node: node is not leader)
+
+
+def pose_as_gateway(leader: Node, number: int, report: bytes) -> socket.socket:
+    """It then stays silent, so the leader needs a long --leader-timeout."""
+    sock = socket.create_connection((leader.host, leader_port(leader)), 30,
+                                    (f"127.1.{number // 200}.{number % 200 + 1}", 0))
+    sock.sendall(encode(["GATEWAY", "1"]))
+    assert sock.recv(3) == b"+OK"
+    sock.sendall(frame(HELLO, number.to_bytes(32, "little")) + frame(HEARTBEAT, report))
+    return sock
+
+
+def test_every_node_shows_the_gateways_also_after_a_failover(kv: Lab) -> None:
+    leader, follower, _ = nodes = start_with_pages(kv)
+    version = leader.info()["version"]
+    wait_all_up(kv, nodes)
+    assert "gateway" not in status(kv, follower) and "ateway" not in page_of(follower)
+    assert status(kv, follower, "--gateways") == "no gateway is connected\n"
+    busy, idle = start_gateway(kv, nodes, "busy"), start_gateway(kv, nodes, "idle")
+    with busy.client() as conn:
+        conn.value("PING")
+        line = f"\ngateways: 2 with 1 connection; {version} (2)\n"
+        eventually(lambda: line in status(kv, follower), 15, "the line")
+        assert status(kv, follower).endswith("\n3 of 3 up\n")
+        assert json.loads(status(kv, follower, "--json"))["gateways"] == {
+            "connected": 2, "connections": 1, "relayed": 0, "refused": 0, "versions": {version: 2}}
+        assert json.loads(status(kv, follower, "--gateways", "--json")) == {"refused": [], "connected": [
+            {"address": "127.0.0.1", "version": version, "connections": count, "relay": None, "unreached": []}
+            for count in (1, 0)]}
+        for node in leader, follower:
+            assert rows_of(node, "gateways") == [["127.0.0.1", version, count, "connected"] for count in "10"]
+            assert ">2 gateways</text>" in source_of(node)
+            assert Web(node).metrics()["simplekv_leader_port_gateways"] == 2 * (node is leader)
+        leader.cmd("FAILOVER", "TO", follower.name, str(follower.port))
+        eventually(lambda: Web(follower).metrics()["simplekv_leader_port_gateways"] == 2, 30, "the list refills")
+    idle.kill()
+    eventually(lambda: "gateways: 1 with 0 connections" in status(kv, leader), 15, "a gateway disappears")
+    assert kv.run("status", "--gateways", "node1", env={"KV_NODES": leader.address}).returncode == 2
+
+
+def test_many_gateways_fill_only_the_list_and_none_of_their_texts_shows(kv: Lab) -> None:
+    node = kv.node(leader_port=free_ports(1)[0], http_port=free_ports(1)[0], leader_timeout="60s")
+    reports = [b"\1\0" + text(b"<b>markup") + b"\1\0" + struct.pack("<3H", 9, minor, 65535) + b"<b>markup"
+               for minor in range(297)] + [b"", b"\0\0\1", b"\xff\xff<b>markup"]
+    with ExitStack() as stack:
+        for number, report in enumerate(reports):
+            stack.enter_context(pose_as_gateway(node, number, report))
+        eventually(lambda: "9.7.65535 (1), other (289), older (3)\n" in status(kv, node), 15, "the versions")
+        listed = status(kv, node, "--gateways")
+        assert listed.count("\n127.1.") == 300 and len(rows_of(node, "gateways")) == 20
+        assert "The table omits 280" in page_of(node)
+        assert "markup" not in listed + source_of(node)
+
+
+def test_a_refused_gateway_is_named_but_a_wrong_login_is_not(tmp_path: Path) -> None:
+    def variables(node: Node) -> dict[str, str]:
+        return {"KV_NODES": node.address, "KV_PASSWORD_FILE": str(secret)}
+
+    def tool(*words: str) -> str:
+        done = kv.run("status", *words, env=variables(follower))
+        assert done.returncode == 0, done.stderr
+        return done.stdout
+
+    def is_named() -> bool:
+        with socket.create_connection((leader.host, leader_port(leader)), 30, ("127.0.0.7", 0)) as sock:
+            sock.sendall(encode(["AUTH", "app", "wrong"]) + encode(["GET", "key"]))
+            assert sock.recv(10) == b"-WRONGPASS"
+        return "the gateway at 127.0.0.1 is refused (machines affected: 1): after a restore" in tool()
+
+    secret, login = tmp_path / "tool.secret", ("viewer", PASSWORD)
+    secret.write_text(PASSWORD)
+    with SafeLab(tmp_path) as kv, ExitStack() as stack:
+        leader, follower, _ = start_with_pages(kv)
+        eventually(lambda: kv.run("status", env=variables(follower)).returncode == 0, 30, "all are up")
+        admin = stack.enter_context(connect(leader))
+        admin.value("AUTH", PASSWORD)
+        admin.value("ACL", "SETUSER", "viewer", "on", f">{PASSWORD}", "+info")
+        gateway = prepare_gateway(kv, [follower], gateway_user="lost", gateway_password_file=secret).start()
+        eventually(is_named, 40, "the warning")
+        assert tool().count("is refused") == 1 and tool().endswith("\n3 of 3 up\n")
+        row, = json.loads(tool("--gateways", "--json"))["refused"]
+        assert row["address"] == "127.0.0.1" and row["last_ms"] - row["first_ms"] >= 10000
+        assert tool("--gateways").startswith("refused: 127.0.0.1, from 20")
+        page = Web(follower).ask("/", login=login)[1]
+        assert "<h3>A gateway is refused" in page and "<td>refused, first" in page
+        assert "\nsimplekv_leader_port_refused_gateways 1\n" in Web(leader).ask("/metrics", login=login)[1]
+        admin.value("ACL", "SETUSER", "lost", "on", f">{PASSWORD}", "+gateway")
+        gateway.wait_ready()
+        eventually(lambda: "gateways: 1 with" in tool(), 15, "it is connected")
+
+
+def test_old_and_new_nodes_serve_old_and_new_gateways(kv: Lab) -> None:
+    program = released_program("0.10.0")
+    old, new, other = nodes = prepare_nodes(kv, **PATIENT)
+    old.binary = program
+    for node in nodes:
+        node.start()
+    wait_voters(nodes, 60)
+    gateways = [start_gateway(kv, nodes, "old", binary=program), start_gateway(kv, nodes, "new")]
+    for heir in old, new:
+        def leads(heir: Node = heir) -> bool:
+            if (leader := wait_leader(nodes)) is not heir:
+                leader.cmd("FAILOVER", "TO", heir.name, str(heir.port))
+            return leader is heir
+        eventually(leads, 60, f"{heir.name} leads")
+        for gateway in gateways:
+            with gateway.client(timeout_s=30) as conn:
+                conn.value("INCR", "n")
+                before = gateway.metrics()["simplekv_gateway_leader_connections_total"]
+                assert conn.value("BLPOP", "nothing", 1.5) is None  # a report follows each second
+                assert gateway.metrics()["simplekv_gateway_leader_connections_total"] == before
+        wait_all_up(kv, nodes)
+        if heir is old:
+            assert json.loads(status(kv, other, "--json"))["gateways"] is None
+            assert "older than 0.11.0" in kv.run("status", "--gateways", env={"KV_NODES": other.address}).stderr
+    assert json.loads(status(kv, other, "--json"))["gateways"]["versions"] == {new.info()["version"]: 1, "older": 1}
+    assert "gateways: 2 with" in status(kv, old, "--gateways") and status(kv, old).endswith("\n3 of 3 up\n")
+    assert not any("malformed" in node.log() for node in kv.nodes)
+
+
+def test_a_dead_machine_is_to_be_replaced_and_two_voters_are_too_few(kv: Lab) -> None:
+    leader, follower, dead = start_with_pages(kv)
+    wait_all_up(kv, [follower])
+    assert "only two nodes vote" not in status(kv, follower)
+    dead.kill()
+    shows(follower, "join --replace")
+    assert "forget" not in page_of(follower)
+    assert kv.run("forget", dead.name, env={"KV_NODES": leader.address}, deadline_s=60).returncode == 0
+    wait_all_up(kv, [follower])  # it learns of the forgotten node a moment after the leader
+    eventually(lambda: status(kv, follower).count("only two nodes vote") == 1, 15, "one warning")
+    for node in leader, follower:
+        shows(node, "Only two nodes vote")
+
+
+def test_writes_raise_no_doubt_about_the_data(kv: Lab) -> None:
+    def write() -> None:
+        while not stop.wait(0.01):
+            ask(follower, "INCR", "n")
+
+    def differs_quietly() -> bool:
+        is_equal = json.loads(status(kv, follower, "--json"))["data_equal"]
+        assert status(kv, follower).endswith("\n3 of 3 up\n")
+        return not is_equal
+
+    follower, stop = followers(start_cluster(kv, **PATIENT))[0], threading.Event()
+    wait_all_up(kv, [follower])
+    eventually(lambda: status(kv, follower).endswith("\n3 of 3 up\n"), 30, "no report is from the start")
+    writer = threading.Thread(target=write)
+    writer.start()
+    try:
+        for _ in range(5):
+            eventually(differs_quietly, 15, "the digests differ")
+    finally:
+        stop.set()
+        writer.join()
