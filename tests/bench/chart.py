@@ -1,4 +1,4 @@
-"""Draws the README's chart from the measured tables."""
+"""Draws the chart of the guide's page Performance from the measured tables."""
 
 from __future__ import annotations
 

@@ -27,6 +27,7 @@ import leadertest  # noqa: E402
 import netns  # noqa: E402
 import nodepackages  # noqa: E402
 import pages  # noqa: E402
+from headline import FEWEST_RUNS  # noqa: E402
 from outages import HOSTS, Outages  # noqa: E402
 from sentinels import Sentinels  # noqa: E402
 from store import PROGRAMS, find, version  # noqa: E402
@@ -39,6 +40,8 @@ LONG_FREEZE_S = 15  # much longer than a failover, and shorter than a hang
 COMPARED = {"gateway": "{} with a gateway", "direct": "{} through Sentinel clients", "sentinel": "{} with Sentinel"}
 COLUMNS = ["jobs", "lost jobs", "doubled jobs", "late jobs", "errors", "closed connections", "hangs", "missed messages",
            "longest pause", "pause in a freeze"]
+PAUSES = {f"{fault}: {queue}": (queue, column) for fault, column in zip(("kill", "freeze"), COLUMNS[-2:])
+          for queue in ("Sidekiq", "BullMQ")}  # Celery's producer waits 10 s for a lost result
 PORTS_OF_A_STORE = 20
 
 
@@ -159,6 +162,14 @@ def comparison(titles: Mapping[str, str], results: Mapping[str, Counts]) -> str:
     return pages.markdown(["", *COLUMNS], rows)
 
 
+def table_of_runs(titles: Mapping[str, str], runs: Sequence[Mapping[str, Counts]]) -> str:
+    rows = [[heading.format(titles[name]), f"{sum(run[name][queue]['lost jobs'] for queue in pages.QUEUES):,}",
+             cell(run[name]["Celery"], "lost jobs"),
+             *(cell(run[name][queue], column) for queue, column in PAUSES.values())]
+            for name, heading in COMPARED.items() for run in runs]
+    return pages.markdown(["one run in each row", "lost jobs", "of these, Celery's", *PAUSES], rows)
+
+
 def is_comparison(options: argparse.Namespace) -> bool:
     has_all = set(COMPARED) <= set(options.stores) and set(pages.QUEUES) <= set(options.only)
     return has_all and bool(options.long_freezes)
@@ -175,16 +186,19 @@ def read_options() -> argparse.Namespace:
                         help=f"of the leader, for {LONG_FREEZE_S} s each [%(default)s]")
     parser.add_argument("--cuts", type=int, default=0, help="rounds of two kinds; they need root [%(default)s]")
     parser.add_argument("--wait", type=float, default=70, help="seconds for missing jobs, at the end [%(default)s]")
+    parser.add_argument("--runs", type=int, default=1, help="one after the other [%(default)s]")
     parser.add_argument("--keep", type=Path, help="a new directory for the logs and the applications' reports")
     parser.add_argument("--only", nargs="+", choices=APPLICATIONS, default=APPLICATIONS, help="applications [all]")
     parser.add_argument("--celery-python", type=Path, default=PROGRAMS / "celery/bin/python",
                         help="the Python whose Celery runs, such as /usr/bin/python3 [that of tests/run.sh bench]")
-    parser.add_argument("--write", action="store_true", help="also replace the table in README.md")
+    parser.add_argument("--write", action="store_true", help="also replace the tables in README.md")
     options = parser.parse_args()
     if "Celery" in options.only and not options.celery_python.is_file():
         parser.error(f"{options.celery_python}: not found; run tests/run.sh bench, or set --celery-python")
     if options.write and not (options.freezes or options.cuts or is_comparison(options)):
         parser.error('--write: use one of the commands of README.md, under "Applications in failovers"')
+    if options.runs < (fewest := FEWEST_RUNS if options.write and is_comparison(options) else 1):
+        parser.error(f"--runs must be at least {fewest}")
     if (options.freezes or options.cuts) and options.stores != ["gateway"]:
         parser.error("--freezes and --cuts need --stores gateway")
     if options.cuts and (reason := netns.why_not()):
@@ -192,20 +206,27 @@ def read_options() -> argparse.Namespace:
     return options
 
 
+def run_once(titles: Mapping[str, str], parent: Path, options: argparse.Namespace) -> dict[str, Counts]:
+    results = {}
+    with multiprocessing.Pool(len(titles)) as pool:
+        for name, counts in zip(titles, pool.imap(partial(measure, parent=parent, options=options), titles)):
+            results[name] = counts
+            print(f"{name}:\n\n{table(titles[name], counts)}", flush=True)
+    return results
+
+
 def main() -> None:
     options = read_options()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # so that the servers are ended, too
     titles = {name: version(find("redis-server") if name == "sentinel" else options.program) for name in options.stores}
-    with tempfile.TemporaryDirectory(prefix="simple-kv-bench-") as scratch, multiprocessing.Pool(len(titles)) as pool:
+    with tempfile.TemporaryDirectory(prefix="simple-kv-bench-") as scratch:
         parent = (options.keep or Path(scratch)).resolve()
-        results = {}
-        for name, counts in zip(titles, pool.imap(partial(measure, parent=parent, options=options), titles)):
-            results[name] = counts
-            print(f"{name}:\n\n{table(titles[name], counts)}", flush=True)
+        runs = [run_once(titles, parent / f"run{number + 1}", options) for number in range(options.runs)]
     if options.write and is_comparison(options):
-        pages.write("jobs-stores", comparison(titles, results))
+        pages.write("jobs-stores", comparison(titles, runs[-1]))
+        pages.write("jobs-runs", table_of_runs(titles, runs))
     elif options.write:
-        pages.write("jobs-outages", table(titles["gateway"], results["gateway"]))
+        pages.write("jobs-outages", table(titles["gateway"], runs[-1]["gateway"]))
 
 
 if __name__ == "__main__":

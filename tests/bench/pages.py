@@ -7,15 +7,12 @@ from collections.abc import Sequence
 from pathlib import Path
 
 import chart
+import headline
 
 DOCS = Path(__file__).resolve().parents[2] / "docs"
 PAGES = [DOCS / "guide/performance.md", Path(__file__).resolve().with_name("README.md")]
 README = DOCS.with_name("README.md")
 QUEUES = ["Sidekiq", "Celery", "BullMQ"]
-COSTS = {"one node ÷ one Redis": "one server one node",
-         "three nodes and a gateway ÷ Redis with two replicas": "three servers through a gateway",
-         "the same ÷ Redis with Sentinels behind HAProxy, both with TLS":
-         "with TLS and a failover three nodes and a gateway"}
 
 
 def markdown(header: list[str], rows: Sequence[list[str]]) -> str:
@@ -31,34 +28,9 @@ def with_table(page: str, name: str, text: str) -> str:
     return re.sub(rf"(<!-- {name} -->\n\n)(\|.*\n)*", lambda found: found[1] + text, page)
 
 
-def sums_of_jobs(document: str) -> str:
-    """The README's table of the job queues."""
-    counts = ["jobs", "lost jobs", "doubled jobs", "errors"]
-    pauses = {"longest pause": "pause: killed process", "pause in a freeze": "pause: frozen leader"}
-    header, _, *lines = chart.read_cells(document, "jobs-stores")
-    rows = []
-    for heading, *queues in zip(*[iter(lines)] * (1 + len(QUEUES))):
-        figures = {title: [chart.share(cells[header.index(title)])[0] for cells in queues]
-                   for title in [*counts, *pauses]}
-        rows.append([re.sub(r"\*| [\d.]+", "", heading[0]), *(f"{sum(figures[title]):,.0f}" for title in counts),
-                     *(f"{max(figures[title])} s" for title in pauses)])
-    return markdown(["", *counts, *pauses.values()], rows)
-
-
-def ranges_of_applications(document: str) -> str:
-    """The README's table of the CPU time."""
-    header, rows = chart.read_cells(document, "applications")[0], chart.read_table(document, "applications")
-
-    def span(row: str, of_queues: bool) -> str:
-        ratios = sorted({cell for title, cell in zip(header[1:], rows[row][1:]) if (title in QUEUES) == of_queues},
-                        key=float)
-        return f"{ratios[0]} to {ratios[-1]}" if ratios[1:] else ratios[0]
-
-    return markdown(["CPU time of all processes", "BullMQ, Sidekiq, Celery", "sessions, rate limiter, page cache"],
-                    [[title, span(row, True), span(row, False)] for title, row in COSTS.items()])
-
-
-SUMMARIES = {"jobs": sums_of_jobs, "costs": ranges_of_applications}  # the README's tables
+def summary(document: str) -> str:
+    """The README's table."""
+    return markdown(headline.HEADER, headline.rows(document))
 
 
 def check(name: str, text: str) -> None:
@@ -73,5 +45,4 @@ def write(name: str, text: str) -> None:
     for page in PAGES:
         page.write_text(with_table(page.read_text(), name, text))
     (DOCS / "performance.svg").write_text(chart.draw(read()))
-    for summary, make in SUMMARIES.items():
-        README.write_text(with_table(README.read_text(), summary, make(read())))
+    README.write_text(with_table(README.read_text(), "summary", summary(read())))

@@ -23,8 +23,12 @@ from contextlib import ExitStack, closing
 from pathlib import Path
 
 import sickstores  # puts the harness on the path
+import pages
+import sicktable
+from headline import FEWEST_RUNS
 from sickcases import FLAGS, GROUPS, NOT_FOR_ETCD, WHO, Case, Outcome
 from sickmonitor import Monitor
+from store import version
 
 import netns
 import wan
@@ -37,6 +41,7 @@ from sicknesses import SICKNESSES
 HEALTHY_S, LAST_S, HEALING_S = 4, 10, 20
 COLUMNS = ["case", "verdict", "longest pause, s", "errors", "pace, %", "p50, ms", "p99, ms", "elections at, s",
            "exit of `status`", "alerts", "load"]
+TABLES = ("simple-kv", "redis-server", "etcd")
 
 
 def row(*cells: object) -> str:
@@ -167,13 +172,16 @@ def run_all(options: argparse.Namespace) -> int:
     if options.logs:
         options.logs.mkdir(parents=True, exist_ok=True)
     print(row(*COLUMNS), row("---", "---", *["--:"] * 5, "---", "--:", "---", "--:"), sep="\n", flush=True)
-    worst = 0
+    worst, lines = 0, []
     with tempfile.TemporaryDirectory(prefix="kv-sick-") as directory, ThreadPoolExecutor(options.jobs) as jobs:
         subprocess.run(["cc", "-O2", "-shared", "-fPIC", "-DFAULTY_WRITE", "-o", f"{directory}/faulty.so",
                         sickstores.HARNESS / "faulty.c"], check=True)
-        for line, status in jobs.map(functools.partial(run_in_child, options, directory), options.cases):
+        for line, status in jobs.map(functools.partial(run_in_child, options, directory), options.cases * options.runs):
             print(line, flush=True)
+            lines.append(line)
             worst = max(worst, status)
+    if options.write and worst < 2:
+        pages.write(f"sick-{Path(options.program).name}", sicktable.table(version(options.program), lines))
     return worst
 
 
@@ -193,20 +201,25 @@ def parse_options() -> argparse.Namespace:
     parser.add_argument("cases", nargs="+", help="GROUP, or WHO:SICKNESS[:FLAG...], such as leader:fsync-500ms:always")
     parser.add_argument("--seconds", type=int, default=30, help="the length of a sickness (default: 30)")
     parser.add_argument("--jobs", type=int, default=4, help="cases that run at once (default: 4)")
+    parser.add_argument("--runs", type=int, default=1, help="of each case (default: 1)")
+    parser.add_argument("--write", action="store_true", help="also replace this program's table in README.md")
     parser.add_argument("--logs", type=Path, help="a folder for each case's errors, status and logs")
     parser.add_argument("--node-options", default="", help="such as --node-options='--leader-timeout 1s'")
     parser.add_argument("--gateway-options", default="", help="more options for the gateway, in the same form")
     parser.add_argument("--old", type=program, help="another simple-kv, for the flags old1 to old5")
     parser.add_argument("--child", type=Path, help=argparse.SUPPRESS)
     options = parser.parse_args()
+    has_table = Path(options.program).name in TABLES and options.cases == ["compared"]
+    if options.write and not (has_table and options.runs >= FEWEST_RUNS):
+        parser.error(f"--write needs the group compared, --runs {FEWEST_RUNS} or more, and one of {', '.join(TABLES)}")
     options.cases = [Case(name) for word in options.cases for name in GROUPS.get(word, [word])]
     for case in options.cases:
         if case.who not in WHO or case.sickness not in SICKNESSES or set(case.flags) - set(FLAGS):
             parser.error(f"unknown case {case.name}; --help lists the groups, and the parts of WHO:SICKNESS[:FLAG...]")
         if ":old" in case.name and not options.old:
             parser.error(f"{case.name} needs --old")
-    if options.seconds < LAST_S or options.jobs < 1:
-        parser.error(f"--seconds must be at least {LAST_S}, and --jobs at least 1")
+    if options.seconds < LAST_S or min(options.jobs, options.runs) < 1:
+        parser.error(f"--seconds must be at least {LAST_S}, and --jobs and --runs at least 1")
     if reason := wan.why_not():
         parser.error(reason)
     return options

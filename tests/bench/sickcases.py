@@ -21,7 +21,11 @@ OF_ONE_NODE = """fsync-hangs fsync-3000ms fsync-hangs:always fsync-3000ms:always
     write-200ms write-1000ms fsync-eio read-only log-blocked no-descriptors no-dns:names dies-with-dns:names loss-5
     loss-20 loss-50 mtu peers-mtu delay-200ms 1-mbit starved-100ms starved-1s flaps-1s flaps-3s crash-loop app-cut
     app-deaf app-mute""".split()
+COMPARED = {"leader:write-200ms": "needs 200 ms for a write", "leader:starved-1s": "gets 5 % of a CPU",
+            "leader:loss-20": "loses 20 % of its packets", "leader:loss-50": "loses 50 % of its packets",
+            "leader:app-cut": "cannot reach the application", "leader:mtu": "drops large packets"}
 GROUPS = {
+    "compared": list(COMPARED),
     "controls": ["leader:none", "leader:dead"],
     "leaders": [f"leader:{rest}" for rest in [*OF_ONE_NODE, "app-cut:five"]],
     "followers": [f"follower:{rest}" for rest in OF_ONE_NODE],

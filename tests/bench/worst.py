@@ -1,4 +1,4 @@
-"""The worst cases: commands on whole collections and bitmaps, and the bytes that reach the disk."""
+"""The worst cases: commands on whole collections and bitmaps, batches, and the bytes that reach the disk."""
 
 from __future__ import annotations
 
@@ -17,6 +17,7 @@ ELEMENTS, AT_ONCE = 100_000, 500
 SESSIONS, SESSION_BYTES = 1_000, 3_000
 EARLY_RENEWALS = 3  # a node writes the value again until all nodes have synced the first renewal
 AGE_S = 2.5
+BATCH, PAGE_BYTES = 100, 100_000
 FEW_TOMBSTONES = 100  # to wait for these would cost more than to drop them
 
 Fill = Callable[[str, range], Commands]  # writes the elements with these numbers into a key
@@ -33,6 +34,18 @@ def items(key: str, numbers: range) -> Commands:
 
 def members(key: str, numbers: range) -> Commands:
     return [["ZADD", key, *(word for number in numbers for word in (number, element(number)))]]
+
+
+def tags(key: str, numbers: range) -> Commands:
+    return [["SADD", key, *map(element, numbers)]]
+
+
+def page(key: str, numbers: range) -> Commands:
+    return [["SET", key, noise(PAGE_BYTES)]] if numbers.start == 0 else []
+
+
+def nothing(_key: str, _numbers: range) -> Commands:
+    return []
 
 
 def fields(key: str, numbers: range) -> Commands:
@@ -56,17 +69,26 @@ def bits(key: str, numbers: range) -> Commands:
 class Bulk:
     title: str
     fill: Fill
-    command: str  # on the key `a`, and perhaps `b`, which has half of the same elements
+    command: str  # or several, with "; ". On the key `a`, and perhaps `b`, which has half of the same elements
     calls: int = 1
     shows_bytes: bool = False
     needs_age: bool = False  # it is cheaper once all nodes have confirmed the elements
+    builds_new: bool = False  # the time includes filling the key `new`
 
 
 BULKS = [
     Bulk("`LTRIM` to the last 10 items", items, "LTRIM a -10 -1", needs_age=True),
     Bulk("`XTRIM` to the last 10 entries", entries, "XTRIM a MAXLEN 10", needs_age=True),
+    Bulk("`LPOP` of 1,000 items", items, "LPOP a 1000", calls=90, needs_age=True),
+    Bulk("`LRANGE` and `LTRIM` of 1,000 items", items, "LRANGE a 0 999; LTRIM a 1000 -1", calls=90, needs_age=True),
+    Bulk("the same, of 125 items", items, "LRANGE a 0 124; LTRIM a 125 -1", calls=400),
+    Bulk("`DEL` of 100 missing keys", nothing, "DEL {batch}", calls=400),
+    Bulk("`SADD` of 100 members that the set has", tags, "SADD a {batch}", calls=400),
+    Bulk("`ZADD` of 100 unchanged scores", members, "ZADD a {scored_batch}", calls=400),
+    Bulk("`EXPIRE` of a value of 100 KB, for 50 s", page, "EXPIRE a 50", calls=200),
     Bulk("`COPY` of a list", items, "COPY a new"),
     Bulk("`RENAME` of a sorted set", members, "RENAME a new", shows_bytes=True),
+    Bulk("building a sorted set, and `RENAME` over the old one", members, "RENAME new a", builds_new=True),
     Bulk("`ZREMRANGEBYSCORE` of all members", members, "ZREMRANGEBYSCORE a -inf +inf", needs_age=True),
     Bulk("the same, of the older half", members, "ZREMRANGEBYSCORE a -inf {half}", needs_age=True),
     Bulk("the same, of the newer half", members, "ZREMRANGEBYSCORE a {half} +inf"),
@@ -110,13 +132,22 @@ def measure_calls(clients: Clients, calls: bytes) -> tuple[float, int]:
     return max(used_ns, 0) / 1e6, written_bytes(store) - before
 
 
+def commands_of_call(bulk: Bulk, call: int, count: int) -> Commands:
+    batch = range(call * BATCH, (call + 1) * BATCH)
+    text = bulk.command.format(
+        call=call, count=count, half=count // 2, batch=" ".join(map(element, batch)),
+        scored_batch=" ".join(f"{number} {element(number)}" for number in batch),
+        all=" ".join(map(element, range(count))) if "{all}" in bulk.command else "")
+    return [command.split() for command in text.split("; ")]
+
+
 def measure_bulk(bulk: Bulk, clients: dict[Store, Clients], scale: int) -> Iterator[Row]:
     count, calls = ELEMENTS // scale, max(bulk.calls // scale, 1)
     fills = encoded(bulk.fill, "a", 0, count)
     if "b" in bulk.command.split():
         fills = fills + encoded(bulk.fill, "b", count // 2, count)
-    known = {"count": count, "half": count // 2, "all": " ".join(map(element, range(count)))}
-    commands = encode(bulk.command.format(call=call, **known).split() for call in range(calls))
+    commands = b"".join(encoded(bulk.fill, "new", 0, count) if bulk.builds_new else [])
+    commands += b"".join(encode(commands_of_call(bulk, call, count)) for call in range(calls))
     for store, its in clients.items():
         its.send([encode([["DEL", "a", "b", "new"]]), *fills])
         until(store.is_copied, "the peers have all data")

@@ -18,10 +18,12 @@ import chart  # noqa: E402
 import counts  # noqa: E402
 import cpu  # noqa: E402
 import etcd  # noqa: E402
+import headline  # noqa: E402
 import jobs  # noqa: E402
 import load  # noqa: E402
 import pages  # noqa: E402
 import rounds  # noqa: E402
+import sicktable  # noqa: E402
 import stalls  # noqa: E402
 import unpipelined  # noqa: E402
 
@@ -123,33 +125,39 @@ def test_the_chart_matches_the_tables():
     assert chart.draw(pages.read()) == (ROOT / "docs/performance.svg").read_text()
 
 
-@pytest.mark.parametrize("name", pages.SUMMARIES)
-def test_the_readme_matches_the_tables(name):
-    assert f"<!-- {name} -->\n\n{pages.SUMMARIES[name](pages.read())}\n" in pages.README.read_text()
+def test_the_readme_matches_the_tables():
+    assert f"<!-- summary -->\n\n{pages.summary(pages.read())}\n" in pages.README.read_text()
 
 
 def test_the_sentences_of_the_readme_match_the_tables():
-    readme, document = pages.README.read_text(), pages.read()
-    _, rate, median, *_ = chart.read_table(document, "cluster-50")["SET through a gateway"]
-    assert f"{rate} writes a second, each in {chart.share(median)[0] / 1000:.1f} ms" in readme
-    header, _, *rows = chart.read_cells(document, "jobs-stores")
-    lost = {queue: sum(int(row[header.index("lost jobs")]) for row in rows if row[0] == queue)
-            for queue in pages.QUEUES}
-    assert f"{lost['Celery']} of the {sum(lost.values())} lost jobs are Celery's" in readme
-    assert ("Sidekiq lost none," in readme) == (lost["Sidekiq"] == 0)
+    readme, (_, _, *runs) = pages.README.read_text(), chart.read_cells(pages.read(), "jobs-runs")
+    lost, of_celery = (sum(int(cells[at]) for cells in runs) for at in (1, 2))
+    assert ("Nearly all lost jobs are Celery's" in readme) == (of_celery > 0.8 * lost)
+    assert ("Without the gateway, simple-kv loses jobs too" in readme) == any(
+        int(cells[1]) for cells in runs if "Sentinel clients" in cells[0])
 
 
-def test_the_readme_adds_up_the_jobs_of_each_store_and_takes_the_longest_pause():
-    def figures(store, queue):
-        return {column: store * 1000 + queue for column in jobs.COLUMNS}
+def test_the_readme_takes_the_median_of_the_runs_and_no_pause_of_celery():
+    def run(figure):
+        return {name: {title: dict.fromkeys(jobs.COLUMNS, figure + 100 * store + more)
+                       for title, more in zip(pages.QUEUES, (0, 20, 1))} for store, name in enumerate(jobs.COMPARED)}
 
-    results = {name: {title: figures(store, queue) for queue, title in enumerate(pages.QUEUES)}
-               for store, name in enumerate(jobs.COMPARED)}
-    table = jobs.comparison({"gateway": "kv 1.2", "direct": "kv 1.2", "sentinel": "Redis 8.8.0"}, results)
-    assert pages.sums_of_jobs(f"<!-- jobs-stores -->\n\n{table}").splitlines()[2:] == [
-        "| kv with a gateway | 3 | 3 | 3 | 3 | 2.0 s | 2.0 s |",
-        "| kv through Sentinel clients | 3,003 | 3,003 | 3,003 | 3,003 | 1002.0 s | 1002.0 s |",
-        "| Redis with Sentinel | 6,003 | 6,003 | 6,003 | 6,003 | 2002.0 s | 2002.0 s |"]
+    table = jobs.table_of_runs({"gateway": "kv 1.2", "direct": "kv 1.2", "sentinel": "Redis 8.8.0"},
+                               [run(9), run(1), run(2)])
+    assert [row[1:] for row in headline.jobs(f"<!-- jobs-runs -->\n\n{table}")] == [
+        ["27", "627", "3 runs"], *[["2.0 to 3.0 s", "202.0 to 203.0 s", "3 runs"]] * 2]
+
+
+@pytest.mark.parametrize("verdicts, cells", [
+    (["ok", "FAILS: pace", "ok"], ["37 %", "37 %", "3 runs"]),
+    (["ok", "FAILS: pace", "FAILS: pace"], ["37 %, **fails**", "37 %", "3 runs"]),
+    (["ok"], ["97 %", "97 %", "only 1 run"]),
+])
+def test_the_readme_shows_the_usual_run_of_a_sick_machine(verdicts, cells):
+    table = sicktable.table("kv", [f"| {case} | {verdict} | 1.0 | 0 | {pace} |" for case in sicktable.COMPARED
+                                   for verdict, pace in zip(verdicts, (97, 0, 37))])
+    document = "".join(f"<!-- sick-{name} -->\n\n{table}\n" for name in ("simple-kv", "redis-server"))
+    assert next(headline.sick(document))[1:] == cells
 
 
 def test_an_application_is_compared_with_the_redis_of_its_section_in_the_same_round():
