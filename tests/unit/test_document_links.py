@@ -68,3 +68,9 @@ def test_every_page_is_listed_in_the_readme_or_the_index():
 
 def test_the_readme_is_short():
     assert len(PAGES[0].read_text().splitlines()) <= README_LINES_MAX
+
+
+def test_the_readme_has_the_commands_of_deploy():
+    """The Docker tests run those of Deploy."""
+    commands = re.search(r"^```sh\nsudo simple-kv init .*?^```", PAGES[0].read_text(), re.M | re.S)[0]
+    assert commands in (ROOT / "docs/guide/deploy.md").read_text()

@@ -28,7 +28,7 @@ def test_the_seeds_cover_each_mode_with_each_set_of_features(tmp_path):
     done, calls = run(tmp_path, "", "--seed", "1000", "--seeds", "120")
     assert done.returncode == 0
     assert [int(seed) for seed, _, _ in calls] == list(range(1000, 1120))
-    assert len({(mode, features) for _, mode, features in calls}) == 3 * 6
+    assert len({(mode, features) for _, mode, features in calls}) == 3 * 7
     assert re.fullmatch(r"first seed 1000\n100 of 120 seeds after \d+ s, 0 failed\n"
                         r"120 seeds from 1000, \d+ s, 0 failed\n", done.stdout)
 

@@ -70,7 +70,7 @@ def test_no_install_only_names_what_is_missing(tmp_path: Path, arguments: list[s
     output = run(tmp_path, "--no-install", *arguments)
     assert "missing Debian packages: libsystemd-dev\n" in output and "the build begins" in output
     assert "CALLED" not in output and "Node.js" not in output
-    assert ("Left out:" in output) == (arguments == [])
+    assert ("All that CI runs:  tests/run.sh --full" in output) == (arguments == [])
 
 
 @pytest.mark.parametrize("arguments, variables, contained", [

@@ -44,5 +44,6 @@ def test_each_cluster_test_is_in_a_folder_of_the_readme():
 
 @pytest.mark.parametrize("name", ["short.txt", "sanitized.txt", "races.txt"])
 def test_the_listed_cluster_tests_exist(name):
-    listed = re.findall(r"^[\w/.]+", (CLUSTER / name).read_text(), re.M)
-    assert listed and [path for path in listed if not (CLUSTER / path).exists()] == []
+    listed = re.findall(r"^([\w/.]+)(?:::(\w+))?", (CLUSTER / name).read_text(), re.M)
+    assert listed and [path for path, _ in listed if not (CLUSTER / path).exists()] == []
+    assert [test for path, test in listed if test and f"def {test}(" not in (CLUSTER / path).read_text()] == []
