@@ -56,8 +56,9 @@ def has_ended(pid):
 
 
 def strays(kv):
+    """On a disk with little free space, the history links each snapshot as a base."""
     return [path.name for path in kv.directory.rglob("*") if path.is_file() and path.stat().st_size > MIB and
-            path.name != "dump.rdb" and not path.name.startswith(("journal-", "snapshot-"))]
+            path.name != "dump.rdb" and not path.name.startswith(("journal-", "snapshot-", "base-"))]
 
 
 def last_segment(data):
