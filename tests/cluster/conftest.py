@@ -2,6 +2,7 @@
 
 import os
 import random
+import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -19,6 +20,7 @@ from shortrun import skip_in_short_run  # noqa: E402
 from sourcetree import Tree  # noqa: E402
 
 LOG_LINES_SHOWN = 80
+GIB = 1 << 30
 
 
 def pytest_configure(config):
@@ -34,6 +36,26 @@ def pytest_sessionstart(session):
 def seeded_random():
     """Makes the functions of the module random follow KV_FIRST_SEED, too."""
     random.seed(one_seed())
+
+
+def lacks_room(directory):
+    """True if nodes there may shorten their history (history_reserve.h). The tests need up to 2 GiB at a time."""
+    disk = shutil.disk_usage(directory)
+    return disk.free < min(disk.total // 5, 10 * GIB) + 2 * GIB
+
+
+def mount_tmpfs(directory, options):
+    return subprocess.run(["mount", "-t", "tmpfs", "-o", options, "tmpfs", directory],
+                          capture_output=True, text=True, check=False)
+
+
+@pytest.fixture
+def tmp_path(tmp_path):
+    """On a disk that lacks room, it is a file system in memory, if one can be mounted."""
+    is_mounted = lacks_room(tmp_path) and mount_tmpfs(tmp_path, "size=8g,mode=700").returncode == 0
+    yield tmp_path
+    if is_mounted:
+        subprocess.run(["umount", "-l", tmp_path], check=True)
 
 
 @pytest.fixture
@@ -80,8 +102,7 @@ def small_disk(tmp_path):
         pytest.skip("mounts a file system")
     mount = tmp_path / "mount"
     mount.mkdir()
-    done = subprocess.run(["mount", "-t", "tmpfs", "-o", "size=1m", "tmpfs", mount],
-                          capture_output=True, text=True, check=False)
+    done = mount_tmpfs(mount, "size=1m")
     if done.returncode != 0:
         pytest.skip(f"no file system can be mounted: {done.stderr}")
     yield mount
@@ -96,7 +117,10 @@ def pytest_runtest_makereport(item, call):
     lab = getattr(item, "funcargs", {}).get("kv")
     if not report.failed or lab is None:
         return
-    for node in lab.nodes:
+    if lacks_room(lab.directory):
+        report.sections.append(("the disk", f"{lab.directory} has little free space, so nodes shorten their history. "
+                                "Make room, or name another disk in TMPDIR."))
+    for node in (node for node in lab.nodes if node.log_path.exists()):  # a tmpfs ends with its test
         tail = "\n".join(node.log_lines()[-LOG_LINES_SHOWN:])
         report.sections.append((f"log of {node.name} ({node.log_path})", tail))
 

@@ -34,6 +34,12 @@ def own_memory_cgroup():
 
 
 @pytest.fixture
+def tmp_path(tmp_path_factory):
+    """On the disk in any case, because a cgroup pays for its files in a tmpfs."""
+    return tmp_path_factory.mktemp("memory")
+
+
+@pytest.fixture
 def confine():
     """Returns a function that makes a cgroup, and returns the words that start a program in it. A test must name
     this fixture before `kv`: only an empty cgroup can be removed."""
