@@ -50,6 +50,7 @@ static inline bool carrier_is_twin(const struct gateway_carrier *c)
 struct gateway_carrier *carriers_find(struct gateway *g, struct bytes host, uint16_t port);
 /* Has all idle carriers dialled at once. */
 void carriers_hurry(struct gateway *g);
+bool carriers_are_given(const struct gateway *g, struct greeting_place place);
 /* Replaces the given addresses of a further shard. */
 void carriers_give(struct gateway *g, const struct greeting_shard *row);
 /* Without a leader: forgets all refusals, and dials at once. */
@@ -77,6 +78,10 @@ void carriers_describe(const struct gateway *g, struct moment now, bool names,
 void gateway_carriers_tick(struct gateway *g, struct moment now);
 /* Returns when the next dial is due. */
 uint64_t carriers_next_due(struct gateway *g);
+
+/* answers.c */
+/* Closes the connections that a leader has served. Then only the given addresses count, and may lead to any cluster. */
+void answers_forget_cluster(struct gateway *g, struct moment now);
 
 /* ways.c. news, term: the greeting that has just come; hinted_term is still that of the one before. */
 #define WAY_TEXT_BYTES 280u

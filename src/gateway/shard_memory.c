@@ -52,8 +52,7 @@ static void shard_recall(struct gateway_shards *s, struct moment now, struct fra
     if (shard == NULL || shard->is_listed)
         return;
     shard_list(shard, now, has_slots);
-    (void)gateway_recall(shard->core, now, payload->rest);
-    carriers_hurry(shard->core); /* it has no given addresses that could go first */
+    shard->is_recalled = gateway_recall(shard->core, now, payload->rest);
     shard->port = port != 0 ? s->open_port(s, shard, port) : 0;
 }
 

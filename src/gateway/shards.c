@@ -114,6 +114,7 @@ static void shards_drop_unlisted(struct gateway_shards *s, struct moment now)
 /* What the maps say about one shard. */
 struct listing {
     bool is_listed, has_slots;
+    bool has_addresses; /* from another shard, whose map counts more than its own */
 };
 
 /* The map of a shard counts through a failover. */
@@ -147,6 +148,20 @@ static void shards_name_first(struct gateway_shards *s)
         s->list->name[0] = 0;
 }
 
+/* The shard may have been rebuilt elsewhere while the gateway was off, and its lost nodes may run again. */
+static void shard_take_addresses(struct gateway_shard *shard, struct moment now,
+                                 const struct greeting_shard *row, bool is_from_other)
+{
+    struct gateway *g = shard->core;
+    carriers_give(g, row);
+    if (!shard->is_recalled || !is_from_other)
+        return;
+    shard->is_recalled = false;
+    const struct gateway_carrier *c = g->leader;
+    if (c == NULL || !carriers_are_given(g, (struct greeting_place){bytes_text(c->host), c->port}))
+        answers_forget_cluster(g, now);
+}
+
 /* Returns true if the teller has slots. One without may have been removed, so only shards with slots count in its map. */
 static bool shards_read_map(struct gateway_shards *s, struct moment now,
                             const struct gateway_shard *teller, struct listing *listings)
@@ -155,18 +170,19 @@ static bool shards_read_map(struct gateway_shards *s, struct moment now,
     struct frame_reader map = {.rest = buffer_bytes(&teller->core->map)};
     struct greeting_shard row;
     if (map.rest.size == 0) /* its leader runs without --shards */
-        listings[teller - s->list] = (struct listing){true, true};
+        listings[teller - s->list] = (struct listing){.is_listed = true, .has_slots = true};
     while (greeting_take_shard(&map, &row)) {
         if (!has_slots && !row.has_slots)
             continue;
-        const struct gateway_shard *shard = shards_add(s, now, row.name);
+        struct gateway_shard *shard = shards_add(s, now, row.name);
         s->is_outdated = s->is_outdated || shard == NULL;
         if (shard == NULL)
             continue;
         struct listing *l = &listings[shard - s->list];
-        if (!l->is_listed && shard != s->list)
-            carriers_give(shard->core, &row);
-        *l = (struct listing){true, l->has_slots || row.has_slots};
+        if (!l->has_addresses && shard != s->list)
+            shard_take_addresses(shard, now, &row, shard != teller);
+        *l = (struct listing){true, l->has_slots || row.has_slots,
+                              l->has_addresses || shard != teller};
     }
     return has_slots;
 }

@@ -71,14 +71,15 @@ static struct gateway_shard *shard(struct hall *h, const char *name)
     return at;
 }
 
-/* Shard a has the lobby's addresses. Any other one has a node whose host is its name. */
+/* Shard a has the lobby's addresses. Any other one has a node whose host is its letter: "B" is shard b elsewhere. */
 static void put_map(struct buffer *map, const char *words)
 {
     for (const char *at = words; *at != 0; at += strcspn(at, " "), at += *at == ' ') {
-        struct greeting_shard row = {
-            .name = bytes_of(at, 1), .has_slots = at[1] != '-', .place_count = 1};
-        row.places[0] =
-            (struct greeting_place){*at == 'a' ? bytes_text("10.0.0.1") : row.name, LOBBY_PORT};
+        struct greeting_shard row = {.name = bytes_of(*at == 'B' ? "b" : at, 1),
+                                     .has_slots = at[1] != '-',
+                                     .place_count = 1};
+        row.places[0] = (struct greeting_place){
+            *at == 'a' ? bytes_text("10.0.0.1") : bytes_of(at, 1), LOBBY_PORT};
         greeting_put_shard(map, &row);
     }
 }
@@ -397,7 +398,82 @@ HALL_TEST(gateway_shards_keep_their_ports_and_need_no_first_shard_after_a_restar
     assert_int_equal(shard(next, "b")->port, FIRST_PORT + 2);
     struct gateway *behind = connect_to(next, next->s.list, "")->gateway;
     assert_ptr_equal(behind, shard(next, "c")->core);
+    assert_null(gateway_next_dial(behind, next->l.now)); /* a map may give other addresses */
+    pass(next, 1000);
     assert_string_equal(gateway_next_dial(behind, next->l.now)->host, "c");
+    hall_close(next);
+}
+
+/* The restarted gateway recalls shard b at the host "b". */
+static struct hall *restart_with_b(struct hall *h)
+{
+    greet(h, "a", "a b");
+    greet(h, "b", "a b");
+    struct hall *next = hall_open();
+    assert_true(gateway_shards_recall(&next->s, next->l.now, gateway_shards_memory(&h->s)));
+    return next;
+}
+
+HALL_TEST(gateway_shards_dial_a_recalled_shard_as_soon_as_a_map_confirms_it)
+{
+    struct hall *next = restart_with_b(h);
+    greet(next, "a", "a b");
+    assert_string_equal(gateway_next_dial(shard(next, "b")->core, next->l.now)->host, "b");
+    hall_close(next);
+}
+
+HALL_TEST(gateway_shards_keep_a_recalled_leader_that_a_late_map_confirms)
+{
+    struct hall *next = restart_with_b(h);
+    greet(next, "b", "a b");
+    greet(next, "a", "a b");
+    assert_non_null(shard(next, "b")->core->leader);
+    hall_close(next);
+}
+
+/* The lost shard answers after the map of shard a, or before. */
+HALL_TEST(gateway_shards_leave_a_recalled_shard_that_was_rebuilt_elsewhere)
+{
+    for (int is_lost_first = 0; is_lost_first < 2; is_lost_first++) {
+        struct hall *next = restart_with_b(h);
+        struct gateway *b = shard(next, "b")->core;
+        if (is_lost_first)
+            greet(next, "b", "a b");
+        greet(next, "a", "a B");
+        pass(next, 2000);
+        assert_null(b->leader);
+        struct gateway_carrier *rebuilt = gateway_next_dial(b, next->l.now);
+        assert_string_equal(rebuilt->host, "B");
+        assert_null(gateway_next_dial(b, next->l.now));
+        next->l.news.shard = bytes_text("b");
+        next->l.news.marks[0]++;
+        lobby_lead(&next->l, rebuilt);
+        assert_ptr_equal(b->leader, rebuilt);
+        hall_close(next);
+    }
+}
+
+HALL_TEST(gateway_shards_believe_a_later_shard_more_than_a_recalled_one)
+{
+    greet(h, "a", "a b c");
+    greet(h, "b", "a b c");
+    greet(h, "c", "a b c");
+    struct hall *next = hall_open();
+    assert_true(gateway_shards_recall(&next->s, next->l.now, gateway_shards_memory(&h->s)));
+    greet(next, "b", "a b c");
+    greet(next, "c", "a B c");
+    assert_null(shard(next, "b")->core->leader);
+    hall_close(next);
+}
+
+/* A node that was away may lead shard a with an old file. */
+HALL_TEST(gateway_shards_keep_a_confirmed_leader_despite_a_later_map)
+{
+    struct hall *next = restart_with_b(h);
+    greet(next, "a", "a b");
+    greet(next, "b", "a b");
+    greet(next, "a", "a B");
+    assert_non_null(shard(next, "b")->core->leader);
     hall_close(next);
 }
 

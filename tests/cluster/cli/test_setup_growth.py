@@ -193,6 +193,31 @@ def test_the_gateway_follows_a_shard_that_its_first_one_has_only_learnt_of(site:
     assert application.finds_its_data()
 
 
+def test_a_gateway_that_was_off_during_a_recovery_avoids_the_lost_shard(site: Site) -> None:
+    a, lost, b = site.machines()
+    begin([a])
+    gateway, url = start_gateway(site, gateway_token := a.token("--gateway"))
+    join_shard([lost], token := add_first_shard([a], [lost]))
+    wait_shards_green([a, lost])
+    assert a.tool("reshard", "--even").endswith("Every key is on its shard.\n")
+    Client(url).ask("foo", ("SET", "foo", "old"))
+    eventually(lambda: lost.host.encode() in (gateway.home / "gateway.members").read_bytes(), 20, "b is noted")
+    gateway.kill()
+    lost.kill()
+
+    b.join(token, b.host)
+    b.start()
+    write_map(a, a.files()["shards.conf"].replace(lost.host, b.host))
+    eventually(lambda: "Every key is on its shard" in a.tool("reshard", "--even"), 30, "the new shard has the slots")
+    a.run("init", "--token", "--gateway", "--again", "--yes", token=gateway_token)
+    assert b.client().set("foo", "new")
+    lost.start()
+    eventually(lambda: lost.info().get("is_leader"), 30, "the lost shard has a leader")
+    gateway.start()
+    wait_until_served(redis.from_url(url).ping, "the gateway serves")
+    assert Client(url).ask("foo", ("GET", "foo")) == b"new"
+
+
 def test_no_slot_moves_while_a_gateway_of_the_last_release_is_connected(site: Site) -> None:
     a, b = site.machines(2)
     begin([a])
