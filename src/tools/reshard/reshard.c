@@ -132,7 +132,7 @@ static const char *advise_after_failure(const struct reshard *r, int status)
 }
 
 /* A firewall for containers may have to open the gateways' new ports. */
-static void report_move(struct reshard *r, bool has_moved)
+static void report_move(struct reshard *r, bool was_even)
 {
     const struct upstream_reply gateways =
         remote_try(&r->leaders[r->map.owners[0]], "INFO gateways");
@@ -143,8 +143,13 @@ static void report_move(struct reshard *r, bool has_moved)
             fprintf(r->messages,
                     "Shard %s was emptied, and stays so. To fill it again, give reshard a map.\n",
                     r->map.shards[i].name);
+        if (reshard_is_wiped(r, i))
+            fprintf(r->messages,
+                    "Shard %s had lost its data, so no slot has moved. It serves again. Run "
+                    "`simple-kv restore --shard %s` before any other reshard.\n",
+                    r->map.shards[i].name, r->map.shards[i].name);
     }
-    if (!r->has_file && !has_moved)
+    if (was_even)
         fputs("The slots were even already. To add a shard, first run `simple-kv init --shard "
               "HOST…`, and `simple-kv join` on these hosts.\n",
               r->messages);
@@ -156,7 +161,7 @@ static void report_move(struct reshard *r, bool has_moved)
 static int run_step(struct reshard *r)
 {
     int status = check_all(r);
-    const bool moves = !reshard_map_is_in_force(r);
+    const bool is_even = !r->has_file && reshard_map_is_in_force(r) && !reshard_has_wiped(r);
     status = status != 0 ? status : store_map(r);
     if (status == 0 && r->step != RESHARD_COPY)
         status = move_and_confirm(r);
@@ -166,7 +171,7 @@ static int run_step(struct reshard *r)
         return steps_object(&r->steps, status, NULL,
                             "stopped%s; no key is lost, and the command can run again",
                             advise_after_failure(r, status));
-    if (!r->has_file && !moves && reshard_check_maps_agree(r) != 0)
+    if (is_even && reshard_check_maps_agree(r) != 0)
         return r->steps.status;
     for (uint32_t i = 0; r->step == RESHARD_EVEN && i < r->map.shard_count; i++)
         shards_file_print_line(r->out, &r->map, i);
@@ -180,7 +185,7 @@ static int run_step(struct reshard *r)
         return steps_object(&r->steps, STATUS_FAILED, NULL,
                             "cannot print the new map; run the command again");
     if (r->step < RESHARD_COPY)
-        report_move(r, moves);
+        report_move(r, is_even);
     return 0;
 }
 

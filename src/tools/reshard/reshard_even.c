@@ -46,7 +46,22 @@ static void share_evenly(const struct reshard *r, uint32_t shares[SHARDS_MAX])
     }
 }
 
-/* Each shard that has too many slots gives away its last ones. */
+/* A shard stores the epoch 1 by itself. Every shard with slots has got the later ones from a reshard. */
+bool reshard_is_wiped(const struct reshard *r, uint32_t shard)
+{
+    return !r->has_file && r->lacks_map[shard] && r->current.version.epoch > 1 &&
+           r->current.shards[shard].slot_count > 0;
+}
+
+bool reshard_has_wiped(const struct reshard *r)
+{
+    bool has_wiped = false;
+    for (uint32_t i = 0; i < r->map.shard_count; i++)
+        has_wiped = has_wiped || reshard_is_wiped(r, i);
+    return has_wiped;
+}
+
+/* Each shard that has too many slots gives away its last ones. But `restore --shard` would miss those of a wiped one. */
 void reshard_even_out(struct reshard *r)
 {
     struct shard_map *map = &r->map;
@@ -54,6 +69,8 @@ void reshard_even_out(struct reshard *r)
     *map = r->current;
     for (uint32_t i = 0; i < map->shard_count; i++)
         r->is_emptied[i] = r->is_emptied[i] && map->shards[i].slot_count == 0;
+    if (reshard_has_wiped(r))
+        return;
     share_evenly(r, shares);
     for (uint32_t slot = SHARD_SLOTS; slot-- > 0;) {
         uint32_t from = map->owners[slot];
@@ -72,18 +89,14 @@ int reshard_check_maps_agree(struct reshard *r)
     const uint64_t end_ms = upstream_clock_ms() + MAPS_AGREE_MS;
     struct remote *n = &r->leaders[0];
     struct waiting waiting = {0};
-    uint64_t differing;
-    for (;;) {
-        remote_query(n, "INFO everything");
-        differing = remote_number(n, "shards_nodes_disagreeing");
-        if (differing == 0 || upstream_clock_ms() >= end_ms)
-            break;
-        waiting_sleep(&waiting, MAPS_POLL_MS, "the nodes", "their maps differ");
+    bool has_grown = false;
+    for (bool is_last = false; !is_last && !has_grown && n->status == 0;) {
+        waiting_sleep(&waiting, MAPS_POLL_MS, "the nodes", "a new shard may announce itself");
+        is_last = upstream_clock_ms() >= end_ms;
+        has_grown = remote_read_map(n, &r->scratch) && r->scratch.shard_count > r->map.shard_count;
     }
-    /* A shard that has just announced itself. */
-    const bool has_grown =
-        remote_read_map(n, &r->scratch) && r->scratch.shard_count > r->map.shard_count;
-    if (differing == 0 && !has_grown)
+    remote_query(n, "INFO everything");
+    if (!has_grown && remote_number(n, "shards_nodes_disagreeing") == 0)
         return reshard_take_failure(r, n);
     return steps_object(&r->steps, STATUS_FAILED, NULL,
                         "no slot has moved, but the nodes list different shards. After `simple-kv "

@@ -274,6 +274,7 @@ int reshard_read_newest_map(struct reshard *r, uint32_t *holder)
             continue;
         if (!remote_read_map(&r->leaders[i], &r->scratch))
             return reshard_take_failure(r, &r->leaders[i]);
+        r->lacks_map[i] = one->epoch == 0;
         if (is_first || one->epoch > newest->epoch) {
             *holder = i;
             fits = shard_map_copy_slots(&r->current, &r->scratch) && fits;

@@ -31,6 +31,7 @@ struct reshard {
     struct shard_map map; /* that the user wants */
     bool has_file; /* else the nodes have listed the shards of `map` */
     bool is_emptied[SHARDS_MAX]; /* and stays so; only without a file */
+    bool lacks_map[SHARDS_MAX]; /* the shard had stored none */
     bool lacks_members_file; /* a leader would take an outdated file for an edited one */
     struct remote leaders[SHARDS_MAX];
     const struct shard_node *entrances[SHARDS_MAX]; /* in `map`: where `leaders` have connected */
@@ -95,10 +96,15 @@ int reshard_sweep(struct reshard *r, uint32_t shard);
 /* Sets `map` to that of the tool's node. */
 int reshard_ask_for_map(struct reshard *r);
 
+/* True if this shard, or any, has lost its data. Only in a run without a file, which then moves nothing. */
+bool reshard_is_wiped(const struct reshard *r, uint32_t shard);
+bool reshard_has_wiped(const struct reshard *r);
+
 /* Sets `map` to `current`, with equal shares. */
 void reshard_even_out(struct reshard *r);
 
-/* For a run without a file that has moved nothing. Fails if the nodes' maps differ, since this one may lack a new shard. */
+/* For a run without a file that has moved nothing. Its map may lack a new shard, so it watches the nodes for some seconds. Fails if
+ * they learn of one, or if their maps then differ. */
 int reshard_check_maps_agree(struct reshard *r);
 
 /* --- reshard_check.c: these functions only note obstacles --- */

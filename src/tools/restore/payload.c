@@ -59,6 +59,12 @@ static void note_obstacle(struct steps *steps, const struct plan *p, const struc
     case PLAN_NO_SUCH_SHARD:
         steps_object(steps, STATUS_USAGE, "--shard", "there is no shard %s", o->who);
         break;
+    case PLAN_UNSURE_SHARD:
+        steps_object(steps, STATUS_SERVER, "--shard",
+                     "shard %s has no slots in this node's file of --shards. If it has lost its "
+                     "data, first run `simple-kv reshard --even`",
+                     o->who);
+        break;
     case PLAN_DELETES:
         steps_object(steps, STATUS_FAILED, o->who, "it deletes keys; restore it alone");
         break;

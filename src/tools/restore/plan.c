@@ -67,6 +67,9 @@ static bool find_named_shards(struct plan *p, bool is_named[SHARDS_MAX])
             object(p, (struct plan_obstacle){.fault = PLAN_NO_SUCH_SHARD, .who = *name});
         else
             is_named[shard] = is_given = true;
+        if (shard < p->map->shard_count && p->map->version.epoch == 0 &&
+            memchr(p->map->owners, (int)shard, SHARD_SLOTS) == NULL)
+            object(p, (struct plan_obstacle){.fault = PLAN_UNSURE_SHARD, .who = *name});
     }
     return is_given;
 }

@@ -9,6 +9,7 @@
 
 enum plan_fault {
     PLAN_NO_SUCH_SHARD = 1, /* `who` is in the wishes, but not in the map */
+    PLAN_UNSURE_SHARD, /* `who` is in the wishes, but has no slots in a map that is only a file's */
     PLAN_DELETES, /* `who` deletes keys, and is not the only source */
     PLAN_MISSING_SLOTS, /* see plan.missing */
     PLAN_AFTER_LOSS, /* newer sources replace the `keys` of `who` by only `replacements` */

@@ -2,10 +2,13 @@
 
 import re
 import shutil
+import signal
+import subprocess
 
+import pytest
 from redis.cluster import RedisCluster
 
-from kvtest import eventually
+from kvtest import BINARY, eventually
 from setuptest import (Machine, Site, add_first_shard, begin, join_shard, site_fixture,  # noqa: F401
                        wait_shards_green, write_map)
 
@@ -266,3 +269,34 @@ def test_a_wiped_shard_with_its_first_file_waits_for_reshard_and_restore(site: S
     assert "OK" in a.tool("restore", "--yes", "--shard", "a", backup)
     wait_shards_green([a, b])
     assert read_keys(b) == KEYS
+
+
+def test_a_wiped_shard_gets_all_its_keys_back_also_with_uneven_slots(site: Site) -> None:
+    a, b = grow_to_two(site)
+    (uneven := site.directory / "new.conf").write_text(f"a 0-999 {a.host}:6379\nb 1000-16383 {b.host}:6379\n")
+    assert "Every key is on its shard" in a.tool("reshard", str(uneven))
+    a.tool("backup", "--all-shards", backup := f"{site.directory}/all.backup")
+    b.kill()
+    shutil.rmtree(b.home / "data")
+    b.start()
+    eventually(lambda: "reshard --even" in b.tool("status"), 20, "the shard says what it waits for")
+    assert "first run `simple-kv reshard --even`" in b.tool("restore", "--yes", "--shard", "b", backup)
+    assert "simple-kv restore --shard b" in b.tool("reshard", "--even")
+    assert "OK" in b.tool("restore", "--yes", "--shard", "b", backup)
+    wait_shards_green([a, b])
+    assert read_keys(a) == KEYS
+
+
+def test_reshard_fails_if_it_has_come_just_before_a_new_shard(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    a, b = grow_to_two(site)
+    monkeypatch.delenv("SIMPLE_KV_WAITS_SILENTLY")
+    with subprocess.Popen([BINARY, "reshard", "--even"], env=a.tool_environment(), stderr=subprocess.PIPE,
+                          text=True) as reshard:
+        assert any("a new shard may announce itself" in line for line in reshard.stderr)
+        reshard.send_signal(signal.SIGSTOP)
+        try:
+            join_shard([c := site.machine(3)], b.run("init", "--shard", c.host).stdout)
+            eventually(lambda: shards_of(a) == 3, 30, "the new shard has announced itself")
+        finally:
+            reshard.send_signal(signal.SIGCONT)
+        assert "repeat this command" in reshard.stderr.read() and reshard.wait() == 1

@@ -93,10 +93,12 @@ class Machine:
             return client.info("everything")
         return {}
 
-    def tool(self, *words: str, within: tuple[str, ...] = ()) -> str:
+    def tool_environment(self) -> dict[str, str]:
         tls = {"KV_CA": f"{self.home}/cluster.crt"} if self.setting("tls-cert") else {}
-        variables = environment(KV_NODES=f"{self.host}:8080", KV_PASSWORD_FILE=f"{self.home}/kv.secret", **tls)
-        return subprocess.run([*within, BINARY, *words], env=variables, stdout=subprocess.PIPE,
+        return environment(KV_NODES=f"{self.host}:8080", KV_PASSWORD_FILE=f"{self.home}/kv.secret", **tls)
+
+    def tool(self, *words: str, within: tuple[str, ...] = ()) -> str:
+        return subprocess.run([*within, BINARY, *words], env=self.tool_environment(), stdout=subprocess.PIPE,
                               stderr=subprocess.STDOUT, text=True, timeout=120).stdout
 
     def wait_whole(self, count: int) -> None:
