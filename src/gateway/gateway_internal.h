@@ -50,7 +50,8 @@ static inline bool carrier_is_twin(const struct gateway_carrier *c)
 struct gateway_carrier *carriers_find(struct gateway *g, struct bytes host, uint16_t port);
 /* Has all idle carriers dialled at once. */
 void carriers_hurry(struct gateway *g);
-bool carriers_are_given(const struct gateway *g, struct greeting_place place);
+/* True if its cluster has ever answered at an address that is given now. */
+bool carriers_confirm_cluster(const struct gateway *g);
 /* Replaces the given addresses of a further shard. */
 void carriers_give(struct gateway *g, const struct greeting_shard *row);
 /* Without a leader: forgets all refusals, and dials at once. */

@@ -157,8 +157,7 @@ static void shard_take_addresses(struct gateway_shard *shard, struct moment now,
     if (!shard->is_recalled || !is_from_other)
         return;
     shard->is_recalled = false;
-    const struct gateway_carrier *c = g->leader;
-    if (c == NULL || !carriers_are_given(g, (struct greeting_place){bytes_text(c->host), c->port}))
+    if (!carriers_confirm_cluster(g))
         answers_forget_cluster(g, now);
 }
 

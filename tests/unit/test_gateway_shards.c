@@ -431,6 +431,19 @@ HALL_TEST(gateway_shards_keep_a_recalled_leader_that_a_late_map_confirms)
     hall_close(next);
 }
 
+HALL_TEST(gateway_shards_keep_their_connections_if_the_late_map_comes_in_a_failover)
+{
+    struct hall *next = restart_with_b(h);
+    greet(next, "b", "a b");
+    struct gateway_client *c = connect_to(next, shard(next, "b"), "PING\n");
+    answer(next, c, "PONG\n");
+    lose_leader(next, "b");
+    greet(next, "a", "a b");
+    pass(next, 500);
+    assert_false(gateway_client_is_finished(c));
+    hall_close(next);
+}
+
 /* The lost shard answers after the map of shard a, or before. */
 HALL_TEST(gateway_shards_leave_a_recalled_shard_that_was_rebuilt_elsewhere)
 {
