@@ -170,10 +170,10 @@ def test_a_lost_shard_that_starts_again_does_not_take_the_place_of_its_successor
 def test_a_lost_shard_stays_out_although_its_successor_has_one_of_its_addresses(site: Site) -> None:
     a, first = grow_to_two(site)
     token, lost = first.token(), site.machines(4)[2:]
-    for machine in lost:
+    for count, machine in enumerate(lost, 2):
         machine.join(token, "--add")
         machine.start()
-    first.wait_whole(3)
+        first.wait_whole(count)
     wait_known(a, lost[1])
     for machine in first, *lost:
         machine.kill()
