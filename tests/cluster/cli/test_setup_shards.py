@@ -290,8 +290,9 @@ def test_a_wiped_shard_gets_all_its_keys_back_also_with_uneven_slots(site: Site)
 def test_reshard_fails_if_it_has_come_just_before_a_new_shard(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
     a, b = grow_to_two(site)
     monkeypatch.delenv("SIMPLE_KV_WAITS_SILENTLY")
+    # In pytest's process group, it would get SIGHUP while it is stopped, whenever that group is orphaned again.
     with subprocess.Popen([BINARY, "reshard", "--even"], env=a.tool_environment(), stderr=subprocess.PIPE,
-                          text=True) as reshard:
+                          text=True, start_new_session=True) as reshard:
         assert any("a new shard may announce itself" in line for line in reshard.stderr)
         reshard.send_signal(signal.SIGSTOP)
         try:
