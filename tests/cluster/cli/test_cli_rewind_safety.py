@@ -87,6 +87,13 @@ def test_a_full_directory_is_named(small_disk, kv, tmp_path):
 @pytest.mark.parametrize("way", ["rewind", "rewind --from", "restore"])
 def test_a_tool_on_the_disk_of_a_node_costs_no_history(small_disk, kv, tmp_path, way):
     """The node keeps 12 MiB free. The rewind needs 2 MiB twice, which fit only in that reserve."""
+    def is_full_for_a_snapshot():
+        """The node may still be freeing the files of the last one."""
+        with open(small_disk / "rest", "ab") as rest:
+            rest.write(bytes(free_bytes(small_disk)))
+        node.cmd("SNAPSHOT")
+        return "the history stays while a rewind" in node.log()
+
     subprocess.run(["mount", "-o", "remount,size=60m", small_disk], check=True)
     node = kv.node(data_dir=small_disk / "data")
     write_mib(node, 2)
@@ -99,9 +106,7 @@ def test_a_tool_on_the_disk_of_a_node_costs_no_history(small_disk, kv, tmp_path,
     (small_disk / "other").write_bytes(bytes(free_bytes(small_disk) - 14 * MIB))
     with cli.terminal(*words[way], command=way.split()[0]) as terminal:
         terminal.wait("[y/N]")
-        (small_disk / "rest").write_bytes(bytes(free_bytes(small_disk)))
-        node.cmd("SNAPSHOT")
-        node.wait_log("the history stays while a rewind")
+        eventually(is_full_for_a_snapshot, 10, "the node keeps its history")
         (small_disk / "rest").unlink()
         terminal.process.kill()
         terminal.end()

@@ -220,7 +220,8 @@ def processes_that_show(secret):
 
 @pytest.mark.parametrize("encrypted", [False, True])
 def test_no_process_shows_the_password(kv, authority, encrypted):
-    node = kv.node(**(with_certificate(authority) if encrypted else {}))
+    password = f"only-of-process-{os.getpid()}"  # other tests show the usual one in URLs
+    node = kv.node(passwords=(password,), **(with_certificate(authority) if encrypted else {}))
     cli = cli_of([node], authority if encrypted else None)
     node.pause()  # all processes of the script then stay
     done = []
@@ -228,7 +229,7 @@ def test_no_process_shows_the_password(kv, authority, encrypted):
     thread.start()
     looks = 0
     while thread.is_alive():
-        assert not processes_that_show(PASSWORD.encode())
+        assert not processes_that_show(password.encode())
         looks += 1
     thread.join()
     node.resume()
