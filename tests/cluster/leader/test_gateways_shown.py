@@ -5,6 +5,7 @@ import socket
 import struct
 import threading
 from contextlib import ExitStack
+from functools import partial
 from pathlib import Path
 
 from documentpeer import HEARTBEAT, HELLO, frame, text
@@ -25,9 +26,13 @@ def status(kv: Lab, node: Node, *words: str) -> str:
 
 
 def wait_all_up(kv: Lab, nodes: list[Node]) -> None:
-    """Each node learns that from the reports of the others."""
+    """Each node learns that from the reports of the others. An early report has no leader."""
+    def is_whole(node: Node) -> bool:
+        done = kv.run("status", env={"KV_NODES": node.address})
+        return done.returncode == 0 and done.stdout.endswith(" up\n")
+
     for node in nodes:
-        eventually(lambda: kv.run("status", env={"KV_NODES": node.address}).returncode == 0, 30, "all are up")
+        eventually(partial(is_whole, node), 30, "all are up")
 
 
 def start_with_pages(kv: Lab, **options: object) -> list[Node]:
@@ -161,7 +166,7 @@ def test_old_and_new_nodes_serve_old_and_new_gateways(kv: Lab) -> None:
 def test_a_dead_machine_is_to_be_replaced_and_two_voters_are_too_few(kv: Lab) -> None:
     leader, follower, dead = start_with_pages(kv)
     wait_all_up(kv, [follower])
-    assert "only two nodes vote" not in status(kv, follower)
+    eventually(lambda: "only two nodes vote" not in status(kv, follower), 15, "all reports have three voters")
     dead.kill()
     shows(follower, "join --replace")
     assert "forget" not in page_of(follower)
@@ -184,7 +189,6 @@ def test_writes_raise_no_doubt_about_the_data(kv: Lab) -> None:
 
     follower, stop = followers(start_cluster(kv, **PATIENT))[0], threading.Event()
     wait_all_up(kv, [follower])
-    eventually(lambda: status(kv, follower).endswith("\n3 of 3 up\n"), 30, "no report is from the start")
     writer = threading.Thread(target=write)
     writer.start()
     try:
