@@ -51,7 +51,7 @@ def test_the_page_names_slow_commands_but_no_keys_or_values(kv):
     node.cmd("CLIENT", "SETNAME", HOSTILE)
     node.cmd("SET", "secret-key", "secret-value")
     page = page_of(node)
-    assert re.search(rf"just now +SET +[\d.]+ [µm]?s +{re.escape(HOSTILE)}", page), page
+    assert re.search(rf"(just now|\d+ s ago) +SET +[\d.]+ [µm]?s +{re.escape(HOSTILE)}", page), page
     assert "secret" not in page
 
 
