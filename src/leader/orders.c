@@ -56,13 +56,34 @@ const char *orders_forget(struct mesh *mesh, struct moment now, const char *name
     return begin_order(mesh, now, ORDER_FORGET, name, 0);
 }
 
-/* Returns the rank of a voter that could take over, or 0. */
-static uint32_t rank_as_successor(const struct election *e, const struct member *m,
+/* Returns the rank of a voter that could take over, or 0. A node that has just been forgotten still claims its seat. */
+static uint32_t rank_as_successor(const struct mesh *mesh, const struct member *m,
                                   struct moment now)
 {
+    const struct election *e = &mesh->election;
+    const struct roster_row *row = roster_find(&mesh->replica->log.committed.roster, m->name);
+    if (row != NULL && row->exit == ROSTER_FORGOTTEN)
+        return 0;
     bool is_able = (e->flags & (CANDIDATE_ABLE | CANDIDATE_LEADS)) == CANDIDATE_ABLE;
-    uint32_t rank = m == NULL ? 0 : m != &e->self ? rank_of_member(m, now) : is_able ? e->rank : 0;
+    uint32_t rank = m != &e->self ? rank_of_member(m, now) : is_able ? e->rank : 0;
     return (rank & RANK_SEATED) != 0 && (rank & RANK_DISK_WORKS) != 0 ? rank : 0;
+}
+
+/* Among equals, another node comes before this one. */
+static const struct member *best_successor(const struct mesh *mesh, struct moment now)
+{
+    const struct member *best = NULL;
+    uint32_t most = 0;
+    for (uint32_t i = 0; i <= mesh->members.count; i++) {
+        const struct member *m =
+            i < mesh->members.count ? mesh->members.list[i] : &mesh->election.self;
+        uint32_t rank = rank_as_successor(mesh, m, now);
+        if (rank > most) {
+            best = m;
+            most = rank;
+        }
+    }
+    return best;
 }
 
 const char *orders_failover(struct mesh *mesh, struct moment now, const struct member *to,
@@ -76,14 +97,11 @@ const char *orders_failover(struct mesh *mesh, struct moment now, const struct m
                "--peers, and as many as --bootstrap-expect";
     if (to == e->leader)
         return "that node leads already";
-    if (to != NULL && rank_as_successor(e, to, now) == 0)
+    if (to != NULL && rank_as_successor(mesh, to, now) == 0)
         return "that node cannot lead: it must be connected and healthy, vote, and have a leader "
                "port";
-    if (to == NULL) {
-        to = rank_best_member(mesh, now);
-        to = rank_as_successor(e, &e->self, now) > rank_as_successor(e, to, now) ? &e->self : to;
-    }
-    if (rank_as_successor(e, to, now) == 0)
+    to = to != NULL ? to : best_successor(mesh, now);
+    if (to == NULL)
         return "no other node can lead: it must be connected and healthy, vote, and have a leader "
                "port";
     return begin_order(mesh, now, ORDER_FAILOVER, to->name, timeout_ms);

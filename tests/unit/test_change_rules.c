@@ -103,6 +103,18 @@ PAIR_TEST(3, voters_rule_7_forget_is_done_when_both_entries_are_committed_and_la
     assert_int_equal(roster_size(&s.log->voters.roster, ROSTER_NEW), 2);
 }
 
+PAIR_TEST(3, voters_rule_7_a_forgotten_node_that_still_claims_its_seat_is_no_successor)
+{
+    struct scene s = scene_of(state, A);
+    assert_null(orders_forget(s.mesh, s.pair->now, "b"));
+    scene_settle(&s);
+    for (int entries = 0; entries < 2; entries++)
+        scene_acknowledge(&s, C);
+    assert_non_null(orders_failover(s.mesh, s.pair->now, scene_link_to(&s, B)->member, 0));
+    assert_null(orders_failover(s.mesh, s.pair->now, NULL, 0));
+    assert_string_equal(s.election->order.name, "c");
+}
+
 PAIR_TEST(3, voters_rule_7_a_leader_hands_over_before_it_is_forgotten)
 {
     struct scene s = scene_of(state, A);

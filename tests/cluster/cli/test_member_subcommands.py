@@ -112,6 +112,17 @@ def test_forget_removes_even_the_leader_through_a_leader_port(kv):
     fails(at(last)("forget", last.name), SERVER, "last voter")
 
 
+@pytest.mark.parametrize("place", [0, 1])
+def test_failover_passes_over_a_node_that_does_not_know_yet_that_it_is_forgotten(kv, place):
+    cluster = start_cluster(kv, leader_timeout="20s")
+    leader, others = settle(cluster), followers(cluster)
+    forgotten = others.pop(place)
+    forgotten.pause()
+    assert leader.cmd("FORGET", forgotten.name) == "OK"
+    assert leader.cmd("FAILOVER", "TIMEOUT", 10000) == "OK"
+    assert leader.info()["leader"] == others[0].name
+
+
 def test_forget_on_one_survivor_gives_both_a_leader(kv):
     first, second, *lost = cluster = start_cluster(kv, 5)
     wait_voters(cluster, 60)
