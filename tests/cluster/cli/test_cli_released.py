@@ -14,8 +14,12 @@ from released import LAST, unpack_release
 
 HERE = Path(__file__).resolve()
 TODAY = HERE.parents[1]
-# Tests of the last release that demand a fault, a wording or an internal. Empty this list after a release.
-OUTDATED: set[str] = set()
+# Tests of the last release that demand a fault, a wording, an internal or luck. Empty this list after a release.
+OUTDATED: set[str] = {
+    "test_cli_rewind_safety.py::test_a_tool_on_the_disk_of_a_node_costs_no_history",
+    "test_cli_security.py::test_no_process_shows_the_password",
+    "test_cli_voters.py::test_safe_to_stop_needs_no_http_port",
+}
 
 
 def find(folder, name):

@@ -138,7 +138,8 @@ def test_safe_to_stop_needs_no_http_port(kv):
     cluster = start_cluster(kv)
     cli = Cli(cluster)
     for node in cluster:
-        assert cli.out("safe-to-stop", node.name).decode() == f"{node.name} is safe to stop\n"
+        done = cli("safe-to-stop", node.name)  # it may say that it waits for the node that has just started
+        assert (done.returncode, done.stdout.decode()) == (0, f"{node.name} is safe to stop\n"), done
         node.stop()
         fails(cli("safe-to-stop", node.name), CONNECT, "cannot reach")
         node.start()
