@@ -52,10 +52,14 @@ def value_in_a_copy(kv: Any, path: Path) -> Any:
         return conn.value("GET", "k")
 
 
-def rewrite(conn: Resp) -> bool:
-    conn.value("BGREWRITEAOF")
+def wait_rewritten(conn: Resp) -> None:
     eventually(lambda: b"aof_rewrite_in_progress:0\r\naof_rewrite_scheduled:0" in conn.value("INFO", "persistence"),
                60, "the rewrite has ended")
+
+
+def rewrite(conn: Resp) -> bool:
+    conn.value("BGREWRITEAOF")
+    wait_rewritten(conn)
     return b"aof_last_bgrewrite_status:ok" in conn.value("INFO", "persistence")
 
 
@@ -146,6 +150,7 @@ def test_a_rewrite_is_no_save_and_delays_none(kv: Any, appendonly: str, port: st
             conn.value(command)
         assert b"Background saving started" in conn.ask("EXEC").raw
         eventually(lambda: node.number("rdb_saves") == 1, 60, "the dump is saved")
+        wait_rewritten(conn)
         conn.value("CONFIG", "SET", "save", "1 1")
         conn.value("SET", "k", 2)
         eventually(lambda: rewrite(conn) and node.number("rdb_saves") > 1, 60, "the rule saves")
