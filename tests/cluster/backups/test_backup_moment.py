@@ -14,6 +14,7 @@ import xxhash
 from backupfile import File
 from backuptest import backup_of, fill, ready, restore
 from kvtest import BINARY, eventually
+from resp import Resp, encode
 
 KEYS, PLACES, ITEMS, AMOUNT = 20000, 20, 10, 1000
 SCRIPT = "redis.call('HINCRBY', KEYS[1], 'n', -ARGV[1]) return redis.call('HINCRBY', KEYS[2], 'n', ARGV[1])"
@@ -24,26 +25,35 @@ def client_of(node):
     return redis.Redis(node.host, node.port, socket_timeout=30)
 
 
-class Transfers(threading.Thread):
-    """Moves items by LMOVE, and amounts by transactions and scripts."""
+def one_round():
+    """Moves an item by LMOVE, and an amount by a transaction and by a script."""
+    (a, b), amount = random.sample(range(PLACES), 2), random.randrange(1, 100)
+    return [("LMOVE", f"list{a}", f"list{b}", "LEFT", "RIGHT"),
+            ("MULTI",), ("DECRBY", f"account{a}", amount), ("INCRBY", f"account{b}", amount), ("EXEC",),
+            ("EVAL", SCRIPT, 2, f"hash{a}", f"hash{b}", amount)]
 
-    def __init__(self, node):
+
+class Transfers(threading.Thread):
+    """Sends `batch` rounds at a time."""
+
+    def __init__(self, node, batch=1):
         super().__init__()
-        self.client, self.rounds, self.error = client_of(node), 0, None
+        self.conn, self.batch, self.rounds, self.error = Resp(node.host, node.port, timeout_s=30), batch, 0, None
         self.ended = threading.Event()
         for i in range(PLACES):
-            self.client.rpush(f"list{i}", *(f"{i}.{k}" for k in range(ITEMS)))
-            self.client.set(f"account{i}", AMOUNT)
-            self.client.hset(f"hash{i}", "n", AMOUNT)
+            self.conn.value("RPUSH", f"list{i}", *(f"{i}.{k}" for k in range(ITEMS)))
+            self.conn.value("SET", f"account{i}", AMOUNT)
+            self.conn.value("HSET", f"hash{i}", "n", AMOUNT)
 
     def run(self):
         try:
             while not self.ended.is_set():
-                (a, b), amount = random.sample(range(PLACES), 2), random.randrange(1, 100)
-                self.client.execute_command("LMOVE", f"list{a}", f"list{b}", "LEFT", "RIGHT")
-                self.client.pipeline().decrby(f"account{a}", amount).incrby(f"account{b}", amount).execute()
-                self.client.eval(SCRIPT, 2, f"hash{a}", f"hash{b}", amount)
-                self.rounds += 1
+                commands = [command for _ in range(self.batch) for command in one_round()]
+                self.conn.send(b"".join(map(encode, commands)))
+                for command in commands:
+                    reply = self.conn.reply()
+                    assert not reply.is_error, (command, reply)
+                self.rounds += self.batch
         except Exception as error:  # seen by __exit__
             self.error = error
 
@@ -54,6 +64,7 @@ class Transfers(threading.Thread):
     def __exit__(self, *_):
         self.ended.set()
         self.join()
+        self.conn.close()
         assert self.error is None, self.error
 
 
@@ -121,7 +132,8 @@ def test_a_backup_under_load_has_the_right_sums(kv, tmp_path, size):
 def test_a_periodic_backup_under_load_has_the_right_sums(kv, tmp_path):
     directory = tmp_path / "backups"
     node = kv.node(backup_dir=directory, backup_interval="1s", backup_keep=100)
-    load = Transfers(node)  # first: a backup with the keys of fill() then has all accounts
+    # First: a backup with the keys of fill() then has all accounts. On a busy machine, few batches arrive during one.
+    load = Transfers(node, batch=20)
     fill(node, KEYS, "v" * 400)
     found = []
 
