@@ -42,12 +42,19 @@ def may_lose_a_node(address: str) -> bool:
 
 
 def start(net: netns.Network, name: str, program: str, directory: Path) -> subprocess.Popen[bytes]:
+    """In a process group of its own: the kernel wakes the frozen processes of a group that becomes orphaned."""
     peers = ",".join(f"{net[peer].address}:{PORT}" for peer in NAMES)
-    with net[name].entered():
+    with net[name].entered(), (directory / f"{name}.log").open("wb") as log:
         return subprocess.Popen(
             ["taskset", "-c", ",".join(map(str, CORES)), program, "--name", name, "--bind", net[name].address,
              "--port", str(PORT), "--leader-port", str(LEADER_PORT), "--peers", peers, "--password-file", "none",
-             "--data-dir", tempfile.mkdtemp(dir=directory)], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+             "--data-dir", tempfile.mkdtemp(dir=directory)], stdout=log, stderr=log, process_group=0)
+
+
+def describe(name: str, node: subprocess.Popen[bytes], directory: Path) -> str:
+    stat = Path(f"/proc/{node.pid}/stat")
+    state = f"state {stat.read_text().split()[2]}" if node.poll() is None else f"exit status {node.returncode}"
+    return f"\n{name}, {state}:\n{(directory / f'{name}.log').read_text()[-3000:]}"
 
 
 def seconds(program: str, directory: Path, fault: str) -> float:
@@ -71,8 +78,9 @@ def seconds(program: str, directory: Path, fault: str) -> float:
                 net.unplug(old)
             else:
                 nodes[old].send_signal(number)
-            while answering_node(clients[survivor]) in (old, None):
+            while (last := answering_node(clients[survivor])) in (old, None):
                 if time.monotonic() > begin + DEADLINE_S:
-                    raise Failed(f"no leader after the fault '{fault}'")
+                    raise Failed(f"no new leader after the fault '{fault}' of {old}; the last answer came from {last}" +
+                                 "".join(describe(name, nodes[name], directory) for name in NAMES))
             took_s = time.monotonic() - begin
     return took_s

@@ -30,7 +30,7 @@ class Server:
     def start(self, *arguments: str) -> None:
         self.process = subprocess.Popen(
             [find("redis-server"), *arguments, "--port", str(self.port), "--dir", self.directory, "--logfile", "log"],
-            stdin=subprocess.DEVNULL)
+            stdin=subprocess.DEVNULL, process_group=0)
         until(self.answers, f"{self.name} answers")
 
     def answers(self) -> bool:
