@@ -115,7 +115,7 @@ static void send_line(struct sim *s, struct sim_node *n, struct sim_client *c, c
     c->late_value_hash = c->runs_late ? hash_key(value) : 0;
 }
 
-static void note_late_write(struct sim *s, struct sim_node *n, struct sim_client *c)
+static void note_late_write(struct sim *s, struct sim_node *n, struct sim_client *c, uint64_t stamp)
 {
     char key[16];
     struct record rec;
@@ -124,7 +124,7 @@ static void note_late_write(struct sim *s, struct sim_node *n, struct sim_client
                      hash_key(rec.value) == c->late_value_hash;
     c->runs_late = false;
     c->wrote = true;
-    c->stamp = c->session.last_write;
+    c->stamp = stamp;
     checker_issued(s, n, c->key, c->stamp, (enum write_kind)c->write_kind,
                    has_value ? rec.value : bytes_text(""));
 }
@@ -132,14 +132,18 @@ static void note_late_write(struct sim *s, struct sim_node *n, struct sim_client
 void workload_serve(struct sim *s, struct sim_node *n, struct session *session, struct moment now)
 {
     struct sim_client *late = NULL;
-    uint64_t before = session->last_write;
+    const struct replica *r = &n->node->replica;
+    uint64_t before = r->last_write;
     for (struct sim_client *c = n->clients; c < n->clients + SIM_CLIENTS_MAX; c++)
         late = &c->session == session && c->waiting && c->runs_late ? c : late;
     if (late != NULL) /* this turn may have changed the key */
         checker_look_at_keys(s, n);
     (void)node_reply(n->node, session, now);
-    if (late != NULL && session->last_write != before)
-        note_late_write(s, n, late);
+    /* A session forgets its write if the disk refuses it. */
+    uint64_t stamp =
+        session->last_write != 0 || !session->closing ? session->last_write : r->last_write;
+    if (late != NULL && stamp > before)
+        note_late_write(s, n, late, stamp);
 }
 
 /* A value nobody else writes: its number, and as much padding as is wanted. */
