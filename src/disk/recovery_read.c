@@ -7,6 +7,7 @@
 #include "kv/data/replica_log.h"
 #include "kv/data/setup_records.h"
 #include "kv/data/shift.h"
+#include "kv/disk/journal_gap.h"
 
 #include <errno.h>
 
@@ -344,7 +345,8 @@ static int recovery_read_take_mark(struct storage *s, const struct mark *m, size
     bool fits = m->position == position_at(r, r->offset);
     r->may_be_in_note = r->may_be_in_note && !fits;
     /* A snapshot gets its name only when the journal is synced up to the position in its end mark. */
-    if (r->header.kind != SEGMENT_BACKUP && fits && r->synced < m->synced)
+    if (r->header.kind != SEGMENT_BACKUP && fits && r->synced < m->synced &&
+        !journal_gap_is_found(r))
         r->synced = m->synced;
     if (r->pass == RECOVERY_LOAD && !fits) {
         search_on(s, "a mark of another place");
@@ -387,8 +389,26 @@ static int at_end(struct storage *s)
         return 0;
     }
     if (r->batch_bytes > 0)
-        recovery_note_damage(s, r->offset, position_at(r, r->offset), CUT_SHORT);
+        recovery_note_damage(s, r->offset, position_at(r, r->offset),
+                             journal_gap_in_entries(s, CUT_SHORT));
     recovery_expect_zeros(r);
+    return 0;
+}
+
+/* If unused space follows, a tool may have copied the entry while the node was writing it. */
+static int at_damaged_entry(struct storage *s)
+{
+    struct recovery *r = &s->recovery;
+    const char *what = "a damaged entry";
+    const int64_t size = segment_entry_claims(buffer_bytes(&r->in));
+    int got = 0;
+    if (s->disk->may_have_gap && size > 0)
+        got = recovery_fetch(s, (uint64_t)size + RECORD_HEADER_BYTES);
+    if (got < 0)
+        return got;
+    if (got > 0 && bytes_are_zero(bytes_of(buffer_bytes(&r->in).data + size, RECORD_HEADER_BYTES)))
+        what = journal_gap_in_entries(s, what);
+    search_on(s, what);
     return 0;
 }
 
@@ -402,7 +422,7 @@ int recovery_read_entries(struct storage *s)
         int error = 0;
         int64_t size = next_entry(s, &e);
         if (size == -EBADMSG) {
-            search_on(s, "a damaged entry");
+            error = at_damaged_entry(s);
         } else if (size < 0) {
             return (int)size;
         } else if (size == 0 || e.kind == ENTRY_ZEROS) {
@@ -423,7 +443,7 @@ static void something_follows(struct storage *s, uint64_t end)
 {
     struct recovery *r = &s->recovery;
     if (r->suspected == NULL)
-        recovery_note_damage(s, end, position_at(r, end), CUT_SHORT);
+        recovery_note_damage(s, end, position_at(r, end), journal_gap_in_entries(s, CUT_SHORT));
     else
         recovery_note_damage(s, 0, r->expected, r->suspected);
     r->suspected = NULL; /* the segment was used */

@@ -16,6 +16,7 @@
 
 #include "kv/base/check.h"
 #include "kv/data/replica.h"
+#include "kv/disk/journal_gap.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -105,6 +106,16 @@ bool recovery_is_surplus(const struct storage *s, uint32_t index)
     return f->unused || behind;
 }
 
+/* The segments after a gap have synced writes, which an operator may still want. */
+static int remove_segment(struct storage *s, const struct storage_file *f)
+{
+    char aside[DISK_NAME_BYTES];
+    if (f->unused || !journal_gap_is_found(&s->recovery))
+        return remove_file(s, f->name);
+    snprintf(aside, sizeof aside, "%.100s.damaged", f->name);
+    return failed(s, s->disk->rename_now(s->disk, f->name, aside), "renaming", f->name);
+}
+
 /* Removes the newest first, so that a crash never leaves a gap in the journal. */
 static int remove_surplus(struct storage *s)
 {
@@ -112,7 +123,7 @@ static int remove_surplus(struct storage *s)
     struct storage_file *files = storage_files(s, &count);
     for (size_t i = count; i > 0; i--) {
         int error =
-            recovery_is_surplus(s, (uint32_t)(i - 1)) ? remove_file(s, files[i - 1].name) : 0;
+            recovery_is_surplus(s, (uint32_t)(i - 1)) ? remove_segment(s, &files[i - 1]) : 0;
         if (error != 0)
             return error;
     }
