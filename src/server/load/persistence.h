@@ -24,6 +24,7 @@ struct persistence {
     struct storage *storage; /* NULL = memory only; owned */
     FILE *dump; /* what a node in memory only starts from, until it is restored; owned, or NULL */
     bool defers_dump; /* see initial_backup_prepare() */
+    bool owes_run; /* the start could not name this run in ARRIVALS_NOTE */
     bool stopping; /* storage_stop was called */
     bool has_stopped; /* the storage has finished its stop */
     bool rewriting; /* the stop replaces lost or damaged files */
