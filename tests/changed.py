@@ -10,7 +10,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-LAST_RELEASE = "a6d6cba7"
+LAST_RELEASE = "06cadd0a"
 ROOT = Path(__file__).resolve().parents[1]
 
 

@@ -101,7 +101,6 @@ bool storage_snapshot_done(struct storage *s, struct disk_request *r, int status
 void storage_bypass_read(struct storage *s);
 
 /* members_file.c */
-void storage_members_read(struct storage *s);
 void storage_members_tick(struct storage *s, struct moment now);
 /* Handles the end of a request. False if it belongs to another part. */
 bool storage_members_done(struct storage *s, struct disk_request *r, int status, struct moment now);

@@ -58,7 +58,7 @@ enum memory_crash disk_crash_drawn(struct sim *s)
 static bool may_crash_in_recovery(const struct sim *s)
 {
     /* A shard has one fault at a time, and this crash can come long after the start. */
-    return plan_has(&s->plan, FAULT_CRASH) && !s->healing && s->sharded == NULL;
+    return plan_has(&s->plan, FAULT_CRASH) && !s->healing && s->plan.parts < PARTS_SHARDS;
 }
 
 /* The node dies at one of its disk's next steps: the disk is copied as it is then. */

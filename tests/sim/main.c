@@ -1,4 +1,5 @@
 /* simple-kv-sim: runs seeds, and tells what it found. */
+#include "clusters.h"
 #include "names.h"
 #include "parts.h"
 #include "sharded.h"
@@ -53,6 +54,7 @@ static int usage(void)
           "      users           clients of the leader port create, change and delete users\n"
           "      failover        clients of nodes and gateways keep their connections\n"
           "      shards          Cluster clients of a gateway, while slots move and leaders fail\n"
+          "      clusters        strangers, copies and wiped members beside a cluster\n"
           "  --with NAME,…     what the nodes also do, in any mode; fails if several seeds never "
           "did\n"
           "      compaction      keep their keys in the server's heap, and compact it\n"
@@ -105,6 +107,7 @@ static struct sim_plan plan_of(const struct options *o, uint64_t seed)
         time_faults_plan(&plan);
     plan.omissions = o->given.omissions;
     sharded_limit_plan(&plan);
+    clusters_limit_plan(&plan);
     return plan;
 }
 

@@ -23,6 +23,7 @@ enum parts_kinds {
     PARTS_TRIMS, /* trims.h, instead of all other requests; only with --mode */
     PARTS_QUEUES, /* queues.h, instead of all other requests; only with --mode */
     PARTS_SHARDS, /* sharded.h, instead of everything else; only with --mode */
+    PARTS_CLUSTERS, /* clusters.h, instead of everything else; only with --mode */
     PARTS_KINDS
 };
 

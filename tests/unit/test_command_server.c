@@ -62,7 +62,7 @@ static const char INFO_FIELDS[] =
     "tombstones_dropped tombstones_dropped_unconfirmed memory_bytes digest state "
     "state_reason ready transfer_state ignored_settings backlog_bytes output_bytes commands "
     "loop_turn_max_us "
-    "request_p50_us request_p99_us members "
+    "request_p50_us request_p99_us cluster_id members "
     "members_forgotten "
     "peers_linked reaches_majority majority_lost_data peers_expected look_ups_failing lag_ms "
     "commands_per_second peer_bytes_sent peer_bytes_received "

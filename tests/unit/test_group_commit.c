@@ -15,6 +15,9 @@ static struct group group_of(void **state)
     struct pair *p = *state;
     pair_add_disks(p);
     pair_start_with_leader(p);
+    pair_command(p, A, "SET first v"); /* with the first key, a node also stores its cluster id */
+    pair_run(p, 2 * (uint64_t)STORAGE_EVERYSEC_MS);
+    assert_string_equal(pair_replies(p, A), "OK");
     struct group g = {.pair = p, .node = &p->nodes[A], .storage = p->nodes[A].node->storage};
     for (uint32_t i = 0; i < 4; i++)
         g.clients[i] = visitor_new(p, A);

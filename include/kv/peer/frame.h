@@ -72,7 +72,8 @@ enum refusal {
     REFUSED_LOADING, /* temporary: the node is still reading its disk */
     REFUSED_PASSWORD, /* the node accepts only peers with its password */
     REFUSED_STRANGER, /* the node has the former address of a member of another cluster */
-    REFUSED_OPTION /* the node lacks an option to begin a cluster, so a new peer waits */
+    REFUSED_OPTION, /* the node lacks an option to begin a cluster, so a new peer waits */
+    REFUSED_COPY /* a live member of the other end's own cluster has its name */
 };
 
 /* Size of the fields before the records in a RECORDS payload. */

@@ -15,7 +15,7 @@
  * their data. So until it has caught up with one node that has data, it has no timeouts: it starts only
  * if it knows of each address that no node runs there, or that the node there is new, too. With --bootstrap-expect,
  * it also waits for so many nodes, less those that FORGET has removed, unless it learns that the cluster has begun.
- * With a leader port, the default is all listed nodes.
+ * With a leader port, the default is all listed nodes. For a cache (beginning.h), a majority is enough.
  *
  * After damage to its disk, a node stays joining until a peer that has had its data has sent it a complete
  * delta (members/repair.h). */

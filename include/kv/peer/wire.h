@@ -38,6 +38,8 @@ void link_refuse(struct link *l, struct moment now, enum refusal code, struct by
 void link_refuse_clock(struct link *l, struct moment now, uint64_t ahead_ms);
 /* Writes the reason for this refusal. reason: LINK_REASON_BYTES. Both ends log it. */
 void link_clock_reason(const struct link *l, struct bytes name, uint64_t ahead_ms, char *reason);
+/* True if the reason for such a refusal can have numbers that change. */
+bool link_refusal_varies(enum refusal code);
 void link_warn_once(struct mesh *mesh, struct moment now, enum refusal code, struct bytes name,
                     const char *text);
 /* Notes that a link has ended over the clocks: see clocks.h. */

@@ -14,6 +14,7 @@ static const struct member_key {
     {"address", "address", JSON_STRING},
     {"state", "state", JSON_STRING},
     {"version", "version", JSON_STRING},
+    {"cluster_id", "cluster_id", JSON_STRING},
     {"shard", "shard", JSON_STRING},
     {"region", "region", JSON_STRING},
     {"keys", "keys", JSON_INTEGER},

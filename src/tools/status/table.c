@@ -191,6 +191,36 @@ static void print_voters_of_shards(const struct overview *s)
     }
 }
 
+static bool is_first_with_its_id(const struct overview *s, size_t index)
+{
+    const struct bytes id = fields_text(overview_member(s, index), "cluster_id");
+    for (size_t i = 0; i < index; i++) {
+        if (bytes_equal(fields_text(overview_member(s, i), "cluster_id"), id))
+            return false;
+    }
+    return id.size > 0 && !bytes_equal(id, bytes_text("-"));
+}
+
+/* Each shard has its own id. If there are several, each line names its nodes. */
+static void print_cluster_ids(const struct overview *s)
+{
+    size_t ids = 0;
+    for (size_t i = 0; i < s->count; i++)
+        ids += is_first_with_its_id(s, i);
+    for (size_t i = 0; i < s->count; i++) {
+        if (!is_first_with_its_id(s, i))
+            continue;
+        const struct shown id = show_field(overview_member(s, i), "cluster_id");
+        printf("cluster-id: %s", id.text);
+        for (size_t k = i; k < s->count && ids > 1; k++) {
+            if (fields_is(overview_member(s, k), "cluster_id", id.text))
+                printf("%s%s", k == i ? " (" : ", ",
+                       show_field(overview_member(s, k), "member").text);
+        }
+        puts(ids > 1 ? ")" : "");
+    }
+}
+
 static void print_gateways_of(const struct overview *s)
 {
     struct buffer lines;
@@ -244,6 +274,7 @@ void overview_print_table(const struct overview *s, bool shows_history)
         printf("shards: %s\n", show_text(bytes_take_until(&rest, '\n')).text);
     if (overview_severity(s) > SEVERITY_OK)
         printf("health: %s\n", severity_name(overview_severity(s)));
+    print_cluster_ids(s);
     if (shows_history)
         print_history_ages(s);
     print_copy_ages(s, "last-backup: ", "last_backup");

@@ -6,7 +6,7 @@ import subprocess
 import pytest
 
 from kvtest import BINARY, Cluster, eventually, free_ports
-from released import LAST, released_program
+from released import WITHOUT_IDS, released_program
 
 REFUSAL = "have data of clusters that began separately"
 
@@ -44,11 +44,13 @@ def assert_have(nodes, order):
         assert (node.cmd("GET", "order"), node.cmd("DBSIZE")) == (order, "1")
 
 
-def test_a_node_that_was_tried_and_flushed_joins_without_its_flush(prepare):
+def test_a_node_that_was_tried_and_flushed_joins_only_when_it_is_empty(prepare):
     live = start(prepare("a", "b"), "paid")
     new, = start(prepare("new"), "test")
     assert new.cmd("FLUSHALL") == "OK"
-    restart_with_peers(new, live).wait_log("has set its 0 keys aside", 30)
+    restart_with_peers(new, live).wait_log(rf"\(1 key\) and new \(0 keys\) {REFUSAL}", 30)
+    shutil.rmtree(new.stop().options["data_dir"])
+    new.start()
     eventually(lambda: new.cmd("GET", "order") == "paid", 30, "the node has the cluster's key")
     Cluster([*live, new]).wait_linked().wait_equal()
     assert_have([*live, new], "paid")
@@ -112,7 +114,7 @@ def test_a_test_cluster_that_lists_a_production_node_stays_apart(prepare, is_emp
 def test_a_node_with_keys_joins_a_cluster_that_has_begun_empty(prepare, old):
     nodes = [*prepare("first"), *prepare("b", "c")]
     for index in old:
-        nodes[index].binary = released_program(LAST)
+        nodes[index].binary = released_program(WITHOUT_IDS)
     start(nodes[1:])
     start(nodes[:1], "paid")
     restart_with_peers(nodes[0], nodes[1:]).wait_ready()

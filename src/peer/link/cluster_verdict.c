@@ -1,0 +1,340 @@
+/* The rules of cluster_verdict.h. Both ends apply them to the same two claims. */
+#include "cluster_verdict.h"
+
+#include "kv/data/cluster_records.h"
+#include "kv/data/restore_record.h"
+#include "kv/peer/wire.h"
+#include "vector_kinship.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#define VERDICT_RUNBOOK "docs/guide/runbook.md#two-nodes-have-data-of-different-clusters"
+
+/* "NAME (COUNT keys)" */
+#define VERDICT_SIDE_BYTES (MEMBER_NAME_BYTES + 32U)
+
+struct meeting {
+    struct link *link;
+    struct cluster_claim own;
+    const struct cluster_claim *peer;
+    char *reason;
+};
+
+static struct meeting verdict_meeting(struct link *l, const struct cluster_claim *peer,
+                                      char *reason)
+{
+    cluster_id_serve(l->mesh);
+    return (struct meeting){l, cluster_claim_own(l, peer), peer, reason};
+}
+
+/* --- refusals -------------------------------------------------------------------------------- */
+
+static const char *verdict_side(const struct cluster_claim *c, char out[VERDICT_SIDE_BYTES])
+{
+    const int size =
+        snprintf(out, VERDICT_SIDE_BYTES, "%.*s", (int)c->name.size, (const char *)c->name.data);
+    if (c->id.number != 0)
+        (void)snprintf(out + size, VERDICT_SIDE_BYTES - (size_t)size, " (%" PRIu64 " %s)", c->keys,
+                       c->keys == 1 ? "key" : "keys");
+    return out;
+}
+
+static enum refusal verdict_refuse(const struct meeting *m, enum refusal code, const char *what)
+{
+    char peer[VERDICT_SIDE_BYTES];
+    char own[VERDICT_SIDE_BYTES];
+    (void)snprintf(m->reason, LINK_REASON_BYTES, "%s and %s %s", verdict_side(m->peer, peer),
+                   verdict_side(&m->own, own), what);
+    return code;
+}
+
+/* A node that only dials would otherwise appear in no status of this cluster. */
+static enum refusal verdict_keep_out(const struct meeting *m, enum refusal code, const char *what)
+{
+    struct link *l = m->link;
+    struct outsider *o = &l->mesh->cluster.outsider;
+    verdict_refuse(m, code, what);
+    if (l->role == LINK_RECEIVER) {
+        o->refused_mono_ms = l->now.mono_ms;
+        address_text(l->host, m->peer->port, o->address);
+        (void)snprintf(o->reason, sizeof o->reason, "%s", m->reason);
+    }
+    return code;
+}
+
+static enum refusal verdict_later(const struct meeting *m)
+{
+    return verdict_refuse(m, REFUSED_LOADING, "are agreeing on their cluster");
+}
+
+static enum refusal verdict_set_aside(const struct meeting *m)
+{
+    char own[VERDICT_SIDE_BYTES];
+    m->link->mesh->cluster.sets_aside = m->link->mesh->election.due = true;
+    (void)snprintf(
+        m->reason, LINK_REASON_BYTES,
+        "%s has served apart from its cluster; it joins when it has %s", verdict_side(&m->own, own),
+        (m->own.flags & CLAIM_IS_CACHE) != 0 ? "dropped its keys" : "set those writes aside");
+    return REFUSED_CLUSTER;
+}
+
+/* --- the rules ------------------------------------------------------------------------------- */
+
+static bool verdict_both(const struct meeting *m, enum claim_flag flag)
+{
+    return (m->own.flags & m->peer->flags & flag) != 0;
+}
+
+/* Rule 2. The new cache may have no keys yet, but its clients may have deleted those of the earlier one. */
+static bool verdict_is_earlier_cache(const struct cluster_claim *c,
+                                     const struct cluster_claim *other)
+{
+    return (c->flags & other->flags & CLAIM_IS_CACHE) != 0 &&
+           (~c->flags & other->flags & CLAIM_HAS_MAJORITY) != 0 && c->id.shared_ms != 0 &&
+           c->id.standing >= STANDING_RESTORED;
+}
+
+/* Rule 3. */
+static bool verdict_are_founders(const struct meeting *m)
+{
+    return verdict_both(m, CLAIM_FOUNDS) && m->own.id.standing == STANDING_IN_USE &&
+           m->peer->id.standing == STANDING_IN_USE &&
+           !kinship_has_other_founders(&m->link->replica->vector, &m->link->vector);
+}
+
+/* Rule 4. A volume from before the cluster's first link is no wiped member: the cluster may have grown from a wrong one.
+ * Nor is a node that an operator has restored. Without data, a lone leader can still acknowledge a write before it has
+ * heard of the voters. */
+static bool verdict_is_wiped(const struct meeting *m)
+{
+    const struct mesh *mesh = m->link->mesh;
+    const struct cluster_id *own = &m->own.id;
+    struct record restore;
+    if (own->shared_ms != 0 || !m->peer->knows_other || m->peer->id.standing < STANDING_INHERITED ||
+        m->peer->id.shared_ms >= own->born_ms)
+        return false;
+    if (own->standing == STANDING_UNUSED)
+        return mesh_is_own_voter(mesh) && mesh->election.self.leader_port != 0;
+    return own->standing == STANDING_IN_USE &&
+           !kinship_has_restore(&mesh->replica->vector, RESTORE_IN_USE, nullptr) &&
+           !cluster_records_find(mesh->replica->store, bytes_text(RESTORE_RECORD_NAME), &restore);
+}
+
+static bool verdict_is_lower(const struct cluster_id *a, const struct cluster_id *b)
+{
+    if (a->standing != b->standing || b->number == 0)
+        return a->standing < b->standing;
+    return a->born_ms != b->born_ms ? a->born_ms > b->born_ms : a->number > b->number;
+}
+
+/* Two empty nodes can exchange their runs, and then join different inherited clusters. So only earlier runs count. */
+static uint64_t verdict_inherited_until(const struct cluster_id *a, const struct cluster_id *b)
+{
+    if (a->number == 0 || b->number == 0)
+        return UINT64_MAX;
+    return stamp_greater(a->born_ms == 0 ? a->number : 0, b->born_ms == 0 ? b->number : 0);
+}
+
+/* Rule 5. A backup has the runs of its cluster, so only the restore entries show which side has been restored since. */
+static bool verdict_may_yield(const struct meeting *m, bool is_own_lower)
+{
+    const struct vector *own = &m->link->replica->vector;
+    const struct vector *lower = is_own_lower ? own : &m->link->vector;
+    const struct vector *higher = is_own_lower ? &m->link->vector : own;
+    const enum cluster_standing standing = is_own_lower ? m->own.id.standing : m->peer->id.standing;
+    if (standing < STANDING_RESTORED)
+        return true;
+    if (standing == STANDING_IN_USE || kinship_has_other_founders(lower, higher) ||
+        kinship_has_restore(lower, RESTORE_IN_USE, higher))
+        return false;
+    if (standing == STANDING_RESTORED)
+        return kinship_shares_a_run(lower, higher, UINT64_MAX);
+    return kinship_shares_a_run(lower, higher, verdict_inherited_until(&m->own.id, &m->peer->id)) &&
+           !kinship_has_restore(higher, RESTORE_IN_USE, lower);
+}
+
+/* Addresses move between clusters, so a new node trusts its own options first. */
+static bool verdict_still_dials(const struct mesh *mesh)
+{
+    if (!mesh->replica->joining)
+        return false;
+    for (uint32_t i = 0; i < mesh->members.address_count; i++) {
+        const struct address *a = mesh->members.addresses[i];
+        if (!a->own && !a->was_tried && (a->configured || a->look_up != 0))
+            return true;
+    }
+    return mesh->look_ups > mesh->look_ups_failing;
+}
+
+/* --- taking an id ---------------------------------------------------------------------------- */
+
+static void verdict_note_restores(const struct meeting *m)
+{
+    struct replica *r = m->link->replica;
+    if (kinship_has_restore(&m->link->vector, RESTORE_IN_USE, &r->vector))
+        kinship_raise_restores(&r->vector, RESTORE_IN_USE);
+    else if (kinship_raise_restores(&r->vector, RESTORE_MERGED))
+        notice_add(&r->notices, NOTICE_WARN,
+                   "the cluster of %.*s was in use before the start from a backup or dump, so its "
+                   "writes and deletes count. To write the file's keys over them, use simple-kv "
+                   "restore",
+                   (int)m->peer->name.size, (const char *)m->peer->name.data);
+}
+
+/* The other links end, or this node would carry records between two clusters. Inherited ids that yield are of one cluster. */
+static void verdict_take(const struct meeting *m)
+{
+    struct link *l = m->link;
+    struct mesh *mesh = l->mesh;
+    struct cluster_id id = m->peer->id;
+    const bool keeps_links = m->own.id.standing == STANDING_INHERITED;
+    id.number = id.number != 0 ? id.number : m->own.id.number;
+    id.standing = id.standing == STANDING_RESTORED ? STANDING_UNUSED : id.standing;
+    id.shared_ms = m->own.id.shared_ms;
+    cluster_id_set(mesh, id);
+    if (m->own.id.standing < STANDING_RESTORED && m->peer->id.standing >= STANDING_RESTORED)
+        mesh->cluster.is_founder = false;
+    for (uint32_t i = 0; i < mesh->members.address_count; i++) {
+        struct address *a = mesh->members.addresses[i];
+        a->dial_anew = a->state == ADDRESS_LINKED && (!keeps_links || a == l->address);
+    }
+    if (!keeps_links)
+        link_end_all(mesh, l);
+    if (m->own.id.standing < STANDING_INHERITED && id.standing >= STANDING_INHERITED)
+        verdict_note_restores(m);
+}
+
+/* Only the answer to a dial says for certain whether a node has met an earlier run of the other. */
+static enum refusal verdict_merge_founders(const struct meeting *m)
+{
+    const bool is_alone = m->own.id.shared_ms == 0;
+    const bool yields = is_alone != (m->peer->id.shared_ms == 0)
+                            ? is_alone
+                            : verdict_is_lower(&m->own.id, &m->peer->id);
+    if (yields && m->link->role == LINK_SENDER)
+        verdict_take(m);
+    return verdict_later(m);
+}
+
+static enum refusal verdict_yield(const struct meeting *m, bool is_own_lower)
+{
+    const bool is_receiver = m->link->role == LINK_RECEIVER;
+    if (is_receiver && m->own.id.standing < STANDING_INHERITED &&
+        m->peer->id.standing >= STANDING_INHERITED && verdict_still_dials(m->link->mesh))
+        return verdict_later(m);
+    if (is_own_lower)
+        verdict_take(m);
+    /* Otherwise, the other end has refused this link already, or has yet to take the id. */
+    return m->link->lacks_id || (is_own_lower && is_receiver) ? REFUSED_NOT : verdict_later(m);
+}
+
+static enum refusal verdict_of_two_ids(const struct meeting *m)
+{
+    const struct link *l = m->link;
+    const struct cluster_claim *peer = m->peer;
+    const bool is_own_lower = verdict_is_lower(&m->own.id, &peer->id);
+    const bool may_yield = verdict_may_yield(m, is_own_lower);
+    const bool both_have_data =
+        m->own.id.standing >= STANDING_RESTORED && peer->id.standing >= STANDING_RESTORED;
+    if (l->role == LINK_RECEIVER && (peer->flags & CLAIM_SEEKS_MEMBER) != 0 && !peer->knows_other &&
+        !(may_yield && both_have_data))
+        return verdict_refuse(m, REFUSED_STRANGER,
+                              "are of different clusters, but one has a member's address; to let "
+                              "it join, start it with --peers, or forget that member");
+    if (verdict_is_earlier_cache(&m->own, peer) && cluster_claim_lists(l, peer))
+        return verdict_set_aside(m);
+    if (verdict_are_founders(m))
+        return verdict_merge_founders(m);
+    if (verdict_is_wiped(m))
+        return verdict_set_aside(m);
+    if (may_yield && !verdict_is_earlier_cache(peer, &m->own) &&
+        !verdict_is_earlier_cache(&m->own, peer))
+        return verdict_yield(m, is_own_lower);
+    /* An inherited cluster can have several ids, and the first delta will bring its runs. */
+    if (m->own.id.born_ms == 0 && l->mesh->is_new && !cluster_id_has_data(l->mesh))
+        return verdict_later(m);
+    return verdict_keep_out(
+        m, REFUSED_CLUSTER,
+        "have data of clusters that began separately; correct --peers, or see " VERDICT_RUNBOOK);
+}
+
+/* --- links ----------------------------------------------------------------------------------- */
+
+static bool verdict_may_be_one_cluster(const struct meeting *m)
+{
+    const struct cluster_id *own = &m->own.id;
+    const struct cluster_id *peer = &m->peer->id;
+    return own->standing >= STANDING_INHERITED && peer->standing >= STANDING_INHERITED &&
+           (cluster_id_equal(own, peer) || own->born_ms == 0 || peer->born_ms == 0);
+}
+
+/* Rule 8. An empty node must not link to both sides, so it judges by the logs of the members that it has met. */
+static bool verdict_has_forked(const struct link *l)
+{
+    const struct members *members = &l->mesh->members;
+    if (kinship_has_log(&l->replica->vector))
+        return kinship_has_forked(&l->replica->vector, &l->vector);
+    for (uint32_t i = 0; i < members->count; i++) {
+        if (kinship_has_forked(&members->list[i]->confirmed, &l->vector))
+            return true;
+    }
+    return false;
+}
+
+static uint64_t verdict_earlier(uint64_t a_ms, uint64_t b_ms)
+{
+    return b_ms != 0 && b_ms < a_ms ? b_ms : a_ms;
+}
+
+static void verdict_admit(const struct meeting *m)
+{
+    struct link *l = m->link;
+    struct belonging *own = &l->mesh->cluster;
+    const struct cluster_id *peer = &m->peer->id;
+    char address[ADDRESS_TEXT_BYTES];
+    struct cluster_id id = own->id;
+    if (peer->standing > id.standing && peer->standing != STANDING_RESTORED)
+        id.standing = peer->standing;
+    id.shared_ms = verdict_earlier(verdict_earlier(l->now.wall_ms, id.shared_ms), peer->shared_ms);
+    if (id.standing != own->id.standing || id.shared_ms != own->id.shared_ms)
+        cluster_id_set(l->mesh, id);
+    address_text(l->host, m->peer->port, address);
+    if (strcmp(address, own->outsider.address) == 0)
+        own->outsider.refused_mono_ms = 0;
+}
+
+enum refusal cluster_verdict_hello(struct link *l, const struct cluster_claim *peer, char *reason)
+{
+    const struct meeting m = verdict_meeting(l, peer, reason);
+    if (l->mesh->cluster.sets_aside)
+        return verdict_set_aside(&m);
+    if (verdict_may_be_one_cluster(&m) && verdict_has_forked(l))
+        return verdict_keep_out(&m, REFUSED_CLUSTER,
+                                "have logs that have forked; see " VERDICT_RUNBOOK);
+    const enum refusal code =
+        cluster_id_equal(&m.own.id, &peer->id) ? REFUSED_NOT : verdict_of_two_ids(&m);
+    if (code == REFUSED_NOT)
+        verdict_admit(&m);
+    return code;
+}
+
+/* Many clusters use the same names, so only the node's own cluster may call it a copy. A node that has not linked may be
+ * the copy itself. */
+enum refusal cluster_verdict_namesake(struct link *l, const struct cluster_claim *peer,
+                                      char *reason)
+{
+    const struct meeting m = verdict_meeting(l, peer, reason);
+    if (l->lacks_id || peer->id.standing < STANDING_RESTORED) {
+        (void)snprintf(reason, LINK_REASON_BYTES,
+                       "name '%.*s' is in use by another live node; choose another --name",
+                       (int)peer->name.size, (const char *)peer->name.data);
+        return REFUSED_NAME;
+    }
+    const bool is_copy = verdict_may_be_one_cluster(&m) && cluster_id_has_linked(l->mesh) &&
+                         (cluster_id_equal(&m.own.id, &peer->id) ||
+                          verdict_may_yield(&m, verdict_is_lower(&m.own.id, &peer->id)));
+    return verdict_keep_out(&m, is_copy ? REFUSED_COPY : REFUSED_NAME,
+                            "stay apart: the first name is in use by another live node; stop the "
+                            "copy, or see " VERDICT_RUNBOOK);
+}
