@@ -36,7 +36,7 @@ def start(nodes):
 def production(kv):
     nodes = start(prepare_nodes(kv))
     wait_voters(nodes)
-    assert ask(nodes[0], "MSET", "order", "paid", "other", "paid") == "OK"
+    assert ask(nodes[0], "MSET", "order", "paid", "other", "paid") == b"OK"
     Cluster(nodes).wait_everywhere("order", "paid")
     return nodes
 
@@ -54,7 +54,7 @@ def copy_of(kv, original, name, **options):
 def assert_is_whole(nodes):
     Cluster(nodes).wait_linked()
     wait_leader(nodes, 30)
-    assert [ask(node, "GET", "order") for node in nodes] == ["paid"] * len(nodes)
+    assert [ask(node, "GET", "order") for node in nodes] == [b"paid"] * len(nodes)
 
 
 def test_status_info_and_check_show_one_id_that_stays(production):
@@ -85,8 +85,8 @@ def test_staging_from_copies_is_a_cluster_of_its_own(kv, production):
     peers = ",".join(f"127.0.0.1:{port}" for port in ports)
     staging = start([copy_of(kv, node, f"staging-{node.name}", port=port, peers=peers)
                      for node, port in zip(production, ports)])
-    assert ask(staging[0], "GET", "order") == "paid"
-    assert ask(staging[0], "FLUSHALL") == "OK"
+    assert ask(staging[0], "GET", "order") == b"paid"
+    assert ask(staging[0], "FLUSHALL") == b"OK"
     assert len(ids(staging)) == 1 and ids(staging) != ids(production)
     staging[0].stop().options["peers"] += f",{production[0].address}"
     staging[0].start().wait_log(rf"{production[0].name} \(2 keys\) and {staging[0].name} \(0 keys\) have data", 30)
@@ -98,11 +98,11 @@ def test_a_corrected_volume_keeps_its_keys_and_fails_the_status(kv, wrong_is_old
     first, *others = nodes = prepare_nodes(kv)
     options, right, wrong = dict(first.options), first.options["data_dir"], kv.directory / "wrong"
     for directory in [wrong, right] if wrong_is_older else [right]:
-        first.options = {"data_dir": directory, "leader_port": options["leader_port"]}
-        assert ask(start([first])[0], "SET", "order", directory.name) == "OK"
+        first.options = {**options, "data_dir": directory, "peers": None}
+        assert ask(start([first])[0], "SET", "order", directory.name) == b"OK"
         first.stop()
     first.options = {**options, "data_dir": wrong}
-    assert ask(start(nodes)[0], "MSET", "session", "1", "order", "wrong") == "OK"
+    assert ask(start(nodes)[0], "MSET", "session", "1", "order", "wrong") == b"OK"
     first.stop().options["data_dir"] = right
     first.start().wait_log(rf"\(2 keys\) and {first.name} \(1 key\) have data of clusters that began separately", 30)
     assert status(others[0]).returncode == 1
@@ -112,7 +112,7 @@ def test_a_corrected_volume_keeps_its_keys_and_fails_the_status(kv, wrong_is_old
 def test_a_majority_of_a_cache_begins_again_and_the_third_node_drops_its_keys(kv):
     *restarted, absent = nodes = start(prepare_nodes(kv, data_dir=None, begins_freely=False, join_timeout=1000,
                                                      max_memory="64MiB", max_memory_policy="allkeys-lru"))
-    assert ask(absent, "SET", "page", "stale") == "OK"
+    assert ask(absent, "SET", "page", "stale") == b"OK"
     Cluster(nodes).wait_everywhere("page", "stale")
     pause(absent.process)
     for node in restarted:
@@ -138,7 +138,7 @@ def test_an_upgrade_under_load_agrees_on_an_id_and_goes_back(kv):
     def write():
         for number in itertools.takewhile(lambda _: not done.wait(0.01), itertools.count()):
             try:
-                if ask(nodes[number % 3], "SET", f"k{number}", "v") == "OK":
+                if ask(nodes[number % 3], "SET", f"k{number}", "v") == b"OK":
                     acknowledged.append(f"k{number}")
             except (OSError, AssertionError):
                 pass  # the node restarts
