@@ -99,7 +99,7 @@ status_row() { # NODE: its row, fields parted by tabs; then a line for each prob
         echo "$leader"
         [[ ${INFO[state]}:$leader != up:*'(no leader)' ]] ||
             ((INFO[leader_nodes_reached] < INFO[leader_nodes_needed])) || : >"$WORK/election"
-        [[ ${INFO[shard_is_closed]-} != 1 ]] || : >"$WORK/closed"
+        [[ ${INFO[shard_is_closed]-} != 1 && ${INFO[cluster_is_lost]-} != 1 ]] || : >"$WORK/closed"
         note_voters "$1"
         note_history "$1"
         describe_links "$1"

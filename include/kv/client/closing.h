@@ -13,6 +13,7 @@
 #define KV_CLIENT_CLOSING_H
 
 #include "kv/base/buffer.h"
+#include "kv/client/data_loss.h"
 #include "kv/client/session.h"
 
 #include <stdbool.h>
@@ -45,6 +46,7 @@ struct closing {
     const uint64_t *changes; /* cluster_records_changes() */
     uint64_t open_at; /* while *changes is this, the cluster is open */
     bool was_closed, had_left; /* at the last closing_turn() */
+    struct data_loss loss; /* that closes a cluster, too */
 };
 
 /* True if closing_allows() would allow every call of the session. Every command runs this. */

@@ -5,4 +5,7 @@
 #define RESTORE_RECORD_NAME  "restore"
 #define RESTORE_RECORD_BYTES 8u
 
+/* Has a value while a cluster waits for a restore: see client/data_loss.h. It does not count as data. */
+#define CLUSTER_RECORD_LOST "lost"
+
 #endif

@@ -46,6 +46,7 @@ struct present_file {
     uint64_t owner; /* a hash of the options that tell this node from the others */
     struct present_given given;
     uint16_t count; /* for --bootstrap-expect; 0 = the node has not written the file yet */
+    bool had_data; /* see kv/client/data_loss.h */
     size_t peer_count;
     struct options_address peers[OPTIONS_PEERS_MAX]; /* by their names, with this node */
     uint64_t past_slots; /* as in struct migration; 0 = unknown */

@@ -113,6 +113,10 @@ bool closing_allows(struct command_call *call)
         return true;
     if ((c->flags & COMMAND_TAKES_OVER) != 0) /* RESTORE asks by itself, too */
         return true;
+    if (data_loss_closes_cluster(call->clients) && data_loss_concerns(call)) {
+        reply_coded_error(call->reply, "TRYAGAIN", "%s", CLUSTER_IS_LOST);
+        return false;
+    }
     enum closing_state state = closing_read(call->clients).state;
     if (strcmp(c->name, "COUNT") == 0)
         return true; /* kv-cli.sh sends it before a backup */
@@ -153,6 +157,6 @@ void closing_turn(struct clients *clients)
         closing_disconnect_listeners(clients);
     closing->had_left = c.state == CLOSING_LEFT;
     closing->was_closed = r->eviction.is_suspended = c.is_closed;
-    if (!c.is_closed)
+    if (!c.is_closed && !data_loss_is_stored(r) && !data_loss_is_evident(clients))
         closing->open_at = *closing->changes;
 }

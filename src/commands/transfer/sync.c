@@ -97,8 +97,9 @@ static void cmd_sync(struct command_call *call)
     const struct node_host *host = &call->clients->host;
     struct segment_header header = {
         .kind = SEGMENT_BACKUP, .created_ms = call->now.wall_ms, .origin = call->replica->origin};
-    if (migration_may_be_lost(call->clients)) {
-        reply_error(call->reply, "%s", migration_refusal(&call->clients->migration));
+    const char *loss = migration_loss(call->clients);
+    if (loss != NULL) {
+        reply_error(call->reply, "%s", loss);
         return;
     }
     const char *why = host->converter == NULL ? "this node has no converter" : "out of memory";

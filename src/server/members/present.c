@@ -276,6 +276,9 @@ void present_begin(struct present *p)
 {
     struct node *n = p->loop->node;
     n->replica.config.begins_no_cluster = !p->choice.may_begin;
+    data_loss_begin(&n->clients, p->file.had_data);
+    if (n->clients.shards != NULL)
+        migration_judge_probes(&n->clients);
     n->clients.bus.announcements =
         (struct bus_announcements){.hear = hear_announcement, .owner = p};
 }
@@ -396,6 +399,15 @@ static bool note_own_shard(struct present *p, const struct member_list *list)
     return has_same_hosts && size > 0;
 }
 
+/* A leader may still take an uncommitted record back. */
+static void follow_use(struct present *p)
+{
+    struct replica *r = &p->loop->node->replica;
+    if (!p->file.had_data && !r->loading && data_loss_is_used(r) && replica_take_store(r) &&
+        data_loss_is_used(r))
+        p->is_dirty = p->file.had_data = true;
+}
+
 void present_tick(struct present *p, struct moment now)
 {
     struct node *n = p->loop->node;
@@ -410,6 +422,7 @@ void present_tick(struct present *p, struct moment now)
     }
     n->clients.bus.announcements.own = speaks ? p->announcement : NULL;
     n->clients.bus.announcements.own_id = speaks ? shard_loss_own_id(&n->replica) : 0;
+    follow_use(p);
     settle_doubt(p, now);
     follow_slots(p, now);
     refresh_map(p, now);

@@ -69,6 +69,8 @@ void present_file_put(const struct present_file *f, struct buffer *out)
         address_text(f->peers[i].host, f->peers[i].port, address);
         buffer_printf(out, "peer %s\n", address);
     }
+    if (f->had_data)
+        buffer_append_text(out, "used 1\n");
     if (f->past_slots != 0)
         buffer_printf(out, "slots %" PRIu64 "\n", f->past_slots);
     for (const struct present_shard *s = f->shards; s < f->shards + f->shard_count; s++)
@@ -130,6 +132,7 @@ static bool read_present_line(struct present_file *f, struct bytes kind, struct 
         return read_present_shard(f, rest);
     if (bytes_equal(kind, bytes_text("removed")) || bytes_equal(kind, bytes_text("back")))
         return read_present_removal(f, rest, bytes_equal(kind, bytes_text("back")));
+    f->had_data = f->had_data || bytes_equal(kind, bytes_text("used"));
     if (!bytes_equal(kind, bytes_text("count")))
         return true;
     const bool is_valid = bytes_parse_u64(rest, &count) && count <= 1 + MEMBERS_MAX;

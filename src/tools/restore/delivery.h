@@ -21,7 +21,7 @@ enum delivery_reach {
 struct delivery_wishes {
     const char *const *shards; /* borrowed: write only to these; up to a NULL. NULL = all */
     bool is_partial; /* go on although no input has some of the slots, or their ages differ */
-    bool opens_empty; /* a lost shard may get no keys */
+    bool opens_empty; /* a lost cluster or shard may get no keys */
     bool follows_total_loss; /* all shards were just found empty, so some may count as lost */
     bool skips_unsupported; /* leave out the databases that shards lack */
 };
@@ -29,6 +29,7 @@ struct delivery_wishes {
 struct delivery_facts {
     /* After delivery_open(): */
     bool has_shards; /* and the reach is DELIVERY_TO_ALL */
+    bool is_lost; /* the cluster has no shards, and is closed until a restore */
     uint32_t databases;
     /* After delivery_check(), for all shards together: */
     uint64_t keys, overwritten_keys, overwritten_libraries;

@@ -48,8 +48,9 @@ def test_the_first_shard_goes_and_its_gateway_outlasts_a_recovery(site: Site) ->
 
     def recover(machine: Machine) -> None:
         machine.start()
-        wait_shards_green([machine])
+        eventually(lambda: machine.info().get("shards_epoch"), 30, "the shard stores its map")
         assert "OK" in machine.tool("restore", "--yes", backup)
+        wait_shards_green([machine])
         machine.run("init", "--token", "--gateway", "--again", "--yes", token=gateway_token)
 
     eventually(lambda: "removed a" in (b.home / "node.members").read_text(), 20, "the members file has the removal")

@@ -302,7 +302,7 @@ def test_no_reshard_moves_the_slots_of_a_lost_shard(site: Site) -> None:
 def test_one_restore_brings_back_the_keys_and_slots_of_all_shards(site: Site) -> None:
     a, b, backup = grow_unevenly(site)
     lose(a, b)
-    wait_shards_green([a, b])
+    eventually(lambda: a.info().get("shards_epoch") and b.info().get("shards_epoch"), 30, "both store their maps")
     assert "OK 50 keys" in b.tool("restore", "--yes", backup)
     wait_shards_green([a, b])
     assert read_keys(a) == KEYS and " 1000-16383" in a.tool("call", "CLUSTER", "NODES")
