@@ -43,9 +43,8 @@ def production(kv):
 
 def copy_of(kv, original, name, **options):
     directory = kv.directory / f"copy-of-{original.name}"
-    pause(original.process)
-    shutil.copytree(original.options["data_dir"], directory / "data")
-    original.send_signal(signal.SIGCONT)
+    shutil.copytree(original.stop().options["data_dir"], directory / "data")
+    original.start().wait_ready()
     copy = Node(directory, name, data_dir=directory / "data", leader_port=free_ports(1)[0], **options)
     kv.nodes.append(copy)
     return copy
@@ -70,7 +69,7 @@ def test_status_info_and_check_show_one_id_that_stays(production):
 def test_a_clone_appears_in_the_status_and_never_gets_the_seat(kv, production):
     original = production[2]
     clone = copy_of(kv, original, original.name, peers=original.options["peers"])
-    clone.start().wait_log("this node is a copy. It keeps its 2 keys", 30).wait_ready()
+    clone.start().wait_ready().wait_log("this node is a copy. It keeps its 2 keys", 30)
     eventually(lambda: f"the node at {clone.address} is refused: {original.name} (2 keys) and " in
                status(production[0]).stdout, 30, "the status names the copy")
     assert clone.cmd("FLUSHALL") == "OK"
@@ -164,9 +163,9 @@ def test_an_upgrade_under_load_agrees_on_an_id_and_goes_back(kv):
 def test_a_trial_copy_of_the_version_without_ids_stays_alone_after_the_upgrade(kv, production):
     copy = copy_of(kv, production[2], "trial")
     copy.binary = released_program(WITHOUT_IDS)
-    copy.start().wait_log("this node stays alone").wait_ready()
+    copy.start().wait_ready().wait_log("this node stays alone")
     assert copy.cmd("FLUSHALL") == "OK"
     copy.stop().binary = BINARY
-    copy.start().wait_log("this node stays alone").wait_ready()
+    copy.start().wait_ready().wait_log("this node stays alone")
     assert copy.number("peers_linked") == 0
     assert_is_whole(production)
