@@ -154,7 +154,8 @@ void scan_offer_point(struct scan *c, uint32_t index)
         s->newest.written = stamp_greater(s->written, s->restored);
     scan_show(c, REWIND_SEES_POINT, s->stamp);
     s->newest_records = c->records;
-    c->lacked = 0;
+    c->lacked = c->new_writes = c->own_writes = 0;
+    buffer_truncate(&c->batch_writes, 0);
     scan_list_sources(c);
     if (!s->oldest.found)
         s->oldest = s->newest;

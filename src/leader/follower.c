@@ -32,11 +32,23 @@ static int merge_entry(struct mesh *mesh, struct moment now, const struct oplog_
     return error;
 }
 
+static bool has_flush(struct bytes records)
+{
+    for (; records.size > 0; records = bytes_after(records, record_size_at(records.data))) {
+        if (records.data[RECORD_AT_FLAGS] == RECORD_TOMBSTONE &&
+            record_key_at(records.data).size == 0)
+            return true;
+    }
+    return false;
+}
+
 static int apply_first_entry(struct mesh *mesh, struct moment now, const struct oplog_entry *e)
 {
     struct replica *r = mesh->replica;
     bool is_noted = !replica_delta_covers(r, e) && !oplog_is_same(r->log.torn, e->at);
     bool may_tear = is_noted && r->outbox.open && (!r->log.is_open || r->log.is_partial);
+    if (r->outbox.records > 0 && has_flush(e->records))
+        outbox_mark(&r->outbox); /* a rewind to before the flush keeps all earlier entries */
     if (may_tear && outbox_hold(&r->outbox, e->records.size) != 0)
         return -ENOMEM;
     int error = replica_has_open_entry(r, e) ? replica_commit_entry(r, e)

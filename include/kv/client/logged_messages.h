@@ -21,6 +21,8 @@ struct session;
 
 /* In struct clients. */
 struct logged_messages {
+    uint64_t last_publisher; /* the id of the session whose message the log has got last, … */
+    uint64_t last_stamp; /* … and the stamp that this has given the entry */
     bool has_lost_subscription; /* since the last tick */
     uint64_t lost_stamp; /* the end of the log at the last loss */
     uint64_t all_until_mono_ms;

@@ -36,6 +36,9 @@ void receipts_close(struct session *s);
 /* Call it once a turn, just before election_seal(). */
 void receipts_turn(struct clients *clients, struct moment now);
 
+/* For an entry that ends while this session runs a command: writes the receipts of all other sessions. */
+void receipts_write_others(struct session *s, struct moment now);
+
 /* Frees receipt_book.index. */
 void receipts_drop_index(struct clients *clients);
 

@@ -24,6 +24,10 @@
 /* The position of the last CLIENT KILL in the log: its term (8) and its stamp (8). It does not count as data. */
 #define CLUSTER_RECORD_KILL "last-kill"
 
+/* Comes just before a flush whose request has written before: the stamp of that request's first write. Only a rewind reads it. */
+#define CLUSTER_RECORD_FLUSH_REQUEST       "flush-request"
+#define CLUSTER_RECORD_FLUSH_REQUEST_BYTES 8u
+
 /* Only in backups, and never in a store: see client/backup_slots.h. */
 #define CLUSTER_RECORD_BACKUP_SLOTS "backup-slots"
 

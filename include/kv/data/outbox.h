@@ -70,6 +70,10 @@ bool outbox_write_through(struct outbox *o, const struct record *rec, struct byt
 /* Writes the batch to the journal now. If this returns false, nothing has changed. */
 bool outbox_write(struct outbox *o);
 
+/* Ends the batch with a mark now, so that a rewind can stop there. Withheld records follow the mark. Does nothing if the disk
+ * takes no writes. */
+void outbox_mark(struct outbox *o);
+
 /* Removes the record that outbox_append() has just returned. */
 void outbox_take_back(struct outbox *o, struct bytes last);
 

@@ -174,6 +174,18 @@ static void write_receipts(struct clients *clients, struct moment now)
     }
 }
 
+/* In the middle of a read, the session's own input has no offset. Its receipt follows in the next entry. */
+void receipts_write_others(struct session *s, struct moment now)
+{
+    struct list *own = &s->route->receipts.owed;
+    bool is_owed = !list_is_empty(own);
+    list_remove(own);
+    if (!list_is_empty(&s->clients->receipts.owed))
+        write_receipts(s->clients, now);
+    if (is_owed)
+        route_owe_receipt(s);
+}
+
 /* Unlike a memo, a record outlives restarts, snapshots and deltas. Without memory for it, only the memo tells of the kill. */
 static void record_kill(struct clients *clients, struct moment now)
 {

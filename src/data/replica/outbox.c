@@ -62,6 +62,12 @@ bool outbox_write(struct outbox *o)
     return o->write != NULL && !o->blocked && o->write(o->owner);
 }
 
+void outbox_mark(struct outbox *o)
+{
+    if (o->records > 0 && o->write != NULL && !o->blocked)
+        (void)o->write(o->owner);
+}
+
 bool outbox_write_through(struct outbox *o, const struct record *rec, struct bytes value)
 {
     size_t pieces = (value.size + OUTBOX_PIECE_BYTES - 1) / OUTBOX_PIECE_BYTES;

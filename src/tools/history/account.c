@@ -96,13 +96,17 @@ void account_of_left_out(const struct search *s, const struct shard_search *shar
     const struct rewind_point *point = &shard->best->point;
     uint64_t wanted_ms = search_wanted_ms(s, shard), reached_ms = point->written_ms;
     bool is_flush = shard->flush.origin != 0;
-    tool_say(
-        "warning    this is %.3f s early, and lacks %" PRIu64 " earlier record%s: the node has "
-        "no exact state between; another node%s may come closer%s",
-        wanted_ms > reached_ms ? (double)(wanted_ms - reached_ms) / 1000 : 0, point->left_out,
-        point->left_out == 1 ? "" : "s",
-        shard->inexact || !shard->best->chain->rewind.has_inexact ? "" : " or --inexact",
-        is_flush ? ". Nothing is lost if only the flush's own MULTI or script is missing" : "");
+    uint64_t count = is_flush ? point->other_writes : point->left_out;
+    if (count == 0) {
+        if (point->lacked != 0)
+            tool_say("The writes of the flush's own MULTI or script do not come back.");
+        return;
+    }
+    tool_say("warning    this is %.3f s early, and lacks %" PRIu64 " earlier %s%s: the node has "
+             "no exact state between; another node%s may come closer",
+             wanted_ms > reached_ms ? (double)(wanted_ms - reached_ms) / 1000 : 0, count,
+             is_flush ? "write" : "record", count == 1 ? "" : "s",
+             shard->inexact || !shard->best->chain->rewind.has_inexact ? "" : " or --inexact");
     const char *other = shard->best->chain->all->place->elsewhere;
     if (other != NULL && search_has_stalled(s, shard))
         tool_say("warning    for these writes, run this on the machine of %s", other);

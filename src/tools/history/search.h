@@ -85,6 +85,12 @@ bool search_offer_lags(const struct search *s, const struct shard_search *shard,
 /* True if the best state lags, and a history that is not here may have what it lacks. */
 bool search_has_stalled(const struct search *s, const struct shard_search *shard);
 
+/* True if the best state before a flush lacks earlier writes of other requests. That needs the user's consent. */
+static inline bool search_lacks_other_writes(const struct shard_search *shard)
+{
+    return shard->flush.origin != 0 && shard->best->point.other_writes > 0;
+}
+
 /* True if the best state needs the user's consent, because files are missing. */
 static inline bool search_ends_early(const struct shard_search *shard)
 {

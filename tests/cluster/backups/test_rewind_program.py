@@ -130,7 +130,7 @@ def test_the_backup_of_a_shard_names_its_slots(kv):
     assert shards.values(OF_A) == {b"good"}
 
 
-def test_the_warning_says_that_a_missing_write_may_be_of_the_flush_itself(kv, tmp_path):
+def test_the_writes_of_the_flush_itself_need_no_consent(kv, tmp_path):
     node = kv.node(data_dir=tmp_path / "data")
     with node.connect() as conn:
         conn.pipeline([b"SET a 1", b"MULTI", b"SET half 1", b"FLUSHALL", b"EXEC"])

@@ -1,0 +1,105 @@
+/* The recovery point before a flush, while other clients write in the same turn. */
+#include "unit.h"
+#include "visitor.h"
+
+#include "kv/disk/rewind.h"
+
+#define FLUSH_POINT_SCRIPT(text) "EVAL \"" text "\" 0\r\n"
+
+struct flush_undo {
+    uint64_t keys, other_writes;
+};
+
+static void flush_point_start(struct pair *p)
+{
+    pair_add_disks(p);
+    pair_start_with_leader(p);
+    pair_command(p, 0, "SET old 1");
+    pair_run(p, 2000);
+}
+
+/* The node runs the requests, but takes no turn. */
+static struct visitor *flush_point_send(struct pair *p, uint32_t node, const char *requests)
+{
+    struct visitor *v = visitor_new(p, node);
+    assert_string_equal(visitor_ask(v, "*1\r\n$4\r\nPING\r\n"), "+PONG\r\n");
+    session_read(&v->session, pair_now(p, node), bytes_text(requests));
+    return v;
+}
+
+static struct flush_undo flush_point_undo(struct pair *p, uint32_t node)
+{
+    struct rewind rewind;
+    struct replica r = {0};
+    rewind_init(&rewind, &p->wire_allocator, NULL, &p->nodes[node].disk->disk);
+    assert_int_equal(rewind_scan(&rewind, REWIND_LATEST), 0);
+    const struct rewind_flush *f = rewind_meant_flush(&rewind);
+    assert_non_null(f);
+    assert_int_equal(replica_init(&r, &p->nodes[node].config, &p->wire_allocator, p->now), 0);
+    assert_int_equal(rewind_load(&rewind, &f->before, &r, p->now), 0);
+    struct flush_undo undo = {store_live_count(r.store), f->before.other_writes};
+    replica_close(&r);
+    rewind_close(&rewind);
+    return undo;
+}
+
+/* Two writes of another client and the request reach the leader in one turn. */
+static void flush_point_expect(struct pair *p, const char *request, struct flush_undo expected)
+{
+    flush_point_start(p);
+    struct visitor *flusher = flush_point_send(p, 0, "");
+    struct visitor *writer = flush_point_send(p, 0, "SET a 1\r\nSET b 1\r\n");
+    session_read(&flusher->session, pair_now(p, 0), bytes_text(request));
+    assert_string_equal(visitor_wait(writer), "+OK\r\n+OK\r\n");
+    pair_run(p, 2000);
+    for (uint32_t node = 0; node < p->size; node++) {
+        struct flush_undo undo = flush_point_undo(p, node);
+        assert_int_equal(undo.keys, expected.keys);
+        assert_int_equal(undo.other_writes, expected.other_writes);
+    }
+}
+
+PAIR_TEST(3, flush_point_follows_the_writes_of_its_group_on_each_node)
+{
+    flush_point_expect(*state, "FLUSHALL\r\n", (struct flush_undo){.keys = 3});
+}
+
+PAIR_TEST(3, flush_point_is_before_the_whole_transaction)
+{
+    flush_point_expect(*state, "MULTI\r\nSET half 1\r\nFLUSHDB\r\nEXEC\r\n",
+                       (struct flush_undo){.keys = 3});
+}
+
+PAIR_TEST(3, flush_point_is_before_a_script_that_begins_with_the_flush)
+{
+    flush_point_expect(*state,
+                       FLUSH_POINT_SCRIPT("redis.call('flushdb') redis.call('set', 'half', 1)"),
+                       (struct flush_undo){.keys = 3});
+}
+
+PAIR_TEST(3, flush_point_counts_the_other_writes_before_a_script_that_has_written)
+{
+    flush_point_expect(*state,
+                       FLUSH_POINT_SCRIPT("redis.call('set', 'half', 1) redis.call('flushall')"),
+                       (struct flush_undo){.keys = 1, .other_writes = 2});
+}
+
+PAIR_TEST(3, flush_point_does_not_part_a_script_from_its_message)
+{
+    flush_point_expect(*state,
+                       FLUSH_POINT_SCRIPT("redis.call('publish', 'c', 1) redis.call('flushall')"),
+                       (struct flush_undo){.keys = 1, .other_writes = 2});
+}
+
+PAIR_TEST(3, flush_point_of_the_local_port_is_before_any_script)
+{
+    struct pair *p = *state;
+    flush_point_start(p);
+    session_read(&p->nodes[0].session, pair_now(p, 0),
+                 bytes_text("SET a 1\r\n*3\r\n$4\r\nEVAL\r\n$51\r\n"
+                            "redis.call('set', 'half', 1) redis.call('flushall')\r\n$1\r\n0\r\n"));
+    pair_run(p, 2000);
+    struct flush_undo undo = flush_point_undo(p, 0);
+    assert_int_equal(undo.keys, 2);
+    assert_int_equal(undo.other_writes, 0);
+}
