@@ -48,6 +48,12 @@ bool walk_awaits(const struct walk *w, uint32_t partition, uint64_t stamp);
  * notice. rec: copied. */
 void walks_note(struct replica *r, const struct record *rec);
 
+/* For a reader that knows sooner than WALK_STALLED_MS that it is stuck: the walk counts as stalled until its changes are taken. */
+static inline void walk_stall(struct walk *w)
+{
+    w->stamp_changed = 0;
+}
+
 /* Returns the size of the changes of all walks that are not stalled. */
 uint64_t walks_moving_bytes(const struct replica *r);
 

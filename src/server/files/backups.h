@@ -1,17 +1,15 @@
-/* Periodic backups: writes one to --backup-dir every --backup-interval, or each day at --backup-at, and keeps the last
- * --backup-keep. A node that has missed a backup makes it as soon as it can.
+/* Periodic backups: makes one every --backup-interval, or each day at --backup-at. A node that has missed a backup makes it as
+ * soon as it can.
  *
- * Files are named simple-kv-NAME-YYYYMMDDTHHMMSSZ.backup, so that nodes can share a directory.
- * Until a file is complete and synced, its name has ".part" at the end.
- *
- * If a backup has less than a tenth of the size of the one before, the data was probably lost. The earlier one then becomes
- * kept-simple-kv-NAME.backup, which --backup-keep does not remove. */
+ * The event loop never touches --backup-dir. It gives the bytes to the process of kv/server/backup_folder.h, so a folder that
+ * hangs or is missing fails only the backup. */
 #ifndef KV_SERVER_FILES_BACKUPS_H
 #define KV_SERVER_FILES_BACKUPS_H
 
+#include "backup_process.h"
+
 #include "kv/base/moment.h"
-#include "kv/disk/dump_file.h"
-#include "kv/server/file_disk.h"
+#include "kv/disk/dump.h"
 #include "kv/server/loop.h"
 
 /* Wait after a failed backup, and minimum wait after a start, in which the node can catch up with
@@ -20,23 +18,47 @@
 
 #define PERIODIC_STEP_BYTES (32u << 10)
 
+/* For so long, a start waits to hear which backups the folder has. */
+#define PERIODIC_START_MS 3000u
+
+/* After such a silence of the folder, --max-memory no longer slows writers down for the backup. */
+#define PERIODIC_STALL_MS 1000u
+
+/* After such a silence, the status names the folder. The node gives the backup up once the next one is due, … */
+#define PERIODIC_SILENCE_MS 10000u
+
+/* … or after this one. */
+#define PERIODIC_GIVE_UP_MS 60000u
+
+enum periodic_stage {
+    PERIODIC_LOOKING, /* the process only looks at the folder */
+    PERIODIC_OPENING,
+    PERIODIC_WRITING, /* `dump` is open */
+    PERIODIC_ENDING, /* the process has all bytes */
+    PERIODIC_DISCARDING /* the backup has failed, and the process removes its file */
+};
+
 struct periodic {
     struct loop *loop; /* borrowed */
-    struct file_disk disk;
     bool open;
-    struct disk_request look; /* before each backup: is the directory still there? */
-    struct dump_file dump;
-    struct disk_request removal; /* of the oldest backup, or the renaming of one that is kept */
-    struct buffer names; /* of finished backups, DISK_NAME_BYTES each, oldest first */
-    uint64_t newest_bytes; /* of the last one of `names` */
+    struct backup_process process;
+    enum periodic_stage stage; /* while the process runs */
+    struct dump dump;
+    struct buffer out; /* of the dump; the process has not taken these bytes yet */
+    uint64_t heard_mono_ms; /* since then, the node waits for the process */
+    uint64_t reaped_mono_ms;
+    bool is_silent; /* the status says so, in place of `error` */
+    int error; /* of the last attempt */
+    uint64_t device, inode; /* of the folder; inode 0 = no process has opened it yet */
+    char absolute[FILE_DISK_PATH_BYTES]; /* of a relative --backup-dir, at the start; else "" */
     struct moment begun;
     bool is_cut_off, majority_lost_data; /* when the running backup began */
     uint64_t due_wall_ms; /* when the next backup begins */
 };
 
-/* Opens --backup-dir, and removes unfinished backups of earlier runs. Returns false after logging
- * an error. Without --backup-dir, this and the functions below do nothing. */
-bool periodic_open(struct periodic *p, struct loop *l);
+/* Looks at --backup-dir, and removes unfinished backups of earlier runs. If that fails, the log and the status say so.
+ * Without --backup-dir, this and the functions below do nothing. */
+void periodic_open(struct periodic *p, struct loop *l);
 
 /* Begins or continues a backup. Must be called every turn. */
 void periodic_step(struct periodic *p);
@@ -44,8 +66,7 @@ void periodic_step(struct periodic *p);
 /* Returns true if periodic_step() has more to do at once. */
 bool periodic_is_busy(const struct periodic *p);
 
-/* Abandons a running backup and frees everything. Must be called before node_free(). Returns false,
- * with nothing freed, if a thread still runs a request. */
-bool periodic_close(struct periodic *p);
+/* Abandons a running backup and frees everything. Must be called before node_free(). */
+void periodic_close(struct periodic *p);
 
 #endif

@@ -408,7 +408,8 @@ static bool has_files(int directory)
         return true;
     }
     while (!found && (entry = readdir(listing)) != NULL)
-        found = entry->d_name[0] != '.' && strcmp(entry->d_name, FILE_DISK_LOCK) != 0 &&
+        found = entry->d_type != DT_DIR && entry->d_name[0] != '.' &&
+                strcmp(entry->d_name, FILE_DISK_LOCK) != 0 &&
                 fstatat(directory, entry->d_name, &status, AT_SYMLINK_NOFOLLOW) == 0 &&
                 !S_ISDIR(status.st_mode);
     closedir(listing);

@@ -1,4 +1,5 @@
 /* Knows the file by its inode and time, because a save renames a dump. */
+#define _GNU_SOURCE /* DT_DIR */
 #include "kv/server/given_file.h"
 
 #include "file_disk_internal.h"
@@ -133,7 +134,7 @@ static bool find_given(DIR *files, const struct given_note *note, char *name)
 {
     struct stat status;
     for (const struct dirent *file; (file = readdir(files)) != NULL;) {
-        if (storage_is_own_name(file->d_name) ||
+        if (storage_is_own_name(file->d_name) || file->d_type == DT_DIR ||
             fstatat(dirfd(files), file->d_name, &status, 0) != 0 || status.st_ino != note->inode ||
             status.st_mtime != note->written_s)
             continue;

@@ -1,5 +1,5 @@
 /* Looks through the data directory before the storage does. */
-#define _GNU_SOURCE /* S_IFMT */
+#define _GNU_SOURCE /* S_IFMT, statx */
 #include "finding.h"
 
 #include "initial_dump.h"
@@ -107,6 +107,26 @@ static bool is_backup(struct segment_file *f)
     return error == 0 ? f->reader.header.kind != SEGMENT_JOURNAL : f->plain.damage != NULL;
 }
 
+static bool has_component(const char *path, const char *name)
+{
+    for (size_t size; *path != 0; path += size + (path[size] != 0)) {
+        size = strcspn(path, "/");
+        if (size == strlen(name) && memcmp(path, name, size) == 0)
+            return true;
+    }
+    return false;
+}
+
+/* True for a mount or a link on the way to --backup-dir. The start must not enter it, because its file server may hang. */
+static bool leads_to_backups(const struct finding *f, DIR *listing, const char *name)
+{
+    const int flags = AT_STATX_DONT_SYNC | AT_SYMLINK_NOFOLLOW | AT_NO_AUTOMOUNT;
+    struct statx status;
+    return name[0] != '.' && has_component(f->options->backup_dir, name) &&
+           statx(dirfd(listing), name, flags, STATX_TYPE, &status) == 0 &&
+           (S_ISLNK(status.stx_mode) || (status.stx_attributes & STATX_ATTR_MOUNT_ROOT) != 0);
+}
+
 /* Opens a directory in the data directory, or "." for itself. NULL: errno says why. */
 static DIR *open_listing(const struct file_disk *d, const char *name)
 {
@@ -153,7 +173,8 @@ static void look_into(struct finding *f, const char *name)
     while (listing != NULL && f->misplaced[0] == 0 && (entry = readdir(listing)) != NULL) {
         char path[sizeof f->misplaced];
         snprintf(path, sizeof path, "%s/%s", name, entry->d_name);
-        note_if_backup(f, path);
+        if (!leads_to_backups(f, listing, entry->d_name))
+            note_if_backup(f, path);
     }
     if (listing != NULL)
         closedir(listing);
@@ -249,7 +270,8 @@ int finding_look_through(struct finding *f)
         if (storage_is_data_name(name))
             buffer_append(&f->data, bytes_of(name, sizeof name));
         else if (strcmp(name, f->aof.name) == 0 || is_outdated(f, name) ||
-                 is_saved_by_rewind(name) || strcmp(name, REPLACE_DATA_LAST) == 0)
+                 is_saved_by_rewind(name) || strcmp(name, REPLACE_DATA_LAST) == 0 ||
+                 leads_to_backups(f, directory, name))
             continue;
         else if (is_kept_aof(f, name))
             memcpy(kept, name, sizeof kept);

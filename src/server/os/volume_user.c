@@ -2,6 +2,8 @@
 #define _GNU_SOURCE /* setgroups */
 #include "volume_user.h"
 
+#include "errand.h"
+
 #include "kv/disk/history_names.h"
 #include "kv/disk/storage.h"
 
@@ -16,6 +18,9 @@
 #define ID_OF_REDIS       999 /* user and group in the images of Redis and Valkey */
 #define VOLUME_MODE       0750
 #define VOLUME_GROUPS_MAX 256
+
+/* The start waits no longer for the backup folder. */
+#define VOLUME_BACKUPS_MS 3000
 
 struct gift {
     int volume;
@@ -52,7 +57,9 @@ static void give_directory(const struct gift *g, int parent, const char *name, u
     for (const struct dirent *file; (file = readdir(files)) != NULL;) {
         if (depth > 0 && file->d_name[0] != '.')
             give_directory(g, fd, file->d_name, depth - 1);
-        if (fstatat(fd, file->d_name, &status, AT_SYMLINK_NOFOLLOW) != 0 ||
+        /* A hung file system may be mounted on a directory. */
+        if ((file->d_type == DT_DIR && strcmp(file->d_name, ".") != 0) ||
+            fstatat(fd, file->d_name, &status, AT_SYMLINK_NOFOLLOW) != 0 ||
             status.st_uid == g->user)
             continue;
         bool is_inside =
@@ -97,6 +104,19 @@ static void give_empty_backup_dir(const struct options *o, uid_t user)
     closedir(files);
 }
 
+struct backup_gift {
+    const struct options *options;
+    uid_t user;
+};
+
+static int give_on_errand(void *backup_gift, const struct errand *errand)
+{
+    const struct backup_gift *g = backup_gift;
+    (void)errand;
+    give_empty_backup_dir(g->options, g->user);
+    return 0;
+}
+
 /* The other groups come from the image or from group_add, and let the node read its secrets. */
 static bool leave_group_of_root(void)
 {
@@ -120,7 +140,8 @@ bool volume_user_become(const struct options *o, const struct log *log)
     const uid_t user = exists && status.st_uid != 0 ? status.st_uid : ID_OF_REDIS;
     const gid_t group = exists && status.st_gid != 0 ? status.st_gid : ID_OF_REDIS;
     give_volume(o, user);
-    give_empty_backup_dir(o, user);
+    if (o->backup_dir[0] != '\0') /* if this fails, so do the backups, which say why */
+        (void)errand_run(give_on_errand, &(struct backup_gift){o, user}, VOLUME_BACKUPS_MS);
     if (!leave_group_of_root() || setgid(group) != 0 || setuid(user) != 0) {
         log_write(log, LOG_LEVEL_ERROR,
                   "cannot start: the server does not run as root, and cannot change to uid %u: %s; "

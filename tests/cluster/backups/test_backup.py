@@ -608,9 +608,8 @@ def test_a_periodic_backup_that_fails_is_logged_and_tried_again(kv, tmp_path):
     assert node.cmd("PING") == "+PONG"
 
 
-def test_a_backup_directory_that_cannot_be_used_ends_the_start(kv, tmp_path):
+def test_a_backup_directory_that_cannot_be_used_is_named_at_the_start(kv, tmp_path):
     (tmp_path / "file").write_text("")
-    done = kv.run("--port", 0, "--backup-dir", tmp_path / "file")
-    assert done.returncode == 1 and "--backup-dir: backup directory" in done.stderr
+    kv.node(backup_dir=tmp_path / "file").wait_log("--backup-dir: backup directory .* expected a directory")
     done = kv.run("--port", 0, "--backup-dir", tmp_path / "d", "--data-dir", tmp_path / "d")
     assert done.returncode == 2 and "another directory than --data-dir" in done.stderr

@@ -346,7 +346,6 @@ def test_a_restart_that_fails_at_the_first_node_leaves_the_others_alone(tree):
     short = tree.root / "short"
     short.write_text("short\n")
     for env, reason in (({"KV_USERS_FILE": "/nowhere"}, "No such file"),
-                        ({"KV_BACKUP_DIR": "/proc/x"}, "cannot create"),
                         ({"KV_PASSWORD_FILE": str(short)}, "a password of 5 bytes")):
         fails(tree("restart", env=env), 1, "node1 ended at once, so no other node was restarted", reason)
         assert tree.pids() == {name: pid for name, pid in before.items() if name != "node1"}

@@ -88,6 +88,18 @@ def test_without_a_disk_the_backup_goes_elsewhere(kv, tmp_path, option):
     assert assert_set_aside(first, others, tmp_path / (option or "tmp")).stat().st_mode & 0o077 == 0
 
 
+def test_the_backup_goes_elsewhere_if_the_backup_folder_hangs(kv, tmp_path):
+    (tmp_path / "tmp").mkdir()
+    faults = Faults(tmp_path / "faults")
+    first, others = lead_alone(kv, {"TMPDIR": str(tmp_path / "tmp"), **faults.environment()}, data_dir=None,
+                               backup_dir=tmp_path / "share")
+    faults.set("fsync:share hang")
+    resume(others)
+    first.wait_log("cannot set this node's writes aside in .*share.*; trying", 20)
+    faults.set()
+    assert_set_aside(first, others, tmp_path / "tmp")
+
+
 def test_it_stays_apart_until_it_can_write_the_file(kv, tmp_path):
     first, others = lead_alone(kv, {"TMPDIR": str(tmp_path / "tmp")}, data_dir=None)
     resume(others)
