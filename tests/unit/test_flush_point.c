@@ -91,6 +91,18 @@ PAIR_TEST(3, flush_point_does_not_part_a_script_from_its_message)
                        (struct flush_undo){.keys = 1, .other_writes = 2});
 }
 
+PAIR_TEST(3, flush_point_can_be_in_the_middle_of_the_read_of_a_guest)
+{
+    struct pair *p = *state;
+    flush_point_start(p);
+    struct visitor *guest =
+        flush_point_send(p, 1, "SET a 1\r\n" FLUSH_POINT_SCRIPT("return redis.call('flushall')"));
+    assert_string_equal(visitor_wait(guest), "+OK\r\n+OK\r\n");
+    pair_run(p, 2000);
+    for (uint32_t node = 0; node < p->size; node++)
+        assert_int_equal(flush_point_undo(p, node).keys, 2);
+}
+
 PAIR_TEST(3, flush_point_of_the_local_port_is_before_any_script)
 {
     struct pair *p = *state;
