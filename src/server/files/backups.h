@@ -35,7 +35,7 @@ enum periodic_stage {
     PERIODIC_OPENING,
     PERIODIC_WRITING, /* `dump` is open */
     PERIODIC_ENDING, /* the process has all bytes */
-    PERIODIC_DISCARDING /* the backup has failed, and the process removes its file */
+    PERIODIC_CLEANING /* the backup has failed or is complete, and the process removes files */
 };
 
 struct periodic {

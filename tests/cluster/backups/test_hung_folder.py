@@ -38,7 +38,7 @@ def overwrite_until(node: Node, condition: Callable[[], object], what: str) -> N
 
 @pytest.fixture
 def dead_share(tmp_path: Path) -> Iterator[Path]:
-    """A mount in the data directory whose file server never answers. It must come before `kv` in the test's arguments."""
+    """A mount in the data directory whose file server never answers. Name it before `kv` in a test's arguments."""
     if os.geteuid() != 0:
         pytest.skip("mounts a file system")
     (folder := tmp_path / "data" / "backups").mkdir(parents=True)
