@@ -725,6 +725,21 @@ CLUSTER_TEST(cluster_id_keeps_the_seat_from_a_clone)
     assert_int_equal(mesh_linked_count(&p->nodes[C].node->mesh), 2);
 }
 
+/* The clone answers the handshake, and only then learns that it is refused. */
+CLUSTER_TEST(cluster_id_keeps_the_seat_from_a_clone_that_is_dialled)
+{
+    pair_add_disks(p);
+    start_three(p);
+    copy_disk(p, D, C);
+    p->nodes[D].config.name = "c";
+    for (uint32_t node = A; node <= C; node++)
+        p->unreachable[D][node] = true;
+    start(p, D, 0);
+    dial(p, A, D);
+    pair_run(p, SETTLE_MS);
+    assert_false(has_id_of(p, D, A));
+}
+
 /* B restarts, and first reaches another cluster that has the same names. */
 CLUSTER_TEST(cluster_id_lets_no_stranger_call_a_member_a_copy)
 {

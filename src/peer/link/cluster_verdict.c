@@ -331,10 +331,13 @@ enum refusal cluster_verdict_namesake(struct link *l, const struct cluster_claim
                        (int)peer->name.size, (const char *)peer->name.data);
         return REFUSED_NAME;
     }
-    const bool is_copy = verdict_may_be_one_cluster(&m) && cluster_id_has_linked(l->mesh) &&
+    const bool is_copy = verdict_may_be_one_cluster(&m) && l->mesh->cluster.has_linked &&
                          (cluster_id_equal(&m.own.id, &peer->id) ||
                           verdict_may_yield(&m, verdict_is_lower(&m.own.id, &peer->id)));
-    return verdict_keep_out(&m, is_copy ? REFUSED_COPY : REFUSED_NAME,
-                            "stay apart: the first name is in use by another live node; stop the "
-                            "copy, or see " VERDICT_RUNBOOK);
+    char what[LINK_REASON_BYTES];
+    (void)snprintf(what, sizeof what,
+                   "stay apart: name '%.*s' is in use by another live node; stop the copy, or "
+                   "see " VERDICT_RUNBOOK,
+                   (int)peer->name.size, (const char *)peer->name.data);
+    return verdict_keep_out(&m, is_copy ? REFUSED_COPY : REFUSED_NAME, what);
 }
