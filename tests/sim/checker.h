@@ -56,7 +56,7 @@
  *  59 a tracking client keeps no stale key, and drops its cache when it loses its leader: caches.c
  *
  * With strangers and copies (clusters.h):
- *  64 no record crosses from one cluster into another, and production keeps its keys and its members
+ *  65 no record crosses from one cluster into another, and production keeps its keys and its members
  *
  * With a history (keeping.h):
  *  48 a rewind gives a state that the node had, with whole requests, also from files with gaps; before a flush, one without it

@@ -7,7 +7,7 @@
 #include "kv/base/check.h"
 #include "kv/base/hash.h"
 
-#define CLUSTERS_INVARIANT 64
+#define CLUSTERS_INVARIANT 65
 #define CLUSTERS_MEMBERS   3U /* the first nodes are production, and two groups as large follow */
 #define CLUSTERS_NODES     (3 * CLUSTERS_MEMBERS)
 #define CLUSTERS_FIRST     ((1U << CLUSTERS_MEMBERS) - 1)

@@ -1,6 +1,6 @@
 /* The mode `clusters`: production runs beside strangers, copies and empty nodes, and an operator makes mistakes.
  *
- *  64 no record crosses from one cluster into another, and production keeps its keys and its members
+ *  65 no record crosses from one cluster into another, and production keeps its keys and its members
  *
  * The name of each key says which cluster has written it. The checker never looks at the nodes' ids. */
 #ifndef CLUSTERS_H
