@@ -137,6 +137,27 @@ tests:
         eval_time: 30m
         exp_samples: *no_writes
 
+  - name: a disk that hangs is not taken for a full one
+    interval: 1m
+    input_series:
+      - series: simplekv_ready{job="simple-kv", instance="node1"}
+        values: 0+0x30
+      - series: simplekv_disk_writable{job="simple-kv", instance="node1"}
+        values: 0+0x30
+      - series: simplekv_problem{job="simple-kv", instance="node1", id="disk-hangs", level="critical"}
+        values: 1x30
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 0m
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 1m
+        exp_samples: &hangs
+          - labels: 'ALERTS{alertname="SimpleKvDiskHangs", alertstate="firing", severity="critical", job="simple-kv", instance="node1"}'
+            value: 1
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 30m
+        exp_samples: *hangs
+
   - name: only the node whose clock drifts is named
     interval: 1m
     input_series:

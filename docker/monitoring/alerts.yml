@@ -34,13 +34,23 @@ groups:
 
       # The node tries again every second, so a disk that is full for a moment raises no alert.
       - alert: SimpleKvDiskRefusesWrites
-        expr: simplekv_disk_writable == 0
+        expr: simplekv_disk_writable == 0 unless on (job, instance) simplekv_problem{id="disk-hangs"} == 1
         for: 1m
         labels:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }} cannot write to its disk and refuses writes"
           runbook: docs/guide/runbook.md#a-nodes-disk-is-full
+
+      # The node has already waited five times --leader-timeout.
+      - alert: SimpleKvDiskHangs
+        expr: max without (id, level) (simplekv_problem{id="disk-hangs"}) == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The disk of {{ $labels.instance }} hangs, so it refuses writes"
+          runbook: docs/guide/runbook.md#a-nodes-disk-hangs
 
       # NTP may correct a clock within the first minute after a reboot.
       - alert: SimpleKvClockWrong
@@ -345,7 +355,7 @@ groups:
         expr: >-
           simplekv_problem{level="critical",
           id!~"disk|clock|script|alone|stopping|no-leader|stuck|few-acks|memory-full|clients-full",
-          id!~"certificate-expired|shard-port|shard-map"} == 1
+          id!~"disk-hangs|certificate-expired|shard-port|shard-map"} == 1
         for: 2m
         labels:
           severity: critical

@@ -73,6 +73,7 @@ bool storage_members_done(struct storage *s, struct disk_request *r, int status,
     struct storage_members *m = &s->members;
     if (r != &m->request)
         return false;
+    s->replica->acks_arrived = true; /* the reply to CONFIG SET may be due */
     if (r->operation == DISK_REMOVE)
         return true;
     if (r->operation == DISK_CREATE && status == 0) {

@@ -80,6 +80,13 @@ int storage_mark_ahead(struct storage *s, struct moment now);
 /* Writes the last mark of a clean stop as soon as everything else is done. */
 void storage_mark_stop(struct storage *s, struct moment now);
 
+/* --- hung_sync.c --- */
+
+/* Sets replica.sync_hangs if the running sync has taken too long. */
+void storage_watch_sync(struct storage *s, struct moment now);
+/* Call when a sync has succeeded. */
+void storage_end_hang(struct storage *s, struct moment now);
+
 /* snapshot.c */
 void storage_snapshot_init(struct storage *s);
 void storage_snapshot_close(struct storage *s);

@@ -124,7 +124,7 @@ static void judge_self(struct mesh *mesh, struct moment now, const struct tick_s
 {
     struct lateness *own = &mesh->election.lateness;
     bool is_missed = is_missed_tick(t);
-    bool hangs = voter_disk_hangs(mesh->replica, now, 1);
+    bool hangs = voter_disk_stalls(mesh->replica, now);
     enum late_cause cause =
         is_missed && !mesh->replica->request.paused ? cause_of_miss(t) : LATE_NOT;
     update_debt(&own->slow_ms, is_missed, t);

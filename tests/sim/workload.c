@@ -129,6 +129,18 @@ static void note_late_write(struct sim *s, struct sim_node *n, struct sim_client
                    has_value ? rec.value : bytes_text(""));
 }
 
+/* Before the reply leaves, the key can change: by a frame that has waited in a link, or during the sync that the reply waits for. */
+static void check_read_at_once(struct sim *s, struct sim_node *n, struct sim_client *c)
+{
+    const bool is_pending = buffer_size(&c->session.pending) > 0;
+    struct bytes reply = buffer_bytes(is_pending ? &c->session.pending_text : &c->session.out);
+    if (!c->reads || reply.size == 0 || c->session.job != NULL || c->session.failed ||
+        (reply.size >= 5 && memcmp(reply.data, "ERROR", 5) == 0))
+        return;
+    checker_read(s, n, c->key, reply);
+    c->reads = false;
+}
+
 void workload_serve(struct sim *s, struct sim_node *n, struct session *session, struct moment now)
 {
     struct sim_client *late = NULL;
@@ -144,6 +156,8 @@ void workload_serve(struct sim *s, struct sim_node *n, struct session *session, 
         session->last_write != 0 || !session->closing ? session->last_write : r->last_write;
     if (late != NULL && stamp > before)
         note_late_write(s, n, late, stamp);
+    if (late != NULL && buffer_size(&session->pending) > 0)
+        check_read_at_once(s, n, late);
 }
 
 /* A value nobody else writes: its number, and as much padding as is wanted. */
@@ -256,17 +270,6 @@ uint64_t workload_order(struct sim *s, struct sim_node *n, uint32_t key, int kin
         return stamp;
     }
     return 0;
-}
-
-/* Before the reply leaves, a frame that has waited in a link can change the key. */
-static void check_read_at_once(struct sim *s, struct sim_node *n, struct sim_client *c)
-{
-    struct bytes reply = buffer_bytes(&c->session.out);
-    if (!c->reads || reply.size == 0 || c->session.job != NULL || c->session.failed ||
-        (reply.size >= 5 && memcmp(reply.data, "ERROR", 5) == 0))
-        return;
-    checker_read(s, n, c->key, reply);
-    c->reads = false;
 }
 
 void workload_step(struct sim *s, struct sim_node *n, struct sim_client *c)

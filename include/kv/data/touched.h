@@ -10,16 +10,20 @@
 
 struct touched {
     uint64_t all; /* stamp of the last write that can concern any key, such as a flush */
+    uint64_t all_keys; /* the same without cluster records, which change no key */
     uint64_t slots[TOUCHED_SLOTS]; /* stamps, by the hash of the key */
 };
 
 /* by_key: false saves the hash, and counts the write for all keys. */
 static inline void touched_note(struct touched *t, const struct record *rec, bool by_key)
 {
-    if (by_key && rec->key.size > 0)
+    if (by_key && rec->key.size > 0) {
         t->slots[hash_key(rec->key) % TOUCHED_SLOTS] = rec->stamp;
-    else
-        t->all = rec->stamp;
+        return;
+    }
+    t->all = rec->stamp;
+    if (rec->kind != RECORD_CLUSTER)
+        t->all_keys = rec->stamp;
 }
 
 /* Returns a stamp after which the key was not written, apart from touched.all. */

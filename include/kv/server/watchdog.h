@@ -4,7 +4,9 @@
  * and then the next leader when the client sends it again. So a thread sends FRAME_BUSY while the event loop stays in one
  * turn and uses CPU time. It is silent if the event loop is frozen or waits for a disk: another node should lead then.
  *
- * A gateway gets FRAME_HEARTBEAT instead, which all its versions know. */
+ * A gateway gets FRAME_HEARTBEAT instead, which all its versions know.
+ *
+ * Only this thread can log that the event loop is blocked, so a lone node with a disk has it, too. */
 #ifndef KV_SERVER_WATCHDOG_H
 #define KV_SERVER_WATCHDOG_H
 
@@ -25,12 +27,14 @@ struct watchdog_audience {
 
 struct watchdog {
     _Atomic uint64_t turns; /* of the event loop */
+    _Atomic(const char *) data_dir; /* borrowed; NULL = the node has no disk */
     uv_mutex_t lock; /* for the lists of sockets, and for the output of each socket */
     struct watchdog_audience peers, gateways;
     /* Constant while the thread runs: */
     bool started;
     const struct log *log; /* borrowed */
     unsigned period_ms;
+    uint64_t hung_ms; /* after which a turn that uses no CPU is reported */
     clockid_t loop_cpu; /* the CPU time of the event loop's thread */
 };
 
@@ -44,6 +48,9 @@ void watchdog_add(struct watchdog *w, struct socket *s);
 
 /* The same for the connection of a gateway, which an I/O thread may have. */
 void watchdog_add_gateway(struct watchdog *w, struct socket *s);
+
+/* Names this directory if the event loop stops using the CPU within a turn. Starts the thread like watchdog_add(). */
+void watchdog_add_disk(struct watchdog *w, const char *data_dir);
 
 /* Must be called before a socket is finished or closed. Does nothing if the socket was not added. */
 void watchdog_remove(struct watchdog *w, struct socket *s);

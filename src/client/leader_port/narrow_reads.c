@@ -14,10 +14,19 @@ static bool shows_only_named_keys(const struct command_call *call)
             row->keys[1].search == KEYS_NONE);
 }
 
+/* The error must not wait for the disk that has caused it. */
+static bool is_refused_by_hang(const struct command_call *call)
+{
+    return command_meets_hung_disk(call) && call->command != NULL &&
+           (call->command->flags & (COMMAND_WRITE | COMMAND_HEALTH)) != 0;
+}
+
 void route_note_command(const struct command_call *call)
 {
     const struct replica *replica = call->replica;
     struct route *r = call->session->route;
+    if (replica->sync_hangs && is_refused_by_hang(call))
+        return;
     r->sees_all = r->sees_all || !replica->waits_for_sync || !shows_only_named_keys(call);
     if (r->sees_all)
         return;
@@ -45,7 +54,9 @@ void narrow_reads_limit(struct route *r, struct election_claim *claim)
     r->sees_all = has_other_sources(s);
     /* The next claim replaces this one if these replies are still here, so `seen` never goes back. */
     r->seen = stamp_greater(r->seen, s->last_write);
-    if (is_wide) {
+    if (replica_disk_hangs(replica) && log->term == 0 && !has_published && s->subscriber == NULL) {
+        claim->unlogged = 0; /* transactions and scripts get their errors, too */
+    } else if (is_wide) {
         r->seen = stamp_greater(r->seen, stamp_greater(log->last, replica->last_write));
     } else if (log->term == 0) {
         claim->unlogged = r->seen < claim->unlogged ? r->seen : claim->unlogged;
@@ -54,4 +65,6 @@ void narrow_reads_limit(struct route *r, struct election_claim *claim)
         uint64_t needed = stamp_greater(r->seen, log->merged.stamp);
         claim->written = needed < claim->written ? needed : claim->written;
     }
+    if (s->shown > replica->synced_write) /* also a write of the local port */
+        claim->unlogged = stamp_greater(claim->unlogged, s->shown);
 }

@@ -3,6 +3,7 @@
 
 #include "kv/base/majority.h"
 #include "kv/client/job.h"
+#include "kv/client/tuning.h"
 #include "kv/peer/link.h"
 
 void session_note_failure(struct session *s)
@@ -81,6 +82,15 @@ static bool is_synced(const struct session *s, const struct pending_reply *p)
                                  : replica_is_durable(s->clients->replica, p->wait.stamp);
 }
 
+/* While the disk refuses writes, reads go on, and commands that would write get an error. */
+static bool awaits_disk(const struct session *s, const struct pending_reply *p)
+{
+    if (p->wait.stores_settings && tuning_storing(s->clients) == TUNING_IS_STORING)
+        return true;
+    return !is_synced(s, p) &&
+           (p->wait.shows == WAIT_SHOWS_NOTHING || !s->clients->replica->outbox.blocked);
+}
+
 static uint32_t confirmations(const struct session *s, const struct pending_reply *p)
 {
     uint64_t origin = replica_origin_of(s->clients->replica, p->wait.of_log);
@@ -118,7 +128,14 @@ static void answer_pending(struct session *s, const struct pending_reply *p, uin
         reply_number(&reply, confirmed);
     } else if (p->wait.counts) {
         reply_number(&reply, confirmed);
-    } else if (!is_synced(s, p)) {
+    } else if (p->wait.stores_settings && tuning_storing(s->clients) != TUNING_IS_STORED) {
+        reply_error(&reply, "appendfsync is \"always\" now, but the node cannot write that to "
+                            "--data-dir, so a restart may undo it; the node's log says why");
+    } else if (!is_synced(s, p) && p->wait.shows == WAIT_SHOWS_REPEAT) {
+        reply_coded_error(&reply, "MISCONF",
+                          "the disk takes no writes, and the reply depends on one that this node "
+                          "has only in memory");
+    } else if (!is_synced(s, p) && p->wait.shows == WAIT_SHOWS_NOTHING) {
         reply_error(&reply, "the disk has not confirmed the write in time (--fsync always); this "
                             "node has it in memory");
     } else if (confirmed >= p->wait.peers) {
@@ -141,10 +158,15 @@ void session_release(struct session *s, struct moment now)
     while (session_has_pending(s) && !s->failed) {
         const struct pending_reply *p = first_pending(s);
         uint32_t confirmed = confirmations(s, p);
-        bool kept = confirmed >= p->wait.peers && is_synced(s, p) && !is_delayed(s, p) &&
+        bool kept = confirmed >= p->wait.peers && !awaits_disk(s, p) && !is_delayed(s, p) &&
                     is_at_entrance(s, p);
         if (!kept && now.mono_ms < p->deadline_mono_ms)
             return;
+        /* The client has closed its side long ago. An error could not replace the beginning of a long value. */
+        if (!kept && p->wait.shows != WAIT_SHOWS_NOTHING) {
+            s->failed = true;
+            break;
+        }
         answer_pending(s, p, confirmed);
         buffer_consume(&s->pending, sizeof *p);
         session_note_failure(s);
@@ -162,7 +184,7 @@ bool session_awaits_only_entrance(const struct session *s)
     if (buffer_size(&s->pending) != sizeof(struct pending_reply))
         return false;
     const struct command_wait *wait = &first_pending(s)->wait;
-    return wait->at_entrance && wait->peers == 0 && !wait->synced;
+    return wait->at_entrance && wait->peers == 0 && !wait->synced && !wait->stores_settings;
 }
 
 const struct command_wait *session_first_wait(const struct session *s)

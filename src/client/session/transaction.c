@@ -7,6 +7,7 @@
 #include "kv/client/repeats.h"
 #include "kv/client/resp.h"
 #include "kv/client/shard_keys.h"
+#include "kv/client/shown_writes.h"
 #include "kv/data/deadlines.h"
 #include "kv/data/replica.h"
 #include "kv/data/store.h"
@@ -188,8 +189,10 @@ bool transaction_is_outdated(const struct transaction *t, const struct command_c
             changed = changed || w->deadline_ms <= call->now.wall_ms || has_field_again(w, call);
         if (shards_is_foreign(call->session, w->database, w->key))
             return true;
-        if (changed || key_exists(call, w->database, w->key) != w->existed)
+        if (changed || key_exists(call, w->database, w->key) != w->existed) {
+            shown_writes_note_key(call, w->key);
             return true;
+        }
     }
     return t->change.term != 0;
 }

@@ -2,14 +2,19 @@
 #include "kv/server/watchdog.h"
 
 #include "kv/base/check.h"
+#include "kv/disk/storage.h"
 #include "kv/peer/frame.h"
 #include "kv/peer/link.h"
 #include "kv/server/mail.h"
 
+#include <inttypes.h>
 #include <pthread.h>
 
 /* The thread looks at the event loop this often in each --leader-timeout. It notices a long turn at the second look. */
 #define LOOKS_PER_TIMEOUT 8u
+
+/* An event loop that uses less CPU time than this sleeps. The kernel may wake it now and then within a blocked call. */
+#define ASLEEP_NS_PER_MS 5000u
 
 /* Returns 0 on error. */
 static uint64_t loop_cpu_ns(const struct watchdog *w)
@@ -35,23 +40,47 @@ static void say_busy(struct watchdog *w)
     uv_mutex_unlock(&w->lock);
 }
 
+/* Apart from its poll, which ends with each tick, the event loop sleeps only in calls to a file system. */
+static void report_blocked_disk(const struct watchdog *w, uint64_t before_ms, uint64_t asleep_ms)
+{
+    const char *data_dir = atomic_load_explicit(&w->data_dir, memory_order_acquire);
+    if (data_dir == NULL || (before_ms >= w->hung_ms) == (asleep_ms >= w->hung_ms))
+        return;
+    if (asleep_ms >= w->hung_ms)
+        log_write(w->log, LOG_LEVEL_WARN,
+                  "disk: the event loop has been blocked for %" PRIu64 " s, most likely by a write "
+                  "to %s; the node answers nothing until the disk does. Check whether the volume "
+                  "is frozen, or its device hangs",
+                  asleep_ms / 1000, data_dir);
+    else
+        log_write(w->log, LOG_LEVEL_INFO, "disk: the event loop runs again after %" PRIu64 " s",
+                  before_ms / 1000);
+}
+
 static void watchdog_run(void *argument)
 {
     struct watchdog *w = argument;
-    uint64_t turns = 0, cpu_ns = 0, turn_ms = 0;
+    uint64_t turns = 0, cpu_ns = 0, turn_ms = 0, asleep_ms = 0;
+    bool is_reported = false;
     for (;;) {
         uv_sleep(w->period_ms);
-        uint64_t turns_before = turns, cpu_before_ns = cpu_ns, turn_before_ms = turn_ms;
+        uint64_t turns_before = turns, cpu_before_ns = cpu_ns, asleep_before_ms = asleep_ms;
         turns = atomic_load_explicit(&w->turns, memory_order_relaxed);
         cpu_ns = loop_cpu_ns(w);
         turn_ms = turns == turns_before ? turn_ms + w->period_ms : 0;
+        bool sleeps = cpu_ns - cpu_before_ns < (uint64_t)w->period_ms * ASLEEP_NS_PER_MS;
+        asleep_ms = turn_ms > 0 && sleeps ? asleep_ms + w->period_ms : 0;
         if (turn_ms > 0 && turn_ms < WATCHDOG_PATIENCE_MS && cpu_ns > cpu_before_ns)
             say_busy(w);
-        if (turn_ms >= WATCHDOG_PATIENCE_MS && turn_before_ms < WATCHDOG_PATIENCE_MS)
-            log_write(w->log, LOG_LEVEL_WARN,
-                      "the event loop has been blocked for %u s; the peers will take this node "
-                      "for failed. If a script never ends, kill the node",
-                      WATCHDOG_PATIENCE_MS / 1000);
+        report_blocked_disk(w, asleep_before_ms, asleep_ms);
+        is_reported = is_reported && turn_ms > 0;
+        if (turn_ms < WATCHDOG_PATIENCE_MS || sleeps || is_reported)
+            continue;
+        is_reported = true;
+        log_write(w->log, LOG_LEVEL_WARN,
+                  "the event loop has been blocked for %u s; the peers will take this node "
+                  "for failed. If a script never ends, kill the node",
+                  WATCHDOG_PATIENCE_MS / 1000);
     }
 }
 
@@ -60,7 +89,9 @@ void watchdog_init(struct watchdog *w, const struct log *log, struct allocator *
 {
     /* The links must not fall silent either, however long the timeout is. */
     uint64_t silence_ms = leader_timeout_ms < LINK_SILENCE_MS ? leader_timeout_ms : LINK_SILENCE_MS;
-    *w = (struct watchdog){.log = log, .period_ms = (unsigned)silence_ms / LOOKS_PER_TIMEOUT};
+    *w = (struct watchdog){.log = log,
+                           .period_ms = (unsigned)silence_ms / LOOKS_PER_TIMEOUT,
+                           .hung_ms = STORAGE_HUNG_TIMEOUTS * leader_timeout_ms};
     CHECK(w->period_ms > 0 && uv_mutex_init(&w->lock) == 0);
     list_init(&w->peers.sockets);
     list_init(&w->gateways.sockets);
@@ -106,6 +137,13 @@ void watchdog_add(struct watchdog *w, struct socket *s)
     if (!w->started)
         watchdog_start(w);
     watchdog_watch(w, &w->peers, s);
+}
+
+void watchdog_add_disk(struct watchdog *w, const char *data_dir)
+{
+    atomic_store_explicit(&w->data_dir, data_dir, memory_order_release);
+    if (!w->started)
+        watchdog_start(w);
 }
 
 /* An I/O thread calls this again for its part of the socket, after the start. */

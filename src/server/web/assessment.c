@@ -23,6 +23,8 @@ static size_t row_of_same_fault(size_t row)
     switch (row) {
     case PROBLEM_PEER_DISK:
         return PROBLEM_DISK;
+    case PROBLEM_PEER_DISK_HANGS:
+        return PROBLEM_DISK_HANGS;
     case PROBLEM_PEER_MEMORY:
         return PROBLEM_MEMORY_FULL;
     case PROBLEM_PEER_CLOCK:

@@ -2,8 +2,22 @@
 
 #include "../shards/fanout_backup.h"
 #include "../shared/download.h"
+#include "../shared/observers.h"
 
 #include <errno.h>
+
+/* A node answers COUNT also while it refuses writes, but not while it waits for a disk that hangs. */
+static bool pull_is_served(struct remote *r)
+{
+    if (r->status != 0)
+        return false;
+    remote_query(r, "INFO everything");
+    if (r->status == 0 && observers_disk_fails(r) && remote_field_is(r, "state", "readonly"))
+        return true;
+    if (remote_refused_with(r, "")) /* the user of a backup need not have the right */
+        r->status = 0;
+    return remote_run(r, "COUNT");
+}
 
 int pull_prepare(struct tool *t, struct pull *p)
 {
@@ -12,8 +26,7 @@ int pull_prepare(struct tool *t, struct pull *p)
         return 0;
     p->current = current_choose_node(t);
     tool_connect(t, t->node, &r);
-    /* A node answers this also while it refuses writes. */
-    int status = remote_run(&r, "COUNT") ? 0 : tool_complain(t, t->node, &r);
+    int status = pull_is_served(&r) ? 0 : tool_complain(t, t->node, &r);
     remote_close(&r);
     if (status == 0 && p->current.is_behind)
         tool_warn(t,
