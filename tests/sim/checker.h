@@ -76,6 +76,7 @@
  *     large requests, and not for long
  *  39 if most voters are healthy and connected, a write is answered within a bounded time
  *  40 in the end, all nodes vote that were not forgotten since their start
+ *  64 with --fsync always, neither port shows a write of the node's local port before its sync: retries.h
  * 28, 29, 30 and 34 end for a run if no voter has a committed write, or at a limit of the design: see leader_limits.c. */
 #ifndef CHECKER_H
 #define CHECKER_H

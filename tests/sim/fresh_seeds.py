@@ -17,7 +17,8 @@ import sys
 import time
 
 FEATURES = ["none", "compaction,compression,splits,tracking", "history,splits,slowness",
-            "compaction,compression,history", "time", "slowness,tracking", "exports,events,tracking"]
+            "compaction,compression,history", "time", "slowness,tracking",
+            "exports,events,tracking,retries"]
 MANY_SEEDS = 20  # so many seeds with a feature must use it
 PROGRESS_SEEDS = 100
 FAILED = re.compile(r"^seed \d+ FAILED, (.*)", re.M)

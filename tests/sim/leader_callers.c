@@ -37,6 +37,7 @@ void callers_close(struct sim *s, struct sim_node *n)
     for (uint32_t i = 0; i < CALLERS_MAX; i++)
         caller_close(s, &s->leader->nodes[n->index].callers[i]);
     users_close_clients(s, n);
+    retries_stopped(s, n);
 }
 
 static bool caller_connect(struct sim *s, struct sim_node *n, struct caller *c)
@@ -81,7 +82,7 @@ void caller_send(struct sim *s, struct sim_node *n, struct caller *c, uint32_t k
 
 void leader_reply(struct sim *s, struct sim_node *n, struct session *session)
 {
-    if (dialogues_reply(s, n, session))
+    if (retries_reply(s, n, session) || dialogues_reply(s, n, session))
         return;
     struct buffer *out = node_reply(n->node, session, sim_now(s, n));
     struct caller *c = container_of(session, struct caller, session);
@@ -98,8 +99,8 @@ void leader_reply(struct sim *s, struct sim_node *n, struct session *session)
 static void try_other_port(struct sim *s, struct sim_node *n)
 {
     const struct replica *r = &n->node->replica;
-    if (r->joining || r->outbox.blocked || r->request.paused || n->node->mesh.clock_disagrees ||
-        plan_has(&s->plan, FAULT_ALLOCATION))
+    if (r->joining || r->outbox.blocked || replica_disk_hangs(r) || r->request.paused ||
+        n->node->mesh.clock_disagrees || plan_has(&s->plan, FAULT_ALLOCATION))
         return;
     if (!local_write(s, n) && !r->outbox.blocked)
         sim_fail(s, 30, "without a leader, the local port of %s takes no write", n->name);
@@ -176,6 +177,7 @@ void leader_turn(struct sim *s, struct sim_node *n)
         return;
     limits_look(s, n);
     local_turn(s, n);
+    retries_turn(s, n);
     users_turn(s, n);
     dialogues_turn(s, n);
     for (uint32_t i = 0; i < CALLERS_MAX; i++) {

@@ -500,7 +500,8 @@ static void wrap(struct command_call *call)
         return;
     }
     bool is_acl = strcmp(call->command->name, "ACL") == 0;
-    if (!call->session->of_leader_port || call->in_exec || s->leader->excused || is_acl) {
+    if (retries_note_run(s, call) || !call->session->of_leader_port || call->in_exec ||
+        s->leader->excused || is_acl) {
         run(call);
         if (is_acl)
             users_note_change(s, call);

@@ -7,6 +7,7 @@
 #include "leader_model.h"
 #include "parts.h"
 #include "requests.h"
+#include "retries.h"
 
 #define CALLERS_MAX     2u /* of a node */
 #define IDS_MAX         64u /* that are remembered of a node */
@@ -213,6 +214,7 @@ struct leader_run {
     struct oplog_voters voters; /* the newest that any node has committed */
     struct oplog_position committed; /* the same for all entries */
     struct oplog_position unlogged; /* of the last request that counts and has one */
+    struct retry retry;
     struct session console; /* the operator's connection to the local port of … */
     const struct sim_node *asked; /* … this node; NULL = there is none */
     const struct sim_node *watched; /* a story waits for it */

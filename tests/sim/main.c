@@ -66,6 +66,8 @@ static int usage(void)
           "      exports         export their data, which must be what clients see\n"
           "      events          announce expired keys, in the mode strings\n"
           "      tracking        serve clients that cache keys, in the mode failover\n"
+          "      retries         repeat unsynced writes on both ports, in the modes leader and "
+          "operator\n"
           "  --without NAME,…  frames to leave out, so that an older seed keeps its story\n"
           "      contact-reports the contacts in MEMBERS\n"
           "      missed-members  the missed names, in MEMBERS and on the disk\n"
@@ -172,7 +174,7 @@ static bool print_uses(const struct sim_plan *given, const struct tally *t)
         "rewinds were checked",        "clocks were set",
         "pieces were skipped",         "slow nodes have rested",
         "exported keys were compared", "expiries were announced",
-        "caches were dropped"};
+        "caches were dropped",         "retries were answered"};
     bool all_used = true;
     for (uint32_t f = 0; f < FEATURE_COUNT; f++) {
         if (!plan_uses(given, f))

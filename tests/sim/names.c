@@ -26,9 +26,9 @@ const char *const story_names[STORY_COUNT + 1] = {
 #define FAULT_TEXT(name, text) text,
 const char *const fault_names[FAULT_COUNT + 1] = {FAULTS(FAULT_TEXT)};
 
-const char *const feature_names[FEATURE_COUNT + 1] = {"compaction", "compression", "history",
-                                                      "time",       "splits",      "slowness",
-                                                      "exports",    "events",      "tracking"};
+const char *const feature_names[FEATURE_COUNT + 1] = {
+    "compaction", "compression", "history", "time",     "splits",
+    "slowness",   "exports",     "events",  "tracking", "retries"};
 const char *const omission_names[] = {"contact-reports", "missed-members", NULL};
 
 bool names_find(const char *option, const char *const *names, const char *name, uint32_t *place)
