@@ -8,7 +8,8 @@ import os
 import struct
 import subprocess
 import uuid
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 from kvtest import Node
@@ -24,11 +25,11 @@ def output_of(*words: object) -> str:
 
 
 class Disk:
-    def __init__(self, directory: Path) -> None:
+    def __init__(self, directory: Path, size: int = 128 << 20) -> None:
         self.image, self.mount = directory / "image", directory / "mount"
         self.mount.mkdir(parents=True)
         with open(self.image, "wb") as image:
-            image.truncate(128 << 20)
+            image.truncate(size)
         # The journal of ext4 lies before all files, so refuse_writes() spares it.
         output_of("mkfs.ext4", "-q", "-b", BLOCK_BYTES, "-J", "location=1", "-E",
                   "lazy_itable_init=0,lazy_journal_init=0", self.image)
@@ -48,13 +49,22 @@ class Disk:
         finally:
             os.close(descriptor)
 
-    def boot(self) -> None:
-        """A copy of the image gets a new loop device, and so an empty page cache."""
-        copy = self.image.with_name("copy")
+    def boot(self, copy: Path | None = None) -> None:
+        """A copy of the image gets a new loop device, and so an empty page cache. copy: an earlier one."""
+        source, copy = copy or self.image, self.image.with_name("copy")
         self.detach()
-        output_of("cp", "--sparse=always", self.image, copy)
+        output_of("cp", "--sparse=always", source, copy)
         copy.replace(self.image)
         self.attach()
+
+    @contextmanager
+    def frozen(self) -> Iterator[None]:
+        """Each write to the file system blocks."""
+        output_of("fsfreeze", "--freeze", self.mount)
+        try:
+            yield
+        finally:
+            output_of("fsfreeze", "--unfreeze", self.mount)
 
     def _limit(self, size: int) -> None:
         device = output_of("findmnt", "--noheadings", "--output", "SOURCE", "--mountpoint", self.mount).strip()
@@ -94,13 +104,52 @@ class Power:
         for node, disk in self.disks.items():
             node.wait()
             disk.drop_unwritten()
+        self._boot({})
+
+    def _boot(self, copies: dict[Node, Path]) -> None:
         boot = self.directory / str(uuid.uuid4())
         boot.write_text(boot.name + "\n")
         for node, disk in self.disks.items():
-            disk.boot()
+            disk.boot(copies.get(node))
             node.prefix = ["unshare", "--mount", "sh", "-c",
                            'mount --bind "$0" /proc/sys/kernel/random/boot_id && exec "$@"', str(boot)]
 
     def close(self) -> None:
         for disk in self.disks.values():
             disk.detach()
+
+
+class SharedStorage(Power):
+    """The disks are volumes of one storage system, which can hang. Their images lie on a file system of its own."""
+
+    def __init__(self, directory: Path) -> None:
+        self.pool = Disk(directory / "pool", 1 << 30)
+        super().__init__(self.pool.mount)
+        self.hangs = False
+
+    def hang(self) -> None:
+        """The devices finish no write from now on."""
+        output_of("fsfreeze", "--freeze", self.pool.mount)
+        self.hangs = True
+
+    def heal(self) -> None:
+        if self.hangs:
+            output_of("fsfreeze", "--unfreeze", self.pool.mount)
+        self.hangs = False
+
+    def cut(self) -> None:
+        """A process cannot end during its sync. So the images are copied first, and the copies replace them."""
+        assert self.hangs
+        copies = {node: self.pool.image.with_name(f"{node.name}.cut") for node in self.disks}
+        for node, disk in self.disks.items():
+            node.process.kill()
+            output_of("cp", "--sparse=always", disk.image, copies[node])
+        self.heal()
+        for node in self.disks:
+            node.wait()
+        self._boot(copies)
+
+    def close(self) -> None:
+        self.heal()
+        super().close()
+        self.pool.detach()
