@@ -137,8 +137,9 @@ PAIR_TEST(3, hung_disks_of_idle_followers_do_not_get_the_lead)
     struct pair *p = start(state, STORAGE_SYNC_ALWAYS);
     p->nodes[A].disk_hangs = true;
     assert_string_equal(pair_command(p, A, "SET local 1"), "");
-    assert_reads_go_on(p, LATE_MS);
+    pair_run(p, HUNG_MS - 500);
     hang_all(p, true);
+    assert_reads_go_on(p, 1500);
     assert_string_equal(ask_anew(p, B, "SET k 1\n"), "");
     assert_reads_go_on(p, 2 * HUNG_MS);
     assert_heals(p);
