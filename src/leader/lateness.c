@@ -232,6 +232,9 @@ static void consider_giving_way(struct mesh *mesh, struct moment now)
     if (own->late_ms < config->leader_timeout_ms || config->keeps_lead ||
         e->stage != ELECTION_RUNS || e->is_stalled || !others_would_do_better(mesh, now))
         return;
+    /* Idle disks of the others may hang, too. rank_leader_is_stalled() waits until they have stored an entry. */
+    if (voter_disk_stalls(mesh->replica, now))
+        return;
     own->rests = own->cause;
     own->rest_mono_ms = now.mono_ms;
     notice_add(&mesh->replica->notices, NOTICE_WARN,
