@@ -31,11 +31,6 @@ void tuning_start_with(struct clients *clients, enum setting_id id, int64_t numb
 /* Applies the settings that have arrived from peers or from the disk. */
 void tuning_follow(struct clients *clients);
 
-enum tuning_storing { TUNING_IS_STORED, TUNING_IS_STORING, TUNING_CANNOT_STORE };
-
-/* Says whether a restart would find the settings that CONFIG SET has changed for all nodes. */
-enum tuning_storing tuning_storing(const struct clients *clients);
-
 /* Switches a redis-server that is no longer alone to appendfsync always, unless the operator has chosen a mode. */
 void tuning_follow_growth(struct clients *clients);
 

@@ -3,7 +3,7 @@
 
 #include "kv/base/majority.h"
 #include "kv/client/job.h"
-#include "kv/client/tuning.h"
+#include "kv/client/settings_file.h"
 #include "kv/peer/link.h"
 
 void session_note_failure(struct session *s)
@@ -85,7 +85,7 @@ static bool is_synced(const struct session *s, const struct pending_reply *p)
 /* While the disk refuses writes, reads go on, and commands that would write get an error. */
 static bool awaits_disk(const struct session *s, const struct pending_reply *p)
 {
-    if (p->wait.stores_settings && tuning_storing(s->clients) == TUNING_IS_STORING)
+    if (p->wait.stores_settings && settings_file_state(s->clients) == SETTINGS_FILE_PENDING)
         return true;
     return !is_synced(s, p) &&
            (p->wait.shows == WAIT_SHOWS_NOTHING || !s->clients->replica->outbox.blocked);
@@ -128,7 +128,8 @@ static void answer_pending(struct session *s, const struct pending_reply *p, uin
         reply_number(&reply, confirmed);
     } else if (p->wait.counts) {
         reply_number(&reply, confirmed);
-    } else if (p->wait.stores_settings && tuning_storing(s->clients) != TUNING_IS_STORED) {
+    } else if (p->wait.stores_settings &&
+               settings_file_state(s->clients) != SETTINGS_FILE_WRITTEN) {
         reply_error(&reply, "appendfsync is \"always\" now, but the node cannot write that to "
                             "--data-dir, so a restart may undo it; the node's log says why");
     } else if (!is_synced(s, p) && p->wait.shows == WAIT_SHOWS_REPEAT) {

@@ -228,20 +228,6 @@ void tuning_set(struct command_call *call, enum setting_id id, struct bytes valu
         call->session->stores_settings = true;
 }
 
-enum tuning_storing tuning_storing(const struct clients *clients)
-{
-    const struct mesh *mesh = clients->mesh;
-    const struct storage *storage = clients->storage;
-    bool has_shared = false;
-    for (enum setting_id id = 0; id < SETTING_IDS; id++)
-        has_shared = has_shared || mesh->settings.all[id].stamp != 0;
-    if (!has_shared || storage == NULL ||
-        (mesh->settings_noted == mesh->settings.generation && storage_members_are_written(storage)))
-        return TUNING_IS_STORED;
-    return storage->members.failing || storage->error != 0 ? TUNING_CANNOT_STORE
-                                                           : TUNING_IS_STORING;
-}
-
 void tuning_use_defaults(struct clients *clients)
 {
     for (enum setting_id id = 0; id < SETTING_IDS; id++) {
