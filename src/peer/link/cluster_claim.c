@@ -24,18 +24,24 @@ static bool cluster_claim_has_majority(const struct mesh *mesh)
            2 * (1 + linked) > 1 + members_known_nodes(&mesh->members);
 }
 
+static bool cluster_claim_seeks_member(const struct address *a)
+{
+    return a != nullptr && (a->member != nullptr ? member_counts(a->member) : a->was_own);
+}
+
 struct cluster_claim cluster_claim_own(const struct link *l, const struct cluster_claim *peer)
 {
     const struct mesh *mesh = l->mesh;
-    const struct member *sought = l->address != nullptr ? l->address->member : nullptr;
     const struct member *known =
         peer != nullptr ? members_find(&l->mesh->members, peer->name) : nullptr;
     const bool founds = mesh->cluster.is_founder && cluster_claim_lists(l, peer) &&
                         (known == nullptr || known->run == peer->origin);
     struct cluster_claim own = {
         .id = mesh->cluster.id,
-        .flags = (sought != nullptr && member_counts(sought) ? CLAIM_SEEKS_MEMBER : 0U) |
-                 (founds ? CLAIM_FOUNDS : 0U) | (beginning_is_cache(mesh) ? CLAIM_IS_CACHE : 0U) |
+        .flags = (cluster_claim_seeks_member(l->address) ? CLAIM_SEEKS_MEMBER : 0U) |
+                 (founds ? CLAIM_FOUNDS : 0U) |
+                 (l->refusal == REFUSED_CLOCK ? CLAIM_REFUSES_CLOCK : 0U) |
+                 (beginning_is_cache(mesh) ? CLAIM_IS_CACHE : 0U) |
                  (cluster_claim_has_majority(mesh) ? CLAIM_HAS_MAJORITY : 0U),
         .keys = store_live_count(l->replica->store),
         .knows_other = known != nullptr,
@@ -44,14 +50,14 @@ struct cluster_claim cluster_claim_own(const struct link *l, const struct cluste
     return own;
 }
 
-/* A node without ids takes the whole claim for names, and refuses a dial unless it knows one of them. So a new node repeats
- * the name that has refused it. A node with data must not: the other end could take itself for a wiped member. */
+/* A node without ids takes the whole claim for names, and refuses a dial unless it knows one of them. So a new or lone node
+ * repeats the name that has refused it. Any other must not: the other end could take itself for a wiped member. */
 void cluster_claim_put(struct link *l, const struct cluster_claim *peer)
 {
     const struct members *members = &l->mesh->members;
     const struct cluster_claim own = cluster_claim_own(l, peer);
     const bool is_newcomer = l->role == LINK_SENDER && (own.flags & CLAIM_SEEKS_MEMBER) == 0 &&
-                             !cluster_id_has_data(l->mesh);
+                             (own.id.shared_ms == 0 || !cluster_id_has_data(l->mesh));
     frame_put_u64(&l->out, own.id.born_ms);
     frame_put_u64(&l->out, own.id.number);
     frame_put_u64(&l->out, own.id.shared_ms);

@@ -63,6 +63,18 @@ static enum refusal verdict_keep_out(const struct meeting *m, enum refusal code,
     return code;
 }
 
+/* The other end shows this text. */
+static enum refusal verdict_stranger(const struct meeting *m)
+{
+    char peer[VERDICT_SIDE_BYTES];
+    char own[VERDICT_SIDE_BYTES];
+    (void)snprintf(m->reason, LINK_REASON_BYTES,
+                   "the unknown node %.60s has a member's address in the cluster of %.60s; to let "
+                   "it join, back it up, and start it empty with --peers",
+                   verdict_side(&m->own, own), verdict_side(m->peer, peer));
+    return REFUSED_STRANGER;
+}
+
 static enum refusal verdict_later(const struct meeting *m)
 {
     return verdict_refuse(m, REFUSED_LOADING, "are agreeing on their cluster");
@@ -239,9 +251,7 @@ static enum refusal verdict_of_two_ids(const struct meeting *m)
         m->own.id.standing >= STANDING_RESTORED && peer->id.standing >= STANDING_RESTORED;
     if (l->role == LINK_RECEIVER && (peer->flags & CLAIM_SEEKS_MEMBER) != 0 && !peer->knows_other &&
         !(may_yield && both_have_data))
-        return verdict_refuse(m, REFUSED_STRANGER,
-                              "are of different clusters, but one has a member's address; to let "
-                              "it join, start it with --peers, or forget that member");
+        return verdict_stranger(m);
     if (verdict_is_earlier_cache(&m->own, peer) && cluster_claim_lists(l, peer))
         return verdict_set_aside(m);
     if (verdict_are_founders(m))

@@ -138,11 +138,12 @@ def test_an_empty_peer_is_no_repair(kv, tmp_path, way_out):
     damage = Damage(directory, random.Random(SEED), cut=False)
     damage.name, damage.offset = names(directory, "journal-")[0], 1000
     damage.do()
-    assert ready(empty.start()).cmd("SET", "new", "v") == "OK"
+    ready(empty.start())
     for _ in range(2):  # what the empty peer has heard of the first run proves nothing either
         damaged.start()
         eventually(lambda: f"{empty.name} cannot bring back this node's data" in damaged.cmd("GET", "k0"),
                    20, "it waits")
+        assert empty.cmd("SET", "new", "v") == "OK"
         always(lambda: damaged.info()["refilling"] == "yes", 1.2, "it still waits")
         damaged.stop()
     if way_out == "peer":

@@ -35,7 +35,7 @@ def test_a_node_says_who_it_is(kv, peer):
     link, said = peer.accept()
     with link:
         assert (said["version"], said["cluster"]) == (3, b"simple-kv")
-        cleared = 32 + 64 + 128  # it has data, has written it without peers, and has only deletes
+        cleared = 32 + 64 + 256  # it has data, has never had a peer, and sends a claim
         assert said["flags"] == (KEEPS_DISK | FORMAT_4 | FORMAT_5 | FORMAT_6 | FORMAT_7 | OF_0_6) - cleared
         assert (said["name"], said["host"], said["port"]) == (b"first", b"", node.port)
         assert said["origin"] == int(node.info()["run_id"][:16], 16)

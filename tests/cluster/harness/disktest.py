@@ -200,4 +200,4 @@ def roll_back(directory, image):
             (shutil.rmtree if path.is_dir() else os.unlink)(path)
     for path in image.iterdir():
         if path.name not in kept:
-            shutil.move(path, directory)
+            os.utime(shutil.move(path, directory))  # a file that is born after its last write shows a copy, too

@@ -216,7 +216,7 @@ def test_a_stranger_at_the_address_of_a_member_joins_only_on_request(kv):
     cache = kv.node("cache", port=nodes[2].port)
     nodes[2].port = free_ports(1)[0]
     for node in nodes:
-        node.start().wait_log(f"the unknown node cache has a member's address.*FORGET {cache.address}")
+        node.start().wait_log(r"the unknown node cache \(0 keys\) has a member's address.*--peers")
     wait_voters(nodes)
     assert cache.peers() == [] and not any(node.peer(name="cache") for node in nodes)
     assert nodes[2].cmd("FORGET", cache.address) == "OK"

@@ -59,7 +59,8 @@ def assert_is_whole(nodes):
 def test_status_info_and_check_show_one_id_that_stays(production):
     own, = ids(production)
     assert f"\ncluster-id: {own}\n" in status(production[0]).stdout
-    assert {member["cluster_id"] for member in json.loads(status(production[0], "--json").stdout)["members"]} == {own}
+    eventually(lambda: {row["cluster_id"] for row in json.loads(status(production[0], "--json").stdout)["members"]}
+               == {own}, 30, "all members have reported the id")
     for node in production:
         node.stop()
     assert f"\ncluster-id {own}\n" in tool("check", production[0].options["data_dir"]).stdout

@@ -95,7 +95,7 @@ def test_nodes_that_have_forgotten_each_other_link_again_after_both_have_restart
     a, b = cluster = Cluster([kv.prepare(name, port=port, peers=peers, data_dir=kv.directory / name).start()
                               for name, port in zip("ab", ports)]).wait_linked()
     eventually(lambda: all((node.options["data_dir"] / "members").exists() and
-                           "=familiar" in (node.options["data_dir"] / "members").read_text() for node in cluster),
+                           " 127.0.0.1 " in (node.options["data_dir"] / "members").read_text() for node in cluster),
                10, "the addresses are on disk")
     for node, other in (a, b), (b, a):
         other.stop()

@@ -3,6 +3,7 @@
 import fcntl
 import os
 import re
+import shutil
 import signal
 import socket
 import ssl
@@ -523,19 +524,13 @@ def test_nodes_without_the_password_are_refused_until_they_have_it(kv):
         member.wait_log(f"refused a link from 127.0.0.1: .*{reason}")
     always(lambda: [node.cmd("COUNT") for node in kv.nodes] == ["1", "1", "1"], 0.3, "nothing is merged")
     for node in others:
-        node.cmd("DEL", f"of-{node.name}")  # with keys of its own, it could not join
         node.set_passwords(PASSWORD)
         node.read_files()
+        node.wait_log("began separately", 30)  # the password fits, but the node has data of its own
+        shutil.rmtree(node.stop().options["data_dir"])
+        node.start()
     eventually(lambda: [node.cmd("GET", "of-member") for node in kv.nodes] == ["v", "v", "v"], 30,
                "they link with the same password")
-
-
-@contextmanager
-def withheld_key(directory):
-    """Meanwhile, a node with known_keys(directory) does not finish deriving its key."""
-    with next(directory.iterdir()).open() as key:
-        fcntl.flock(key, fcntl.LOCK_EX)
-        yield
 
 
 def test_a_node_that_needs_longer_for_its_key_than_it_waits_for_peers_serves_no_deleted_key(kv, tmp_path):

@@ -163,7 +163,7 @@ def test_an_old_node_brings_no_deleted_user_into_a_restored_cluster(kv, deleted,
     else:
         wait_voters([wipe(first, backup).start(), wipe(second).start()])
         eventually(lambda: "the restored data is in use" in first.log() + second.log(), 20, "it is in use")
-        old.start().wait_log("has writes from before the others were restored", 30)
+        old.start().wait_log("have data of clusters that began separately|have logs that have forked", 30)
         wait_users([first, second])
 
 
