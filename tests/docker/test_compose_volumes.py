@@ -53,7 +53,8 @@ def test_a_flushed_clone_never_gets_the_seat_of_its_original() -> None:
     start_and_expect("paid", own_id)
     restore("node3", CLONE)
     kv.docker("run", "-d", "--name", CLONE, "--network", kv.NETWORK, "-v", f"{CLONE}:/data", "-e", "KV_NAME=node3",
-              "-e", "KV_PASSWORD_FILE=none", "-e", "KV_PEERS=simple-kv-node1:8080,simple-kv-node2:8080", kv.PROGRAM_IMAGE)
+              "-e", "KV_PASSWORD_FILE=none", "-e", "KV_PEERS=simple-kv-node1:8080,simple-kv-node2:8080",
+              kv.PROGRAM_IMAGE)
     kv.until("the status to name the clone", lambda: "is refused: node3 (1 key) and" in kv.cli("status", expect=None))
     kv.until("the clone to be flushed", lambda: kv.run("docker", "exec", CLONE, "redis-cli", "-p", "8080", "FLUSHALL",
                                                        expect=None) == "OK\n")
