@@ -29,7 +29,8 @@ bool port_client_run(struct port_client *c, const char *command)
     session_init(&session, &c->node->node->clients);
     if (!c->of_leader || route_begin(&session))
         local_send(s, c->node, &session, command);
-    struct bytes reply = buffer_bytes(&session.out);
+    const bool awaits_sync = r->changed_records == changed && buffer_size(&session.pending) > 0;
+    struct bytes reply = buffer_bytes(awaits_sync ? &session.pending_text : &session.out);
     buffer_truncate(&s->scratch, 0);
     bool answered =
         !session.failed && requests_parse_reply(reply, &s->scratch) > 0 && reply.data[0] != '-';

@@ -16,7 +16,7 @@ struct port_client {
 void port_clients_set_up(struct sim *s);
 
 /* Runs a command, and leaves its reply in s->scratch. Returns false if it has none at once, or an error. The client does not wait
- * for a commit: in the end, the vectors say which writes count. */
+ * for a commit, and reads a reply that only waits for the sync of an earlier write. In the end, the vectors say which writes count. */
 bool port_client_run(struct port_client *c, const char *command);
 
 /* All is calm: makes the node answer the checker's reads at once. */

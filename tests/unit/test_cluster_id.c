@@ -799,6 +799,31 @@ PAIR_TEST(5, cluster_id_keeps_forked_logs_apart)
     assert_non_null(strstr(outsider_of(p, A), "have logs that have forked"));
 }
 
+/* Production has stopped for the copy, so both sides have all of their last common term. */
+PAIR_TEST(5, cluster_id_keeps_copies_apart_that_have_elected_their_own_leader)
+{
+    struct pair *p = *state;
+    use_leader_ports(p);
+    pair_add_disks(p);
+    start_production(p);
+    for (uint32_t node = A; node <= B; node++) {
+        pair_run(p, 2000);
+        pair_stop(p, node);
+        copy_disk(p, C + node, node);
+        p->nodes[C + node].config.name = p->nodes[node].name;
+        p->nodes[C + node].storage.is_copy = true;
+    }
+    start_two(p, A, B);
+    start_two(p, C, D);
+    pair_run(p, SETTLE_MS);
+    put(p, D, "FLUSHALL");
+    pair_stop(p, B);
+    pair_stop(p, C);
+    dial(p, D, A);
+    pair_run(p, SETTLE_MS);
+    assert_string_equal(pair_command(p, A, "GET order"), "paid");
+}
+
 PAIR_TEST(5, cluster_id_lets_no_empty_node_bridge_forked_logs)
 {
     struct pair *p = *state;

@@ -61,11 +61,15 @@ bool kinship_has_other_founders(const struct vector *a, const struct vector *b)
     return kinship_has_log(a) && kinship_has_log(b) && kinship_common_term(a, b) == 0;
 }
 
+/* True if b has gone on to a later term without entries that a has. term: their last common one. */
+static bool kinship_has_lost(const struct vector *a, const struct vector *b, uint64_t term)
+{
+    return kinship_common_term(b, b) > term &&
+           (vector_get(a, term) > vector_get(b, term) || kinship_common_term(a, a) > term);
+}
+
 bool kinship_has_forked(const struct vector *a, const struct vector *b)
 {
     const uint64_t term = kinship_common_term(a, b);
-    const uint64_t of_a = vector_get(a, term);
-    const uint64_t of_b = vector_get(b, term);
-    const struct vector *shorter = of_a < of_b ? a : b;
-    return of_a != of_b && kinship_common_term(shorter, shorter) > term;
+    return term != 0 && (kinship_has_lost(a, b, term) || kinship_has_lost(b, a, term));
 }
