@@ -7,6 +7,7 @@
 #include "kv/base/hash.h"
 #include "kv/data/cluster_records.h"
 #include "kv/data/replica_log.h"
+#include "kv/data/restore_entry.h"
 
 #include <errno.h>
 
@@ -21,10 +22,22 @@ struct past *pasts_of(const struct sim_node *n, size_t *count)
     return (struct past *)(void *)b->data;
 }
 
+/* A copy that leaves its cluster begins with what it has, even in the middle of a catch-up: no peer will bring the rest. */
+static uint64_t pasts_forked(const struct vector *v)
+{
+    uint64_t stamp = 0;
+    for (uint32_t i = 0; i < v->count; i++) {
+        if (restore_is_entry(&v->entries[i]))
+            stamp = stamp_of_wall(v->entries[i].origin & RESTORE_TIME_MASK);
+    }
+    return stamp;
+}
+
 void pasts_read(struct replica *r, struct past *p, struct buffer *records)
 {
     struct store_cursor c;
     struct record rec;
+    const uint64_t forked = pasts_forked(&r->vector);
     p->is_covered = p->is_settled = true;
     for (uint8_t database = 0; database < PAST_DATABASES; database++)
         p->flushed[database] = store_flushed(r->store, database);
@@ -37,8 +50,10 @@ void pasts_read(struct replica *r, struct past *p, struct buffer *records)
         store_pass_begin(&c, r->store, STORE_RECORDS, i, i + 1);
         while (store_pass_next(&c, &work, UINT32_MAX, &rec)) {
             p->written = stamp_greater(p->written, rec.stamp);
-            if (!vector_covers(&r->vector, rec.origin, rec.stamp))
-                p->is_settled = p->is_covered = false;
+            if (!vector_covers(&r->vector, rec.origin, rec.stamp)) {
+                p->is_settled = false;
+                p->is_covered = p->is_covered && rec.stamp <= forked;
+            }
             if (rec.tombstone)
                 continue;
             uint64_t content = hash_mix(record_identity(&rec), hash_key(rec.value));
