@@ -119,6 +119,8 @@ static bool run_lines(struct sim *s, struct sim_node *n, const char *lines, char
         buffer_consume(session_output(&client), 3);
         send_lines(s, n, &client, lines);
     }
+    if (client.last_write == 0) /* a read may wait for the sync of an earlier write */
+        buffer_append(session_output(&client), buffer_bytes(&client.pending_text));
     struct bytes out = buffer_bytes(session_output(&client));
     bool replied = selected && out.size > 1 && out.size <= 31;
     if (replied)
