@@ -18,6 +18,7 @@ void rewind_init(struct rewind *r, struct allocator *allocator, struct disk *his
     buffer_init(&r->flush_sources, allocator);
     buffer_init(&r->first_map, allocator);
     buffer_init(&r->files, allocator);
+    buffer_init(&r->late_records, allocator);
     vector_init(&r->heard, allocator);
     vector_init(&r->vector, allocator);
 }
@@ -30,6 +31,7 @@ void rewind_close(struct rewind *r)
     buffer_close(&r->at_sources);
     buffer_close(&r->flush_sources);
     buffer_close(&r->first_map);
+    buffer_close(&r->late_records);
     buffer_close(&r->files);
     vector_close(&r->heard);
     vector_close(&r->vector);

@@ -37,6 +37,7 @@ static struct flush_undo flush_point_undo(struct pair *p, uint32_t node)
     assert_non_null(f);
     assert_int_equal(replica_init(&r, &p->nodes[node].config, &p->wire_allocator, p->now), 0);
     assert_int_equal(rewind_load(&rewind, &f->before, &r, p->now), 0);
+    assert_int_equal(rewind_add_late_writes(&rewind, &f->before, &r), 0);
     struct flush_undo undo = {store_live_count(r.store), f->before.other_writes};
     replica_close(&r);
     rewind_close(&rewind);
@@ -114,4 +115,83 @@ PAIR_TEST(3, flush_point_of_the_local_port_is_before_any_script)
     struct flush_undo undo = flush_point_undo(p, 0);
     assert_int_equal(undo.keys, 2);
     assert_int_equal(undo.other_writes, 0);
+}
+
+/* --- writes that race with the flush of a local port --- */
+
+/* The leader runs the requests, and the node flushes before it learns of their commit. */
+static struct flush_undo flush_point_race(struct pair *p, uint32_t node, const char *before,
+                                          const char *after)
+{
+    flush_point_start(p);
+    struct visitor *writer = flush_point_send(p, 0, before);
+    p->now.wall_ms += 5;
+    session_read(&p->nodes[node].session, pair_now(p, node),
+                 bytes_text("*1\r\n$8\r\nFLUSHALL\r\n"));
+    p->now.wall_ms += 5;
+    session_read(&writer->session, pair_now(p, 0), bytes_text(after));
+    pair_run(p, 2000);
+    (void)visitor_wait(writer);
+    assert_string_equal(visitor_ask(writer, "SET later 1\r\n"), "+OK\r\n");
+    pair_run(p, 2000);
+    return flush_point_undo(p, node);
+}
+
+static void flush_point_assert(struct flush_undo undo, struct flush_undo expected)
+{
+    assert_int_equal(undo.keys, expected.keys);
+    assert_int_equal(undo.other_writes, expected.other_writes);
+}
+
+PAIR_TEST(3, flush_point_of_a_follower_gets_the_entries_in_flight)
+{
+    flush_point_assert(flush_point_race(*state, 1, "MSET a 1 b 1\r\n", ""),
+                       (struct flush_undo){.keys = 3});
+}
+
+PAIR_TEST(3, flush_point_of_the_leader_gets_its_uncommitted_entries)
+{
+    flush_point_assert(flush_point_race(*state, 0, "MSET a 1 b 1\r\n", ""),
+                       (struct flush_undo){.keys = 3});
+}
+
+PAIR_TEST(3, flush_point_gets_a_later_write_that_the_flush_has_deleted)
+{
+    flush_point_assert(flush_point_race(*state, 1, "SET n 1 EX 100\r\n", "INCR n\r\n"),
+                       (struct flush_undo){.keys = 2});
+}
+
+PAIR_TEST(3, flush_point_counts_the_deleted_writes_of_an_entry_that_spans_the_flush)
+{
+    flush_point_assert(flush_point_race(*state, 1, "MSET a 1 b 1\r\n", "SET c 1\r\n"),
+                       (struct flush_undo){.keys = 1, .other_writes = 2});
+}
+
+PAIR_TEST(3, flush_point_leaves_out_the_writes_after_the_flush_without_a_count)
+{
+    flush_point_assert(flush_point_race(*state, 0, "", "MSET a 1 b 1\r\n"),
+                       (struct flush_undo){.keys = 1});
+}
+
+PAIR_TEST(3, flush_point_adds_no_entry_after_one_that_it_must_leave_out)
+{
+    struct pair *p = *state;
+    flush_point_start(p);
+    struct visitor *writer = flush_point_send(p, 0, "SET n 1 EX 100\r\n");
+    assert_string_equal(visitor_wait(writer), "+OK\r\n");
+    pair_run(p, 2000);
+    p->stalled[1][0] = p->stalled[1][2] = true;
+    pair_command(p, 1, "FLUSHALL");
+    p->now.wall_ms += 5;
+    assert_string_equal(visitor_ask(writer, "SET survivor 1\r\n"), "+OK\r\n");
+    assert_string_equal(visitor_ask(writer, "INCR n\r\n"), ":2\r\n");
+    p->stalled[1][0] = p->stalled[1][2] = false;
+    pair_run(p, 2000);
+    flush_point_assert(flush_point_undo(p, 1), (struct flush_undo){.keys = 2, .other_writes = 1});
+}
+
+PAIR_TEST(3, flush_point_of_the_leader_port_ignores_the_writes_after_it)
+{
+    flush_point_expect(*state, "FLUSHALL\r\nINCR old\r\nSET c 1\r\n",
+                       (struct flush_undo){.keys = 3});
 }

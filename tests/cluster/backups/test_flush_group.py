@@ -1,15 +1,18 @@
 """`rewind before-flush` while other clients write through the leader port."""
 
 import json
+import re
 import subprocess
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
+from threading import Event
 from typing import Any
 
 import pytest
 
 from kvtest import BINARY, Lab, Node, eventually
 from leadertest import ask, connect, start_cluster, wait_leader
-from resp import encode
+from resp import Resp, encode
 from rewindcli import earlier
 
 ORDERS = {f"order{number}" for number in range(5)}
@@ -55,3 +58,37 @@ def test_writes_that_must_be_left_out_are_counted_and_need_consent(kv: Lab) -> N
     assert (refused.returncode, refused.stdout) == (1, b"") and b"to lose them, add --inexact" in refused.stderr
     assert accepted.returncode == 0 and keys_of(accepted.stdout) == {"old"}
     assert all(b"lacks 5 earlier writes" in done.stderr for done in (refused, accepted))
+
+
+@pytest.mark.parametrize("on_leader", [False, True])
+def test_writes_that_race_with_the_flush_of_a_local_port_come_back_or_are_counted(kv: Lab, on_leader: bool) -> None:
+    nodes = list(start_cluster(kv, directory=kv.directory, fsync="always", leader_timeout="60s"))
+    leader = wait_leader(nodes)
+    flusher = next(node for node in nodes if (node is leader) == on_leader)
+    written: set[str] = set()
+    done = Event()
+
+    def write(writer: int) -> None:
+        with connect(nodes[writer % len(nodes)]) as conn:
+            while not done.is_set():
+                key = f"{writer}:{len(written)}"
+                assert conn.value("SET", key, 1) == b"OK"
+                written.add(key)
+
+    with ThreadPoolExecutor(12) as pool, Resp(flusher.host, flusher.port) as admin:
+        writers = [pool.submit(write, writer) for writer in range(12)]
+        try:
+            eventually(lambda: len(written) > 200, 30, "the writers run")
+            assert admin.value("FLUSHALL") == b"OK"
+        finally:
+            done.set()
+    assert [writer.result() for writer in writers]
+    assert ask(leader, "SET", "last", 1) == b"OK"
+    eventually(lambda: flusher.cmd("GET", "last") == "1" and flusher.number("keys") == leader.number("keys"), 20,
+               "the nodes agree")
+    deleted = written - {key.decode() for key in ask(leader, "KEYS", "*")}
+    data = flusher.stop().options["data_dir"]
+    accepted = earlier(data, "before-flush", "--inexact")
+    lacking = len(deleted - keys_of(accepted.stdout))
+    assert lacking == sum(map(int, re.findall(rb"lacks (\d+) earlier write", accepted.stderr))), accepted.stderr
+    assert earlier(data, "before-flush").returncode == (1 if lacking else 0)
