@@ -11,7 +11,7 @@
 
 #include "kv/server/arrivals.h"
 
-#define MIXTURE_TEXT_BYTES 768U
+#define MIXTURE_TEXT_BYTES 1024U
 
 /* Returns true if the directory is such a mixture. text: out, the finding and the steps to either state. Blocks, and changes no
  * file. Call it before a start changes any. */

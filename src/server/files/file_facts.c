@@ -45,6 +45,19 @@ bool file_facts_header(struct segment_header *header, int directory, const char 
            segment_header_decode(header, bytes_of(bytes, sizeof bytes)) > 0;
 }
 
+/* An open segment can end with zeros that the node has written ahead. */
+bool file_facts_reaches(int directory, const char *path, uint64_t offset)
+{
+    uint8_t bytes[END_MARK_BYTES];
+    const int fd = openat(directory, path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
+        return false;
+    const bool is_read =
+        pread(fd, bytes, sizeof bytes, (off_t)(offset - END_MARK_BYTES)) == END_MARK_BYTES;
+    close(fd);
+    return is_read && !bytes_are_zero(bytes_of(bytes, sizeof bytes));
+}
+
 enum file_facts_end file_facts_end(const struct file_facts *f, int directory, const char *path)
 {
     uint8_t bytes[END_MARK_BYTES];

@@ -25,6 +25,9 @@ bool file_facts_is_put(const struct file_facts *f);
 /* Returns false if the file does not begin with an intact header. */
 bool file_facts_header(struct segment_header *header, int directory, const char *path);
 
+/* True if the entries of a segment reach this offset, at which a mark or its header has ended. */
+bool file_facts_reaches(int directory, const char *path, uint64_t offset);
+
 /* Says with which mark a segment ends. */
 enum file_facts_end file_facts_end(const struct file_facts *f, int directory, const char *path);
 

@@ -17,6 +17,9 @@
 /* In place of an entry, these zeros end a segment. */
 #define NO_ENTRY_BYTES 12U
 
+/* A folder of the history, and a name. */
+#define LINKED_PATH_BYTES (2 * (size_t)DISK_NAME_BYTES)
+
 /* A segment or snapshot with an intact header. */
 struct mixture_file {
     char name[DISK_NAME_BYTES];
@@ -174,11 +177,62 @@ static void mixture_find_overwritten(const struct mixture *m, struct file_disk *
     buffer_close(&files);
 }
 
+/* Reads the header of the segment that a start finds after the links from this folder. path: out. */
+static bool mixture_read_linked(const struct mixture *m, const char *folder, uint64_t number,
+                                char path[LINKED_PATH_BYTES], struct segment_header *header)
+{
+    char name[DISK_NAME_BYTES];
+    storage_file_name(STORAGE_JOURNAL, number, name);
+    (void)snprintf(path, LINKED_PATH_BYTES, "%s/%s", folder, name);
+    if (folder[0] != '\0' && file_facts_header(header, m->arrivals->directory, path))
+        return true;
+    (void)snprintf(path, LINKED_PATH_BYTES, "%s", name);
+    return file_facts_header(header, m->arrivals->directory, path);
+}
+
+/* True if, after the links from this folder, each segment that a start needs reaches the next one. */
+static bool mixture_has_whole_journal(const struct mixture *m, const char *folder)
+{
+    const uint64_t last = (m->segment != nullptr ? m->segment : m->snapshot)->header.number;
+    uint64_t first = last;
+    for (const struct mixture_file *f = m->files; f < m->files + m->count; f++) {
+        if (f->header.number < first && mixture_is_segment(f))
+            first = f->header.number;
+    }
+    if (m->snapshot != nullptr && m->snapshot->header.number > 0)
+        first = m->snapshot->header.number;
+    uint64_t next = 0;
+    for (uint64_t number = last; number >= first && number > 0; number--) {
+        char path[LINKED_PATH_BYTES];
+        struct segment_header header;
+        if (!mixture_read_linked(m, folder, number, path, &header) ||
+            (number < last &&
+             !file_facts_reaches(m->arrivals->directory, path, next - header.position)))
+            return false;
+        next = header.position;
+    }
+    return true;
+}
+
+/* Returns the words before the command that leads to the newer data. */
+static const char *mixture_newer_steps(bool is_whole, bool has_members)
+{
+    if (is_whole)
+        return "To keep the newer data instead,";
+    return has_members ? "The copy has overwritten a part of the newer data. If a peer still has "
+                         "that data, and this node is to fetch it instead,"
+                       : "The copy has overwritten a part of the newer data, and the history "
+                         "cannot replace it. To keep what is left instead, although writes are "
+                         "missing and deleted keys may come back, add --salvage to the next "
+                         "start, and first";
+}
+
 static void mixture_describe(const struct mixture *m, struct file_disk *d,
                              char text[MIXTURE_TEXT_BYTES])
 {
     char folder[DISK_NAME_BYTES];
     char links[2 * DISK_NAME_BYTES] = "";
+    const bool has_members = arrivals_has_members(d->directory);
     mixture_find_overwritten(m, d, folder);
     if (folder[0] != '\0')
         (void)snprintf(links, sizeof links, "ln -f %s/journal-* . && ", folder);
@@ -186,14 +240,14 @@ static void mixture_describe(const struct mixture *m, struct file_disk *d,
                    "an older copy was unpacked over the data directory, but newer files remain, "
                    "such as %.40s, so the node would not have the data of the copy. To restore "
                    "the copy, move all files elsewhere, including the hidden ones, and unpack it "
-                   "again.%s To keep the newer data instead, run this in the data directory: "
+                   "again.%s %s run this in the data directory: "
                    "%srm " ARRIVALS_NOTE,
                    (m->segment != nullptr ? m->segment : m->snapshot)->name,
-                   arrivals_has_members(d->directory)
+                   has_members
                        ? " Do so on all nodes while all are stopped, or the peers bring the newer "
                          "data back."
                        : "",
-                   links);
+                   mixture_newer_steps(mixture_has_whole_journal(m, folder), has_members), links);
 }
 
 bool mixture_find(const struct arrivals *a, struct file_disk *d, char text[MIXTURE_TEXT_BYTES])

@@ -63,13 +63,14 @@ def refusal(kv: Any, node: Node) -> str:
     return str(done.stderr)
 
 
-def follow_steps(kv: Any, node: Node, wanted: str) -> None:
+def follow_steps(kv: Any, node: Node, wanted: str, data: str = "data") -> None:
     message = refusal(kv, node)
     assert MIXTURE in message and "move all files elsewhere, including the hidden ones, and unpack it again" in message
     if wanted == "old":
         shell(kv, f"mkdir elsewhere && find data -mindepth 1 -maxdepth 1 -exec mv -t elsewhere {{}} + && {UNTAR}")
     else:
-        shell(kv, re.findall("run this in the data directory: (.*)", message)[0], "data")
+        assert "--salvage" not in message
+        shell(kv, re.findall("run this in the data directory: (.*)", message)[0], data)
     assert order_after_start(node) == order_after_start(node.stop()) == wanted
 
 
@@ -109,6 +110,49 @@ def test_a_copy_of_the_same_run_stops_the_start(kv: Any, command: str, wanted: s
     node.stop()
     shell(kv, command)
     follow_steps(kv, node, wanted)
+
+
+@pytest.mark.parametrize("command, options", [(UNTAR, {"history": "0"}), ("cp -r old/. data", {})], ids=["tar", "cp"])
+def test_newer_data_that_the_copy_has_overwritten_is_not_promised(kv: Any, command: str, options: Any) -> None:
+    """cp writes into the existing file, and so also into its link in the history."""
+    node = node_with_order(kv, **options)
+    shell(kv, "cp -a data old")
+    assert node.cmd("SET", "overwritten", "v") == "OK"
+    assert node.stop().start().wait_ready().cmd("SET", "order", "new") == "OK"
+    node.stop()
+    shell(kv, command)
+    message = refusal(kv, node)
+    assert "To keep the newer data" not in message and "add --salvage" in message
+    node.options["salvage"] = True
+    shell(kv, re.findall("run this in the data directory: (.*)", message)[0], "data")
+    assert order_after_start(node) == "new"
+
+
+@pytest.mark.parametrize("end", [Node.stop, Node.kill])
+def test_a_copy_of_finished_files_needs_no_history(kv: Any, end: Any) -> None:
+    node = end(node_with_order(kv, history="0"))
+    assert node.start().wait_ready().cmd("SET", "order", "new") == "OK"
+    node.stop()
+    shell(kv, "cp -a data old")
+    assert node.start().wait_ready().cmd("SET", "later", "v") == "OK"
+    node.stop()
+    shell(kv, UNTAR)
+    assert "To keep the newer data" in refusal(kv, node)
+    follow_steps(kv, node, "new")
+
+
+def test_a_peer_brings_back_what_the_copy_has_overwritten(kv: Any) -> None:
+    cluster = start_cluster(kv, history="0")
+    node = cluster[0]
+    data = node.options["data_dir"]
+    shell(kv, f"cp -a {data} old")
+    assert node.cmd("SET", "order", "new") == "OK"
+    cluster.wait_everywhere("order", "new")
+    assert node.stop().start().wait_ready().cmd("SET", "later", "v") == "OK"
+    node.stop()
+    shell(kv, f"tar -cC old . | tar -xC {data}")
+    assert "If a peer still has that data" in refusal(kv, node)
+    follow_steps(kv, node, "new", data)
 
 
 def test_a_copy_with_the_note_of_an_earlier_release_stops_the_start(kv: Any) -> None:
