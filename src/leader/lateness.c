@@ -12,6 +12,9 @@
 /* A verdict holds for at least so many times --leader-timeout, so that it outlasts the pause between two hung syncs. */
 #define VERDICT_TIMEOUTS 2U
 
+/* After a hung sync, a full debt takes four times --leader-timeout to drain, and the peers must learn of that. */
+#define HANG_TIMEOUTS 6U
+
 /* The time since the last tick. */
 struct tick_span {
     uint64_t passed_ms;
@@ -158,6 +161,20 @@ static void judge_follower(struct link *l, struct moment now, const struct tick_
                        mesh_lag_ms(l->mesh, l->member, now) > 2 * t->timeout_ms;
 }
 
+/* A voter that stops is stalled, too, but does not blame its disk. */
+static void note_hangs(struct mesh *mesh, struct moment now, const struct tick_span *t)
+{
+    struct lateness *own = &mesh->election.lateness;
+    bool hangs = voter_disk_stalls(mesh->replica, now);
+    for (uint32_t i = 0; i < mesh->members.count; i++) {
+        const struct link *l = mesh->members.list[i]->sender;
+        hangs |= election_hears(l, now) && (l->vote.answer.flags & VOTE_STALLED) != 0 &&
+                 report_in(l->vote.answer.flags).late == LATE_DISK;
+    }
+    const uint64_t left_ms = own->hang_ms > t->counted_ms ? own->hang_ms - t->counted_ms : 0;
+    own->hang_ms = (uint32_t)(hangs ? HANG_TIMEOUTS * t->timeout_ms : left_ms);
+}
+
 bool lateness_has_slow_disk(const struct mesh *mesh)
 {
     const struct lateness *own = &mesh->election.lateness;
@@ -276,6 +293,7 @@ void lateness_tick(struct mesh *mesh, struct moment now, struct time_spent spent
         return;
     const struct tick_span t = measure_tick(mesh, now, spent);
     judge_self(mesh, now, &t);
+    note_hangs(mesh, now, &t);
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         if (mesh->members.list[i]->sender != NULL)
             judge_follower(mesh->members.list[i]->sender, now, &t);

@@ -33,6 +33,8 @@ bool slow_nodes_blame_load(const struct mesh *mesh, struct moment now)
             continue;
         const struct lateness_report r = slow_nodes_report(mesh, m, now);
         all++;
+        if (r.late == LATE_DISK && mesh->election.lateness.hang_ms > 0)
+            continue; /* less load would not help a disk that hangs */
         late += r.late != LATE_NOT;
         if (m == mesh->election.leader)
             leader_is_late = r.late != LATE_NOT;

@@ -57,11 +57,13 @@ def assert_names_the_disk(kv: Lab, node: Node) -> None:
     node.wait_log("a sync of the journal has hung")
     assert str(ask_local(node, "SET", "refused", "v")).startswith("b'MISCONF the disk hangs")
     code, text = status(kv, node)
-    assert code != 0 and "the disk hangs" in text
+    assert code != 0 and "the disk hangs" in text and "the load" not in text
     web = Web(node)
     assert [web.ask(path)[0] for path in ("/livez", "/readyz", "/readyz?leader")] == [200, 503, 200]
     assert web.metrics()['simplekv_problem{id="disk-hangs",level="critical"}'] == 1
+    assert not any(value for name, value in web.metrics().items() if 'cause="load"' in name)
     page = page_of(node)
+    assert "load is probably too high" not in page
     assert "its disk hangs" in page and "ake room" not in page and "restart" not in page
 
 
@@ -134,6 +136,21 @@ def test_three_nodes_serve_reads_while_all_disks_hang(storage: SharedStorage, kv
     leader = wait_leader([node.start() for node in nodes])
     assert ask(leader, "MGET", "old", "refused") == [b"v", None]
     assert ask(leader, "SET", "after", "v") == b"OK"
+
+
+def test_the_load_is_not_blamed_after_all_disks_have_hung(storage: SharedStorage, kv: Lab, stack: ExitStack) -> None:
+    nodes = prepare_machines(storage, kv, 3, bootstrap_expect=3)
+    leader = wait_voters([node.start() for node in nodes])
+    storage.hang()
+    send(stack, leader_port(leader), "SET", "late", "v")
+    eventually(lambda: all(node.info()["late"] == "disk" for node in nodes), 30, "each node notices its disk")
+    storage.heal()
+
+    def is_over() -> bool:
+        text = status(kv, leader)[1]
+        assert "the load" not in text
+        return "is slow" not in text
+    eventually(is_over, 60, "the reports end")
 
 
 def test_the_log_names_a_frozen_volume(storage: SharedStorage, kv: Lab, stack: ExitStack) -> None:
