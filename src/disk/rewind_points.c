@@ -1,6 +1,8 @@
 /* Decides at which positions a scan finds a whole state, and of which time. */
 #include "rewind_scan.h"
 
+#include "kv/data/rdb_origin.h"
+
 #include "kv/data/shift.h"
 
 /* --- time ---------------------------------------------------------------------------------- */
@@ -152,6 +154,8 @@ void scan_offer_point(struct scan *c, uint32_t index)
     /* The stamps of a converted dump are no times, also on the nodes that have fetched it. */
     if (s->restored <= s->stamp)
         s->newest.written = stamp_greater(s->written, s->restored);
+    if (s->newest.written < RDB_STAMPS_END) /* the restore entry comes at the end of the catch-up */
+        s->newest.written = s->stamp;
     scan_show(c, REWIND_SEES_POINT, s->stamp);
     s->newest_records = c->records;
     c->lacked = c->new_writes = c->own_writes = 0;

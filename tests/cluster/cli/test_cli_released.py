@@ -59,6 +59,7 @@ OUTDATED: set[str] = {
     "test_cli_up.py::test_a_node_that_was_cut_off_a_moment_ago_may_be_needed",
     "test_cli_up.py::test_a_restart_does_not_take_the_word_of_another_shard",
     "test_cli_up.py::test_a_restart_leaves_a_needed_node_running",
+    "test_cli_up.py::test_a_restart_that_fails_at_the_first_node_leaves_the_others_alone",
     "test_cli_voters.py::test_failover_moves_the_lead",
     "test_cli_voters.py::test_forget_does_not_warn_of_nodes_that_it_forgets",
     "test_cli_voters.py::test_forget_removes_running_nodes_and_status_names_the_remaining_voters",

@@ -177,6 +177,7 @@ def test_a_bad_file_neither_stops_a_node_nor_begins_a_second_cluster(site: Site,
     add(site, machines, token, 2)
     first, second = machines
     first.client().set("key", "kept")
+    eventually(lambda: all("\nused 1" in members_file(one).read_text() for one in machines), 30, "the files are final")
     MISHAPS[mishap](first, second)
     restart([first])
     first.wait_whole(2)
