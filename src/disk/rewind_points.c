@@ -2,7 +2,6 @@
 #include "rewind_scan.h"
 
 #include "kv/data/rdb_origin.h"
-
 #include "kv/data/shift.h"
 
 /* --- time ---------------------------------------------------------------------------------- */
