@@ -29,6 +29,8 @@ void link_send_members(struct link *l, struct moment now);
 bool link_searches(const struct link *l);
 /* Reads a vector from the front of the payload. If this fails, ends the link and returns false. */
 bool link_read_vector(struct link *l, struct frame_reader *payload, struct vector *v);
+/* Returns the stamp of this moment. Ends all links if the clock has jumped ahead. */
+uint64_t link_own_stamp(struct mesh *mesh, struct moment now);
 
 /* refuse.c */
 /* Refuses the other end, and ends the link. name: the other end's. */
@@ -44,8 +46,6 @@ void link_warn_once(struct mesh *mesh, struct moment now, enum refusal code, str
                     const char *text);
 /* Notes that a link has ended over the clocks: see clocks.h. */
 void link_note_clock(struct link *l, struct moment now);
-/* Returns the stamp of this moment. Ends all links if the clock has jumped ahead. */
-uint64_t link_own_stamp(struct mesh *mesh, struct moment now);
 /* Return false, and end the link, if a stamp from the other end is too far ahead. */
 bool link_stamp_fits(struct link *l, struct moment now, uint64_t stamp);
 bool link_vector_fits(struct link *l, struct moment now, const struct vector *v);
