@@ -162,6 +162,10 @@ void checker_recovered(struct sim *s, const struct sim_node *n)
     v->returned = v->disk_void;
     if (!n->keeps_disk)
         return;
+    /* The segment that steps over lost files may not have survived. Then the same files are missing again. */
+    const struct recovery *r = &n->disk.storage->recovery;
+    v->disk_void |= n->node->replica.refilling && r->damaged_position < v->lacks_until;
+    v->lacks_until = r->lacks_walked ? r->synced : 0;
     if (n->node->replica.refilling && !v->disk_void)
         sim_fail(s, 18, "%s takes its disk for damaged, which it is not: %s", n->name,
                  n->disk.storage->recovery.damage);

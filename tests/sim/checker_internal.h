@@ -58,6 +58,8 @@ struct node_view {
     bool power_cut; /* since then */
     bool disk_void; /* the disk owes nothing of what was before */
     bool returned; /* this run began from such a disk */
+    uint64_t
+        lacks_until; /* lost files have left the journal without the part before this position */
     bool refilling; /* at the last look */
     bool joining; /* likewise */
     uint64_t fed_ms; /* when it was last being sent a delta while joining */
