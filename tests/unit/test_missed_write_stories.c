@@ -46,7 +46,7 @@ static bool accepts_bob(struct pair *p, uint32_t node, const char *password)
                        nullptr) != nullptr;
 }
 
-/* No other node has C's line for bob, and nobody has edited a file since the change. */
+/* C's ACL file gives bob other keys than the files of A and B. All three files still have the old password. */
 PAIR_TEST(3, story_node_that_was_down_drops_the_replaced_password_although_its_file_differs)
 {
     struct pair *p = *state;

@@ -1,6 +1,7 @@
 /* Starts the process for the backup folder, talks to it, and ends it. */
-#define _GNU_SOURCE /* posix_spawn_file_actions_addclosefrom_np, pipe2, F_SETPIPE_SZ, environ */
+#define _GNU_SOURCE /* pipe2, F_SETPIPE_SZ */
 #include "backup_process.h"
+#include "spawn_self.h"
 
 #include "kv/base/check.h"
 
@@ -8,7 +9,6 @@
 #include <fcntl.h>
 #include <poll.h>
 #include <signal.h>
-#include <spawn.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -21,21 +21,8 @@
 /* Returns 0 or an errno. */
 static int backup_process_spawn(pid_t *pid, int input, int socket)
 {
-    posix_spawn_file_actions_t actions;
     char name[] = BACKUP_FOLDER_PROGRAM_NAME;
-    int error = posix_spawn_file_actions_init(&actions);
-    if (error != 0)
-        return error;
-    error = posix_spawn_file_actions_adddup2(&actions, input, STDIN_FILENO);
-    if (error == 0)
-        error = posix_spawn_file_actions_adddup2(&actions, socket, STDOUT_FILENO);
-    if (error == 0)
-        error = posix_spawn_file_actions_addclosefrom_np(&actions, STDERR_FILENO + 1);
-    /* This path also works after an upgrade has replaced the program. */
-    if (error == 0)
-        error = posix_spawn(pid, "/proc/self/exe", &actions, NULL, (char *[]){name, NULL}, environ);
-    posix_spawn_file_actions_destroy(&actions);
-    return error;
+    return spawn_self(pid, input, socket, (char *[]){name, nullptr});
 }
 
 /* The next turn does the work, and starts the poll again if it must wait again. */

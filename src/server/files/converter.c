@@ -1,6 +1,6 @@
 /* Starts, watches and ends the process of a converter. */
-#define _GNU_SOURCE /* posix_spawn_file_actions_addclosefrom_np, environ */
 #include "kv/server/converter.h"
+#include "spawn_self.h"
 
 #include "kv/base/check.h"
 #include "kv/client/job.h"
@@ -8,7 +8,6 @@
 
 #include <errno.h>
 #include <signal.h>
-#include <spawn.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -63,7 +62,6 @@ static void converter_close(void *converter)
 /* fd becomes the input and the output of the process. Returns 0 or an errno. */
 static int converter_spawn(struct converter *c, int fd)
 {
-    posix_spawn_file_actions_t actions;
     char name[] = CONVERTER_PROGRAM_NAME, directory[OPTIONS_TEXT_MAX], dump[OPTIONS_TEXT_MAX];
     char files[] = {(char)c->files, '\0'}, folder[OPTIONS_TEXT_MAX], single[OPTIONS_TEXT_MAX];
     char compresses[] = {c->host->loop->node->replica.config.compresses_dumps ? 'y' : 'n', '\0'};
@@ -73,23 +71,9 @@ static int converter_spawn(struct converter *c, int fd)
     snprintf(directory, sizeof directory, "%s",
              c->session == NULL ? options_dump_dir(c->host->loop->options)
                                 : c->host->loop->options->data_dir);
-    int error = posix_spawn_file_actions_init(&actions);
-    if (error != 0)
-        return error;
-    error = posix_spawn_file_actions_adddup2(&actions, fd, STDIN_FILENO);
-    if (error == 0)
-        error = posix_spawn_file_actions_adddup2(&actions, fd, STDOUT_FILENO);
-    if (error == 0)
-        error = posix_spawn_file_actions_addclosefrom_np(&actions, STDERR_FILENO + 1);
-    /* This path also works after an upgrade has replaced the program. */
-    if (error == 0)
-        error =
-            posix_spawn(&c->pid, "/proc/self/exe", &actions, NULL,
-                        (char *[]){name, compresses, directory, c->session == NULL ? dump : NULL,
-                                   files, folder, single, NULL},
-                        environ);
-    posix_spawn_file_actions_destroy(&actions);
-    return error;
+    return spawn_self(&c->pid, fd, fd,
+                      (char *[]){name, compresses, directory, c->session == NULL ? dump : NULL,
+                                 files, folder, single, NULL});
 }
 
 /* Returns 0 or an errno. After an error, nothing is open. */
