@@ -97,6 +97,19 @@ static void assert_keeps_its_key(struct pair *p, uint32_t node)
     assert_false(sets_aside(p, node));
 }
 
+/* Otherwise it would inherit an id, and a damaged peer has no runs that show the two to be of one cluster. */
+PAIR_TEST(2, cluster_id_is_stored_with_the_first_key_of_a_peer)
+{
+    struct pair *p = *state;
+    pair_add_disks(p);
+    start_two(p, A, B);
+    pair_command(p, A, "SET order paid");
+    pair_settle(p);
+    assert_string_equal(pair_command(p, B, "GET order"), "paid");
+    const struct buffer *members = &p->nodes[B].node->replica.members_text;
+    assert_int_equal(cluster_id_parse(buffer_bytes(members)).standing, STANDING_IN_USE);
+}
+
 /* --- strangers ------------------------------------------------------------------------------- */
 
 CLUSTER_TEST(cluster_id_refuses_the_flush_of_a_lone_node)
