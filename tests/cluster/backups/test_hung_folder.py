@@ -76,7 +76,7 @@ def test_a_node_starts_and_stops_with_a_dead_file_server(dead_share: Path, kv: L
     wait_error(node, "does not answer")
     assert str(dead_share) in status(kv, node)
     node.stop()
-    assert node.start().cmd("GET", "k") == "v"
+    assert node.start().wait_ready().cmd("GET", "k") == "v"
 
 
 def hang_backup(kv: Lab, faults: Faults, folder: Path, **options: str) -> Node:

@@ -533,6 +533,14 @@ def test_nodes_without_the_password_are_refused_until_they_have_it(kv):
                "they link with the same password")
 
 
+@contextmanager
+def withheld_key(directory):
+    """Meanwhile, a node with known_keys(directory) does not finish deriving its key."""
+    with next(directory.iterdir()).open() as key:
+        fcntl.flock(key, fcntl.LOCK_EX)
+        yield
+
+
 def test_a_node_that_needs_longer_for_its_key_than_it_waits_for_peers_serves_no_deleted_key(kv, tmp_path):
     (tmp_path / "keys").mkdir()
     options = {"binary": PLAIN_BINARY, "env": known_keys(tmp_path / "keys")}
