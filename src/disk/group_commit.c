@@ -17,6 +17,11 @@ void group_commit_begin(struct storage *s, struct moment now)
     s->group.syncing_requests = s->replica->write_requests;
 }
 
+static void group_wait(struct group_commit *g, uint64_t now_us, uint64_t us)
+{
+    g->until_us = now_us + (us < GROUP_COMMIT_WAIT_US ? us : GROUP_COMMIT_WAIT_US);
+}
+
 /* The clients that this sync answers will probably write again at once. If the next sync began without them, the clients
  * would split into two halves, and each write would wait for two syncs. */
 void group_commit_end(struct storage *s, struct moment now)
@@ -29,7 +34,20 @@ void group_commit_end(struct storage *s, struct moment now)
     if (!s->replica->waits_for_sync || answered == 0 || half_us == 0 || g->pause > 0)
         return;
     g->awaited_requests = s->replica->write_requests + answered;
-    g->until_us = now_us + (half_us < GROUP_COMMIT_WAIT_US ? half_us : GROUP_COMMIT_WAIT_US);
+    g->awaits_commit = s->replica->log.term != 0;
+    group_wait(g, now_us, g->awaits_commit ? 2 * (now_us - g->began_us) : half_us);
+}
+
+/* A leader answers its clients only at the commit, which is later if its disk is the quickest. */
+static void follow_commit(struct storage *s, struct moment now)
+{
+    struct group_commit *g = &s->group;
+    if (!g->awaits_commit || oplog_is_before(s->replica->log.merged, s->syncing_log.end))
+        return;
+    const uint64_t now_us = group_clock_us(s, now);
+    g->awaits_commit = false;
+    if (now_us < g->until_us)
+        group_wait(g, now_us, (now_us - g->began_us) / 2);
 }
 
 /* A wait was in vain if it has delayed writes, and more than a fifth of the group is missing. */
@@ -37,6 +55,7 @@ static void end_group_wait(struct storage *s, struct moment now)
 {
     struct group_commit *g = &s->group;
     uint64_t requests = s->replica->write_requests, delayed = requests - g->synced_requests;
+    follow_commit(s, now);
     if (requests >= g->awaited_requests) {
         g->until_us = 0;
     } else if (group_clock_us(s, now) >= g->until_us) {

@@ -121,6 +121,38 @@ PAIR_TEST(3, group_commit_waits_for_half_a_sync_and_then_not_again_at_once)
     assert_int_equal(end_sync(&g), 1);
 }
 
+/* The leader's sync is over, but those of its followers are not. */
+static void sync_before_the_followers(struct group *g)
+{
+    g->pair->nodes[B].disk_hangs = g->pair->nodes[C].disk_hangs = true;
+    write_as(g, 0);
+    write_as(g, 1);
+    assert_int_equal(end_sync(g), 0);
+}
+
+PAIR_TEST(3, group_commit_waits_from_the_commit_if_the_leaders_disk_is_quicker)
+{
+    struct group g = group_of(state);
+    sync_before_the_followers(&g);
+    pass_ms(&g, SYNC_MS);
+    g.pair->nodes[B].disk_hangs = false;
+    assert_string_equal(visitor_wait(g.clients[0]), "OK\n");
+    assert_int_equal(node_next_turn(g.node->node), g.pair->now.mono_ms + SYNC_MS);
+    write_as(&g, 0);
+    assert_int_equal(end_sync(&g), 2);
+}
+
+/* Otherwise distant followers would get only one entry in each round trip. */
+PAIR_TEST(3, group_commit_waits_for_a_commit_only_for_two_syncs)
+{
+    struct group g = group_of(state);
+    sync_before_the_followers(&g);
+    pass_ms(&g, (2 * SYNC_MS) - 1);
+    assert_false(g.storage->sync.busy);
+    pass_ms(&g, 1);
+    assert_true(g.storage->sync.busy);
+}
+
 /* Otherwise the followers would sync the first write alone, and the others only after it. */
 PAIR_TEST(3, group_commit_fills_one_entry_during_a_sync_unless_that_hangs)
 {

@@ -25,7 +25,7 @@ static void pass_time_until_batch(struct pair *p)
 {
     assert_false(node_is_busy(p->nodes[0].node));
     uint64_t ms = node_next_turn(p->nodes[0].node) - pair_now(p, 0).mono_ms;
-    assert_in_range(ms, 1, 4);
+    assert_in_range(ms, 1, 10);
     p->now.mono_ms += ms;
     p->now.wall_ms += ms;
 }
@@ -65,7 +65,9 @@ PAIR_TEST(3, spare_voter_has_the_entries_before_a_reply_or_message)
 {
     struct visitor v, guest;
     uint32_t spare = begin_load(&v, *state);
-    assert_string_equal(visitor_ask(&v, "PUBLISH news hello\n"), "0\n");
+    pair_command(*state, spare, "SUBSCRIBE news");
+    pair_settle(*state);
+    assert_string_equal(visitor_ask(&v, "PUBLISH news hello\n"), "1\n");
     assert_false(lags(*state, spare));
     assert_true(visitor_open(&guest, *state, spare));
     assert_string_equal(visitor_ask(&guest, "INCR n\n"), "1\n");

@@ -1,4 +1,5 @@
-/* Notices clients that write a key of the leader port through the local port: see kv/data/wrong_port.h.
+/* Notices clients of the local port in a cluster with leader ports. They need each commit at once, and must not write the keys of
+ * the leader port: see kv/data/wrong_port.h.
  *
  * The node checks only the first commands after each tick, as one of clients.observers. So the other commands cost nothing more. */
 #ifndef KV_CLIENT_BOTH_PORTS_H

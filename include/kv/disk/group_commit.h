@@ -27,6 +27,7 @@ struct group_commit {
         synced_requests; /* at the beginning of the running sync, and of the last finished one */
     uint64_t awaited_requests; /* the next sync waits for this number, or … */
     uint64_t until_us; /* … until this monotonic time; 0 = it does not wait */
+    bool awaits_commit; /* of the last sync's entries. Then `until_us` is set anew */
     uint32_t pause; /* counts down the syncs after a wait in vain */
 };
 

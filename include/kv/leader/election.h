@@ -64,6 +64,9 @@ uint64_t election_next_batch(const struct mesh *mesh);
 /* Makes the leader send the waiting entries, and the next few, to all voters at once. */
 void election_hurry(struct mesh *mesh);
 
+/* Call it when a client of the local port uses data. For a minute, this node then gets each commit at once. */
+void election_note_local_client(struct mesh *mesh, struct moment now);
+
 /* Call it at every tick, before catch_up_tick(). */
 void election_tick(struct mesh *mesh, struct moment now);
 

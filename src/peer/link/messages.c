@@ -1,6 +1,7 @@
 /* Sends the messages of this node's clients to the peers, and takes theirs. */
 #include "kv/peer/messages.h"
 
+#include "kv/leader/voting.h"
 #include "kv/peer/roles.h"
 #include "kv/peer/wire.h"
 
@@ -79,8 +80,14 @@ uint64_t messages_send(struct mesh *mesh, struct moment now, const struct messag
     uint64_t clients = 0;
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct member *member = mesh->members.list[i];
-        if (messages_send_to(member, now, m) && member->receiver != NULL)
-            clients += topics_audience(&member->receiver->topics, m->kind, m->channel);
+        const size_t before = member->sender != NULL ? buffer_size(&member->sender->messages) : 0;
+        if (!messages_send_to(member, now, m) || member->receiver == NULL)
+            continue;
+        const uint64_t audience = topics_audience(&member->receiver->topics, m->kind, m->channel);
+        /* The peer still gets it, because the news of a subscriber may be on its way. */
+        if (audience == 0 && m->of_log)
+            member->sender->messages_unheard += buffer_size(&member->sender->messages) - before;
+        clients += audience;
     }
     return clients;
 }
@@ -95,8 +102,9 @@ static bool messages_may_follow(const struct link *l)
 
 bool messages_can_step(const struct link *l)
 {
-    return l->messages_due > 0 ? messages_may_follow(l)
-                               : buffer_size(&l->messages) > 0 && !replica_is_paused(l->replica);
+    if (l->messages_due > 0)
+        return messages_may_follow(l);
+    return buffer_size(&l->messages) > 0 && !replica_is_paused(l->replica) && !requests_gather(l);
 }
 
 bool messages_step(struct link *l)
@@ -104,6 +112,7 @@ bool messages_step(struct link *l)
     if (l->messages_due == 0 && messages_can_step(l)) {
         l->messages_due = buffer_size(&l->messages);
         l->messages_after = l->replica->last_write;
+        l->messages_unheard = 0;
     }
     if (!messages_can_step(l))
         return false;
