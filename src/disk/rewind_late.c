@@ -1,6 +1,7 @@
-/* Late writes: a flush on a local port has deleted them, although they follow it in the journal. docs/internals/rewind.md has the
- * rules. */
+/* Late writes: a flush has deleted them, although they follow it in the journal. docs/internals/rewind.md has the rules. */
 #include "rewind_scan.h"
+
+#include "kv/data/flushed_writes.h"
 
 #include <errno.h>
 
@@ -19,8 +20,8 @@ static bool late_is_open(const struct scan *c)
     return c->s.late_flushes != 0 && c->s.late_flushes == buffer_size(&c->r->flushes);
 }
 
-/* The rule of store_merge(). A node that has the flush writes no such record. */
-static bool late_is_deleted(const struct scan *c, const struct record *rec)
+/* The rule of store_merge(). A node that has the flush makes no such record. */
+bool late_is_deleted(const struct scan *c, const struct record *rec)
 {
     return rec->kind != RECORD_CLUSTER && !rec->flush &&
            record_since(rec) < c->s.flushed[rec->database];
@@ -96,6 +97,28 @@ void late_take_record(struct scan *c, const struct record *rec)
     f->before.left_out++;
     f->before.other_writes++;
     c->late.writes += c->reads_note && f == late_last_flush(c);
+}
+
+/* moment: the stamp that the point stands for. */
+static void late_doubt_point(struct rewind_point *point, struct unseen_span span, uint64_t moment)
+{
+    if (flushed_writes_may_be_in(span, moment) &&
+        (point->unseen == 0 || span.after < point->unseen))
+        point->unseen = span.after;
+}
+
+void late_take_note(struct scan *c, const struct record *note)
+{
+    struct rewind_flush *all = (void *)c->r->flushes.data;
+    struct unseen_span span;
+    if (!flushed_writes_read_note(note, &span))
+        return;
+    span = (struct unseen_span){scan_corrected(c, span.after), scan_corrected(c, span.through)};
+    for (size_t i = 0; i < buffer_size(&c->r->flushes) / sizeof *all; i++) {
+        late_doubt_point(&all[i].before, span, all[i].stamp);
+        if (all[i].stamp > c->target)
+            late_doubt_point(&c->s.at, span, c->target);
+    }
 }
 
 /* After the leader has got the flush, its writes rely on the empty database: an INCR would overwrite the earlier count. So an

@@ -8,6 +8,7 @@
 
 struct flush_undo {
     uint64_t keys, other_writes;
+    bool is_in_doubt;
 };
 
 static void flush_point_start(struct pair *p)
@@ -38,7 +39,8 @@ static struct flush_undo flush_point_undo(struct pair *p, uint32_t node)
     assert_int_equal(replica_init(&r, &p->nodes[node].config, &p->wire_allocator, p->now), 0);
     assert_int_equal(rewind_load(&rewind, &f->before, &r, p->now), 0);
     assert_int_equal(rewind_add_late_writes(&rewind, &f->before, &r), 0);
-    struct flush_undo undo = {store_live_count(r.store), f->before.other_writes};
+    struct flush_undo undo = {store_live_count(r.store), f->before.other_writes,
+                              rewind_point_is_in_doubt(&f->before)};
     replica_close(&r);
     rewind_close(&rewind);
     return undo;
@@ -141,6 +143,7 @@ static void flush_point_assert(struct flush_undo undo, struct flush_undo expecte
 {
     assert_int_equal(undo.keys, expected.keys);
     assert_int_equal(undo.other_writes, expected.other_writes);
+    assert_int_equal(undo.is_in_doubt, expected.is_in_doubt);
 }
 
 PAIR_TEST(3, flush_point_of_a_follower_gets_the_entries_in_flight)
@@ -194,4 +197,119 @@ PAIR_TEST(3, flush_point_of_the_leader_port_ignores_the_writes_after_it)
 {
     flush_point_expect(*state, "FLUSHALL\r\nINCR old\r\nSET c 1\r\n",
                        (struct flush_undo){.keys = 3});
+}
+
+/* --- writes of another node's local port --- */
+
+/* Node 0 flushes before it has the requests of node 1. */
+static void flush_point_overtake(struct pair *p, const char *write, const char *flush)
+{
+    flush_point_start(p);
+    p->stalled[1][0] = true;
+    pair_command(p, 1, write);
+    pair_run(p, PAIR_STEP_MS);
+    pair_command(p, 0, flush);
+    pair_run(p, PAIR_STEP_MS);
+    p->stalled[1][0] = false;
+    pair_run(p, 2000);
+}
+
+PAIR_TEST(3, flush_point_counts_the_writes_of_a_peer_that_the_flush_has_overtaken)
+{
+    struct pair *p = *state;
+    flush_point_overtake(p, "MSET a 1 b 1", "FLUSHALL");
+    flush_point_assert(flush_point_undo(p, 0), (struct flush_undo){.keys = 1, .other_writes = 2});
+    flush_point_assert(flush_point_undo(p, 1), (struct flush_undo){.keys = 3});
+    pair_stop(p, 0);
+    pair_start(p, 0);
+    pair_run(p, 5000);
+    assert_string_equal(pair_command(p, 0, "DBSIZE"), "0");
+    flush_point_assert(flush_point_undo(p, 0), (struct flush_undo){.keys = 1, .other_writes = 2});
+}
+
+PAIR_TEST(3, flush_point_does_not_count_the_flush_of_a_peer)
+{
+    flush_point_overtake(*state, "FLUSHALL", "FLUSHALL");
+    flush_point_assert(flush_point_undo(*state, 0), (struct flush_undo){.keys = 1});
+}
+
+PAIR_TEST(3, flush_point_stays_before_the_flush_that_has_deleted_the_data)
+{
+    struct pair *p = *state;
+    flush_point_overtake(p, "MSET a 1 b 1", "FLUSHALL");
+    pair_command(p, 0, "FLUSHALL");
+    pair_run(p, 2000);
+    flush_point_assert(flush_point_undo(p, 0), (struct flush_undo){.keys = 1, .other_writes = 2});
+}
+
+static void flush_point_isolate(struct pair *p, uint32_t node, bool is_cut)
+{
+    for (uint32_t other = 0; other < p->size; other++) {
+        if (other == node)
+            continue;
+        (is_cut ? pair_cut : pair_heal)(p, node, other);
+        pair_reset(p, node, other);
+    }
+}
+
+/* Node 0 flushes while node 1 is cut off. write: for node 1, or NULL. */
+static void flush_point_flush_apart(struct pair *p, const char *write)
+{
+    flush_point_start(p);
+    flush_point_isolate(p, 1, true);
+    pair_run(p, 4000);
+    if (write != NULL)
+        pair_command(p, 1, write);
+    pair_run(p, 1000);
+    pair_command(p, 0, "FLUSHALL");
+    pair_run(p, 1000);
+}
+
+PAIR_TEST(3, flush_point_counts_the_writes_of_a_peer_that_was_cut_off)
+{
+    struct pair *p = *state;
+    flush_point_flush_apart(p, "MSET a 1 b 1");
+    flush_point_isolate(p, 1, false);
+    pair_run(p, 10000);
+    flush_point_assert(flush_point_undo(p, 0), (struct flush_undo){.keys = 1, .other_writes = 2});
+}
+
+PAIR_TEST(3, flush_point_is_exact_if_the_peer_that_was_cut_off_has_not_written)
+{
+    struct pair *p = *state;
+    flush_point_flush_apart(p, NULL);
+    flush_point_isolate(p, 1, false);
+    pair_run(p, 10000);
+    flush_point_assert(flush_point_undo(p, 0), (struct flush_undo){.keys = 1});
+}
+
+PAIR_TEST(3, flush_point_is_in_doubt_if_a_catch_up_skips_the_writes_of_a_peer)
+{
+    struct pair *p = *state;
+    flush_point_flush_apart(p, "MSET a 1 b 1");
+    pair_stop(p, 1);
+    pair_start(p, 1);
+    pair_heal(p, 1, 2);
+    p->unreachable[2][1] = true; /* so node 1 gets the flush before it sends anything */
+    pair_run(p, 10000);
+    flush_point_isolate(p, 1, false);
+    pair_run(p, 10000);
+    flush_point_assert(flush_point_undo(p, 0), (struct flush_undo){.keys = 1, .is_in_doubt = true});
+}
+
+PAIR_TEST(3, flush_point_is_exact_if_a_peer_was_down_and_journals_nothing_there)
+{
+    struct pair *p = *state;
+    flush_point_start(p);
+    pair_stop(p, 1);
+    pair_run(p, 5000);
+    pair_command(p, 2, "MSET a 1 b 1");
+    pair_run(p, 1000);
+    pair_command(p, 0, "FLUSHALL");
+    pair_run(p, 1000);
+    pair_start(p, 1);
+    pair_run(p, 10000);
+    flush_point_assert(flush_point_undo(p, 0), (struct flush_undo){.keys = 3});
+    const struct replica *returned = &p->nodes[1].node->replica;
+    assert_int_equal(vector_get(&returned->outbox.appended, p->nodes[2].node->replica.origin), 0);
 }

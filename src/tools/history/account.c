@@ -80,15 +80,25 @@ void account_of_early_end(const struct search *s, const struct shard_search *sha
         tool_say("warning      %s %s", last->name, last->what);
 }
 
-void account_of_absence(const struct shard_search *shard)
+void account_of_absence(const struct search *s, const struct shard_search *shard)
 {
+    const struct rewind_point *point = &shard->best->point;
     const struct chain *c = shard->best->chain;
     const char *other = c->all->place->elsewhere;
     char path[FILE_DISK_PATH_BYTES], text[WHEN_TEXT_BYTES];
-    tool_say("warning    %s was down, full or cut off then, and may lack what other nodes wrote "
-             "after %s. For these writes, run this on the machine of %s",
-             account_name(c, path), when_text(shard->best->point.written_ms, text),
-             other != NULL ? other : "another node");
+    if (point->was_apart) {
+        tool_say("warning    %s was down, full or cut off then, and may lack what other nodes "
+                 "wrote after %s. For these writes, run this on the machine of %s",
+                 account_name(c, path), when_text(point->written_ms, text),
+                 other != NULL ? other : "another node");
+        return;
+    }
+    tool_say("warning    %s was cut off from another node from %s until after the flush. If "
+             "clients wrote on that node's local port then, this lacks their writes, and cannot "
+             "count them. For these writes, run this on that node's machine",
+             account_name(c, path), when_text(point->unseen_ms, text));
+    if (search_lacks_other_writes(shard))
+        account_of_left_out(s, shard);
 }
 
 void account_of_left_out(const struct search *s, const struct shard_search *shard)
@@ -131,7 +141,7 @@ static void account_of_point(const struct search *s, const struct shard_search *
     if (shard->best->is_guess)
         account_of_guess(shard);
     if (was_apart)
-        account_of_absence(shard);
+        account_of_absence(s, shard);
     if (search_ends_early(shard))
         account_of_early_end(s, shard);
     else if (point->left_out > 0 && !was_apart)
@@ -191,8 +201,9 @@ uint32_t account_of_choice(const struct search *s, const struct shard_search *sh
         const struct chain *c = shard->offers[i].chain;
         if (shard->candidates[i].standing != STANDING_RIVAL)
             continue;
-        bool lacks_writes =
-            shard->offers[i].point.was_apart || search_offer_lags(s, shard, &shard->offers[i]);
+        const struct offer *o = &shard->offers[i];
+        bool lacks_writes = rewind_point_is_in_doubt(&o->point) || search_offer_lags(s, shard, o) ||
+                            (shard->flush.origin != 0 && o->point.other_writes > 0);
         tool_say("warning    %s was cut off from %s, and had writes that this rewind lacks. To get "
                  "such keys afterwards:",
                  account_name(c, path), account_name(best, own));

@@ -11,7 +11,7 @@ uint32_t account_of_choice(const struct search *s, const struct shard_search *sh
 void account_of_early_end(const struct search *s, const struct shard_search *shard);
 
 /* For search_was_apart(): says what the best state may lack, and where to get it. */
-void account_of_absence(const struct shard_search *shard);
+void account_of_absence(const struct search *s, const struct shard_search *shard);
 
 /* For a recovery point with `left_out`: says how early the best state is. */
 void account_of_left_out(const struct search *s, const struct shard_search *shard);

@@ -339,7 +339,7 @@ static void search_find_early_end(const struct search *s, struct shard_search *s
 bool search_was_apart(const struct shard_search *shard)
 {
     for (size_t i = 0; i < shard->candidate_count; i++) {
-        if (!shard->offers[i].point.was_apart)
+        if (!rewind_point_is_in_doubt(&shard->offers[i].point))
             return false;
     }
     return shard->candidate_count == 1 || shard->best->chain->all->place->elsewhere != NULL;

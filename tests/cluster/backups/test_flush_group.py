@@ -1,8 +1,9 @@
-"""`rewind before-flush` while other clients write through the leader port."""
+"""`rewind before-flush` while other clients write."""
 
 import json
 import re
 import subprocess
+import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from threading import Event
@@ -10,10 +11,10 @@ from typing import Any
 
 import pytest
 
-from kvtest import BINARY, Lab, Node, eventually
+from kvtest import BINARY, Cluster, Lab, Node, eventually
 from leadertest import ask, connect, start_cluster, wait_leader
 from resp import Resp, encode
-from rewindcli import earlier
+from rewindcli import earlier, moment
 
 ORDERS = {f"order{number}" for number in range(5)}
 WRITE_AND_FLUSH = ("EVAL", "redis.call('SET', 'half', 1) redis.call('FLUSHALL')", 0)
@@ -60,8 +61,9 @@ def test_writes_that_must_be_left_out_are_counted_and_need_consent(kv: Lab) -> N
     assert all(b"lacks 5 earlier writes" in done.stderr for done in (refused, accepted))
 
 
-@pytest.mark.parametrize("on_leader", [False, True])
-def test_writes_that_race_with_the_flush_of_a_local_port_come_back_or_are_counted(kv: Lab, on_leader: bool) -> None:
+@pytest.mark.parametrize("on_leader, on_local_ports", [(False, False), (True, False), (False, True)])
+def test_writes_that_race_with_the_flush_of_a_local_port_come_back_or_are_counted(
+        kv: Lab, on_leader: bool, on_local_ports: bool) -> None:
     nodes = list(start_cluster(kv, directory=kv.directory, fsync="always", leader_timeout="60s"))
     leader = wait_leader(nodes)
     flusher = next(node for node in nodes if (node is leader) == on_leader)
@@ -69,7 +71,8 @@ def test_writes_that_race_with_the_flush_of_a_local_port_come_back_or_are_counte
     done = Event()
 
     def write(writer: int) -> None:
-        with connect(nodes[writer % len(nodes)]) as conn:
+        node = nodes[writer % len(nodes)]
+        with Resp(node.host, node.port) if on_local_ports else connect(node) as conn:
             while not done.is_set():
                 key = f"{writer}:{len(written)}"
                 assert conn.value("SET", key, 1) == b"OK"
@@ -84,11 +87,43 @@ def test_writes_that_race_with_the_flush_of_a_local_port_come_back_or_are_counte
             done.set()
     assert [writer.result() for writer in writers]
     assert ask(leader, "SET", "last", 1) == b"OK"
-    eventually(lambda: flusher.cmd("GET", "last") == "1" and flusher.number("keys") == leader.number("keys"), 20,
-               "the nodes agree")
+    for node in nodes:
+        assert node.cmd("SET", f"last:{node.port}", 1) == "OK"
+    for key in "last", *(f"last:{node.port}" for node in nodes):
+        Cluster(nodes).wait_everywhere(key, "1")
     deleted = written - {key.decode() for key in ask(leader, "KEYS", "*")}
     data = flusher.stop().options["data_dir"]
     accepted = earlier(data, "before-flush", "--inexact")
     lacking = len(deleted - keys_of(accepted.stdout))
     assert lacking == sum(map(int, re.findall(rb"lacks (\d+) earlier write", accepted.stderr))), accepted.stderr
     assert earlier(data, "before-flush").returncode == (1 if lacking else 0)
+
+
+def test_writes_that_a_catch_up_has_skipped_need_consent(kv: Lab) -> None:
+    cluster = start_cluster(kv, directory=kv.directory)
+    flusher, writer, third = cluster
+    assert flusher.cmd("SET", "old", 1) == "OK"
+    cluster.wait_everywhere("old", "1")
+    flusher.stop()
+    third.stop()
+    time.sleep(2.1)  # a shorter silence is no sign of writes
+    assert writer.cmd("SET", "order", 1) == "OK"
+    before = moment()
+    writer.stop()
+    for node in flusher.start(), third.start():
+        node.wait_ready()
+    assert flusher.cmd("FLUSHALL") == "OK"
+    eventually(lambda: third.number("keys") == 0, 20, "the third node has the flush")
+    flusher.pause()
+    writer.start()
+    eventually(lambda: writer.number("deltas_received") > 0, 20, "the writer has the flush")
+    flusher.resume()
+    assert writer.wait_ready().cmd("SET", "last", 1) == "OK"
+    eventually(lambda: writer.cmd("WAIT", 2, 100) == "2", 20, "the flusher has caught up")
+    data = flusher.stop().options["data_dir"]
+    for when in "before-flush", before:
+        refused, accepted = earlier(data, when), earlier(data, when, "--inexact")
+        assert (refused.returncode, refused.stdout) == (1, b"") and b"add --inexact" in refused.stderr
+        assert accepted.returncode == 0 and keys_of(accepted.stdout) == {"old"}
+        assert all(b"cannot count them" in done.stderr for done in (refused, accepted))
+    assert keys_of(earlier(writer.stop().options["data_dir"], "before-flush", "--inexact").stdout) == {"old", "order"}
