@@ -95,6 +95,9 @@ void setup_notes_turn(struct clients *clients, struct moment now, uint64_t *seen
 {
     struct replica *r = clients->replica;
     const struct election *e = &clients->mesh->election;
+    /* First, because a follower never gets to set *seen, and counting the keys is slow. */
+    if (!stored_users_may_write(clients, r->log.term != 0))
+        return;
     const uint64_t state = hash_seeded(bytes_text(clients->installation_id),
                                        hash_mix(clients->mesh->settings.generation, 1) +
                                            *cluster_records_changes(r->store));
