@@ -3,6 +3,9 @@
 #include "unit.h"
 
 #include "kv/client/data_loss.h"
+#include "kv/data/cluster_records.h"
+#include "kv/data/restore_record.h"
+#include "kv/peer/roles.h"
 
 enum { A, B, C, NODES };
 
@@ -92,4 +95,21 @@ PAIR_TEST(3, data_loss_is_not_seen_in_a_cluster_that_has_deleted_its_keys)
     pair_run(p, SETTLES_MS);
     restart_with_files(p, true);
     assert_int_equal(refusing_nodes(p), 0);
+}
+
+PAIR_TEST(3, data_loss_that_is_written_beside_keys_ends_also_in_a_cluster_that_was_at_rest)
+{
+    struct pair *p = begin_with_files(state, 0);
+    pair_command(p, C, "SET key value");
+    pair_run(p, SETTLES_MS);
+    uint32_t leader = 0;
+    while (!election_is_leader(&p->nodes[leader].node->mesh.election))
+        assert_true(++leader < NODES);
+    struct replica *r = &p->nodes[leader].node->replica;
+    replica_begin(r);
+    replica_use_log(r, 0);
+    assert_int_equal(data_loss_write(r, pair_now(p, leader)), 0);
+    replica_commit(r);
+    pair_run(p, SETTLES_MS);
+    assert_int_equal(cluster_records_get(r->store, CLUSTER_RECORD_LOST).size, 0);
 }

@@ -19,6 +19,8 @@ struct replica;
 struct data_loss {
     bool has_members_file;
     bool had_data; /* that file said so at the start */
+    /* While this is 1 + cluster_records_changes(), data_loss_turn() has no work. */
+    uint64_t settled_changes;
 };
 
 /* For a node with a members file. Call it before the first session. */

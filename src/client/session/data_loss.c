@@ -137,18 +137,29 @@ static bool may_write_loss(const struct clients *clients, struct moment now)
            (clients->storage == NULL || !clients->storage->stopping);
 }
 
+/* True if only a change of the cluster records can give data_loss_turn() work. */
+static bool data_loss_is_settled(const struct clients *clients)
+{
+    const struct replica *r = clients->replica;
+    return cluster_records_get(r->store, CLUSTER_RECORD_LOST).size == 0 &&
+           (!clients->closing.loss.has_members_file || data_loss_is_used(r));
+}
+
 void data_loss_turn(struct clients *clients, struct moment now)
 {
     struct replica *r = clients->replica;
     struct election *e = &clients->mesh->election;
-    if (r->loading)
+    struct closing *closing = &clients->closing;
+    if (closing->loss.settled_changes == 1 + *closing->changes || r->loading)
         return;
+    if (data_loss_is_settled(clients))
+        closing->loss.settled_changes = 1 + *closing->changes;
     const bool knows_of_loss =
         data_loss_is_evident(clients) && !data_loss_is_stored(r) &&
         (!data_loss_has_shards(clients) || clients->shards->version.epoch == 0);
     e->due = e->due || knows_of_loss != e->knows_of_loss;
     e->knows_of_loss = knows_of_loss;
-    if (clients->closing.open_at != *clients->closing.changes && data_loss_closes_cluster(clients))
+    if (closing->open_at != *closing->changes && data_loss_closes_cluster(clients))
         notice_warn_once(&r->notices, now.mono_ms, NULL, "clients get TRYAGAIN, because %s",
                          CLUSTER_IS_LOST);
     const enum data_loss_step step = next_loss_step(clients);
