@@ -14,10 +14,22 @@
 /* When SCRIPT_YOUNG has this many scripts, it replaces SCRIPT_OLD. */
 #define YOUNG_MAX 500u
 
+/* Since OpenSSL 3, SHA1() looks for a provider, takes locks and allocates. That costs half as much as a short script. */
+static void cache_sha1(struct bytes text, uint8_t digest[SHA_DIGEST_LENGTH])
+{
+#pragma GCC diagnostic push
+#pragma GCC diagnostic ignored "-Wdeprecated-declarations"
+    SHA_CTX context;
+    SHA1_Init(&context);
+    SHA1_Update(&context, text.data, text.size);
+    SHA1_Final(digest, &context);
+#pragma GCC diagnostic pop
+}
+
 void cache_digest(struct bytes text, char digits[SCRIPT_SHA_BYTES + 1])
 {
     uint8_t digest[SHA_DIGEST_LENGTH];
-    SHA1(text.data, text.size, digest);
+    cache_sha1(text, digest);
     for (size_t i = 0; i < sizeof digest; i++) {
         digits[2 * i] = "0123456789abcdef"[digest[i] >> 4];
         digits[2 * i + 1] = "0123456789abcdef"[digest[i] & 15];

@@ -45,7 +45,7 @@ SYMBOLS_OF = {  # … but for these files
     "peer/link/compression": {f"ZSTD_{name}" for name in (
         "createCCtx", "freeCCtx", "CCtx_setParameter", "compressStream2", "isError", "getErrorName",
         "createDCtx", "freeDCtx", "DCtx_setParameter", "decompressStream")},
-    "script/cache": {"SHA1"}}
+    "script/cache": {"SHA1_Init", "SHA1_Update", "SHA1_Final"}}
 ONLY_VARIABLE = ("server/os/crash", "crash")  # a signal handler can reach nothing else
 LUA_HEADERS = {"lua.h", "lauxlib.h", "lualib.h", "lua-cjson.h", "lua-bitop.h"}  # the room "script" may use Lua
 FIBER_HEADERS = {"setjmp.h", "sys/mman.h", "ucontext.h", "sanitizer/common_interface_defs.h",
