@@ -6,14 +6,23 @@
 #include <errno.h>
 #include <stdio.h>
 
+/* Most requests are syncs, which have no names. They need not pay for snprintf(). */
+static void disk_copy_name(char *to, size_t size, const char *name)
+{
+    if (name == NULL)
+        to[0] = '\0';
+    else
+        snprintf(to, size, "%s", name);
+}
+
 void disk_begin(struct disk *d, struct disk_request *r, enum disk_operation operation,
                 const char *name, const char *new_name)
 {
     CHECK(!r->busy);
     r->operation = operation;
     r->busy = true;
-    snprintf(r->name, sizeof r->name, "%s", name == NULL ? "" : name);
-    snprintf(r->new_name, sizeof r->new_name, "%s", new_name == NULL ? "" : new_name);
+    disk_copy_name(r->name, sizeof r->name, name);
+    disk_copy_name(r->new_name, sizeof r->new_name, new_name);
     d->begin(d, r);
 }
 
