@@ -70,8 +70,9 @@ struct shard_node {
     uint64_t followed_id; /* that it finds at the addresses of our shard; only if it answers */
     enum severity severity; /* its verdict on its own shard; only if it answers */
     /* For the server's probes. */
+    uint64_t ring; /* the sum of the runs in its ring; only if it keeps the connection */
     char ip[SHARD_IP_BYTES]; /* at which it has last answered; "" = look the host up */
-    bool is_probed; /* a probe is on its way */
+    bool is_probed; /* a probe is on its way, or has kept its connection */
     uint64_t due_mono_ms; /* of the next probe */
     uint64_t soonest_mono_ms; /* of the next probe, if the map changes */
 };

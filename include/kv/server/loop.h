@@ -36,6 +36,15 @@ struct loop_aside {
     uint64_t retry_mono_ms;
 };
 
+/* See net/probe_watchers.h. */
+struct loop_watchers {
+    struct probe_watcher *first;
+    uint32_t count;
+    uint64_t ring; /* the sum of the runs in this node's ring; probes_tick() sets it */
+    uint64_t told; /* a hash of the answer that all have; 0 = they may have different ones */
+    uint64_t news_mono_ms; /* the earliest time of the next news */
+};
+
 struct loop {
     uv_loop_t uv;
     const struct options *options; /* borrowed */
@@ -53,6 +62,7 @@ struct loop {
     uint32_t over_limit_count; /* of these: sessions that were accepted above --max-clients */
     struct list dials; /* struct dial */
     struct list probes; /* of the nodes of the shards: probe.h */
+    struct loop_watchers watchers; /* the probes of other nodes that this one keeps */
     struct input input; /* shared by all connections */
     struct tls_shared tls;
     struct list bus_links; /* to and from other shards: bus_links.h */

@@ -1,7 +1,8 @@
 /* Probes: find out which nodes of the shards work, and which map they have.
  *
- * A probe connects to a leader port and sends PROBE_MAGIC. The node there answers by itself, with three lines, and closes
- * the connection. Neither side sends a secret, so a probe needs no password and no TLS. docs/internals/wire.md has the lines. */
+ * A probe connects to a leader port and sends PROBE_MAGIC. The node there answers by itself, with a few lines. If
+ * PROBE_QUESTION has followed the magic, it keeps the connection, and sends its answer again whenever that changes.
+ * Neither side sends a secret, so a probe needs no password and no TLS. docs/internals/wire.md has the lines and the rules. */
 #ifndef KV_SERVER_PROBE_H
 #define KV_SERVER_PROBE_H
 
@@ -9,6 +10,7 @@
 #include "kv/server/loop.h"
 
 #define PROBE_MAGIC        "\0KVM" /* as long as FRAME_MAGIC */
+#define PROBE_QUESTION     "?"
 #define PROBE_ANSWER_BYTES (224u + 32u * SHARDS_MAX)
 
 /* Writes this node's answer to a probe, and returns it. s: the session of the probe's connection. */
@@ -18,10 +20,10 @@ struct bytes probe_answer(const struct loop *l, const struct session *s,
 /* Notes an answer in the node. Returns false if it is none. */
 bool probe_take_answer(const struct shard_map *map, struct shard_node *n, struct bytes text);
 
-/* Starts the probes that are due, and cancels those that take longer than --leader-timeout. */
+/* Sends the probes, questions and news that are due, and cancels the probes that take longer than --leader-timeout. */
 void probes_tick(struct loop *l);
 
-/* Cancels all probes; callbacks free them later. A look-up that is already running ends first. */
+/* Cancels all probes, also those of other nodes; callbacks free them later. A look-up that is already running ends first. */
 void probes_cancel(struct loop *l);
 
 #endif

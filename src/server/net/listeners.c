@@ -4,6 +4,7 @@
 #include "bus_links.h"
 #include "kv/base/check.h"
 #include "kv/server/socket.h"
+#include "probe_watchers.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
@@ -35,10 +36,12 @@ uint64_t listeners_raise_file_limit(const struct options *o, uint32_t clients, u
 {
     struct rlimit limit;
     *wanted = clients + reserved_descriptors(o);
-    if (getrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_cur >= *wanted)
+    /* Up to 240 nodes, the probes fit into the room of the bus. So a low limit need not cost clients. */
+    const uint64_t aim = *wanted + (o->shards_file[0] != '\0' ? PROBE_DESCRIPTORS_MAX : 0);
+    if (getrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_cur >= aim)
         return *wanted;
     uint64_t before = limit.rlim_cur;
-    limit.rlim_cur = limit.rlim_max < *wanted ? limit.rlim_max : *wanted;
+    limit.rlim_cur = limit.rlim_max < aim ? limit.rlim_max : aim;
     return setrlimit(RLIMIT_NOFILE, &limit) == 0 ? limit.rlim_cur : before;
 }
 
