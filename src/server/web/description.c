@@ -44,7 +44,9 @@ static bool has_field_of(const char *fields, struct bytes line)
         field.size--;
     if (field.size == 0 || field.size + 3 > sizeof word)
         return false;
-    snprintf(word, sizeof word, " %.*s ", (int)field.size, (const char *)field.data);
+    word[0] = ' '; /* an idle node does this for hundreds of lines a second, so no snprintf() */
+    memcpy(word + 1, field.data, field.size);
+    memcpy(word + 1 + field.size, " ", sizeof " ");
     return strstr(fields, word) != NULL;
 }
 
