@@ -50,6 +50,9 @@ bool entries_send(struct link *l, uint64_t term, uint64_t number, struct oplog_p
         f->offset = oplog_seek(log, after);
         f->begins = true;
     }
+    /* Growing would copy the first frame. The output has room for two, and their heads add less than a 64th. */
+    if (has_room(l) && f->offset + LINK_FRAME_BYTES < log->offset + log->sealed_bytes)
+        buffer_reserve(&l->out, 2 * (LINK_FRAME_BYTES + LINK_FRAME_BYTES / 64));
     while (has_more(l) && has_room(l)) {
         size_t begun = frame_begin(&l->out);
         frame_put_u64(&l->out, f->session);

@@ -80,7 +80,7 @@ FIXTURE_TEST(a_long_value_comes_in_pieces_and_other_replies_after_it)
 {
     struct fixture *f = *state;
     feed(f, 0, "PING\nGET k\nPING\nGET none\n");
-    assert_int_equal(buffer_size(&f->readers[0].out), 64u << 10);
+    assert_int_equal(buffer_size(&f->readers[0].out), 120u << 10);
     assert_true(session_is_waiting(&f->readers[0]));
     assert_sent(f, 0, "+PONG\n", "\n+PONG\nNOT_FOUND\n");
     feed(f, 0, "*2\r\n$3\r\nGET\r\n$1\r\nk\r\n");

@@ -202,14 +202,25 @@ static void part_from_tunnel(struct passage *p, struct moment now, struct buffer
         drop_cache(p, out);
 }
 
+/* A long reply changes its owner without a copy. */
+static void take_output(struct tunnel *t, struct buffer *out)
+{
+    if (buffer_size(&t->in) >= TUNNEL_PIECE_BYTES && buffer_size(out) == 0 && !buffer_failed(out) &&
+        !buffer_failed(&t->in) && out->allocator == t->in.allocator) {
+        t->taken += buffer_size(&t->in);
+        buffer_move(out, &t->in);
+    }
+    buffer_append(out, buffer_bytes(&t->in));
+    tunnel_take(t);
+}
+
 void passage_receive(struct passage *p, struct moment now, struct buffer *out, bool has_room)
 {
     struct tunnel *t = p->tunnel;
     CHECK(p->state == PASSAGE_OPEN);
     if (has_room || t->carrier == NULL) {
-        buffer_append(out, buffer_bytes(&t->in));
         p->output += buffer_size(&t->in);
-        tunnel_take(t);
+        take_output(t, out);
         if (t->owes_heartbeat && t->is_between_frames)
             greeting_put_frame(out, FRAME_HEARTBEAT, bytes_of(NULL, 0));
         t->owes_heartbeat = false;

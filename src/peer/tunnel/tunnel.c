@@ -28,6 +28,9 @@
 /* The other end is told when the owner has taken this much. */
 #define TAKEN_TOLD_BYTES (TUNNEL_WINDOW_BYTES / 4)
 
+/* More pieces usually follow a full one. With room for so many bytes, the buffer need not grow, and copy the first ones. */
+#define EXPECTED_BYTES (4 * TUNNEL_PIECE_BYTES)
+
 /* --- the table ------------------------------------------------------------------------------- */
 
 void tunnels_init(struct tunnels *carrier, struct buffer *out, struct list *changed, bool at_leader)
@@ -211,6 +214,14 @@ static size_t smaller(size_t a, size_t b)
     return a < b ? a : b;
 }
 
+/* Growing would copy the earlier pieces. The heads of their frames add less than a 64th. */
+static void reserve_pieces(struct buffer *out, const struct tunnel *t)
+{
+    size_t size = smaller(buffer_size(&t->out), smaller(t->room, TUNNEL_WINDOW_BYTES));
+    if (size > TUNNEL_PIECE_BYTES)
+        buffer_reserve(out, size + size / 64);
+}
+
 void tunnels_step(struct tunnels *carrier, uint64_t wall_ms)
 {
     CHECK(tunnels_have_output(carrier));
@@ -220,6 +231,8 @@ void tunnels_step(struct tunnels *carrier, uint64_t wall_ms)
     bool all = size == buffer_size(&t->out);
     unsigned flags = (all ? last_flags(t) : 0) | (t->condition.term != 0 ? TUNNEL_DELEGATES : 0);
     list_remove(&t->sending);
+    if (!all && buffer_size(out) < TUNNEL_PIECE_BYTES)
+        reserve_pieces(out, t);
     if (!t->opened)
         put_open(out, t);
     t->end_told = (flags & TUNNEL_ENDS) != 0;
@@ -367,6 +380,8 @@ int tunnel_deliver(struct tunnel *t, const struct tunnel_frame *f)
         buffer_size(&t->in) + t->taken + f->bytes.size > window_bytes(t->is_relay))
         return -EOVERFLOW;
     t->room += f->taken;
+    if (!t->released && f->bytes.size == TUNNEL_PIECE_BYTES && buffer_size(&t->in) == 0)
+        buffer_reserve(&t->in, EXPECTED_BYTES);
     if (t->released)
         t->taken += f->bytes.size;
     else
