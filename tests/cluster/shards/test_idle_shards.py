@@ -109,7 +109,7 @@ def test_a_node_keeps_only_so_many_probes_and_answers_all(kv: Lab) -> None:
     with ExitStack() as stack:
         lines = [len(next_answer(watch(stack, node))) for _ in range(70)]
     assert lines == [5] * 64 + [4] * 6
-    assert node.number("shards_down") == 0
+    await_down([node], 0)
 
 
 def test_shards_of_the_last_release_and_new_ones_notice_each_others_failures(kv: Lab) -> None:
