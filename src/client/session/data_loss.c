@@ -21,7 +21,7 @@ void data_loss_begin(struct clients *clients, bool had_data)
 
 bool data_loss_is_harmless(const struct node_config *c)
 {
-    return !c->keeps_disk || (eviction_is_on(c) && c->eviction_policy < EVICTION_VOLATILE_LRU);
+    return !c->keeps_disk || (eviction_rules_node(c) && c->eviction_policy < EVICTION_VOLATILE_LRU);
 }
 
 /* --- the verdict ------------------------------------------------------------------------------ */
