@@ -58,6 +58,9 @@
  * With strangers and copies (clusters.h):
  *  65 no record crosses from one cluster into another, and production keeps its keys and its members
  *
+ * With cache-keys (kept_keys.h):
+ *  66 no other key is evicted, and in a calm cluster no write lacks memory
+ *
  * With a history (keeping.h):
  *  48 a rewind gives a state that the node had, with whole requests, also from files with gaps; before a flush, one without it
  *  49 it names the moment of this state, which is neither after the wanted one nor needlessly early; it refuses no time in

@@ -1,5 +1,6 @@
 /* simple-kv-sim: runs seeds, and tells what it found. */
 #include "clusters.h"
+#include "kept_keys.h"
 #include "names.h"
 #include "parts.h"
 #include "sharded.h"
@@ -55,6 +56,7 @@ static int usage(void)
           "      failover        clients of nodes and gateways keep their connections\n"
           "      shards          Cluster clients of a gateway, while slots move and leaders fail\n"
           "      clusters        strangers, copies and wiped members beside a cluster\n"
+          "      cache-keys      a cache beside keys that must not be evicted\n"
           "  --with NAME,…     what the nodes also do, in any mode; fails if several seeds never "
           "did\n"
           "      compaction      keep their keys in the server's heap, and compact it\n"
@@ -110,6 +112,7 @@ static struct sim_plan plan_of(const struct options *o, uint64_t seed)
     plan.omissions = o->given.omissions;
     sharded_limit_plan(&plan);
     clusters_limit_plan(&plan);
+    kept_keys_limit_plan(&plan);
     return plan;
 }
 

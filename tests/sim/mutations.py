@@ -37,7 +37,7 @@ sys.path.append(str(pathlib.Path(__file__).resolve().parents[1]))
 
 from changed import has_changed, released_text  # noqa: E402
 
-INVARIANTS = range(1, 66)
+INVARIANTS = range(1, 67)
 LIMIT_S = 300  # for one search
 FAILED = re.compile(r"seed (\d+) FAILED, invariant (\d+): (.*)")
 SHRUNK = re.compile(r"shrunk: invariant (\d+): (.*)")

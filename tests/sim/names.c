@@ -16,7 +16,7 @@ const char *const mode_names[PARTS_KINDS + 1] = {
     [PARTS_USERS] = "users",       [PARTS_LEADER_FIELDS] = "leader-fields",
     [PARTS_FAILOVER] = "failover", [PARTS_TRIMS] = "trims",
     [PARTS_QUEUES] = "queues",     [PARTS_SHARDS] = "shards",
-    [PARTS_CLUSTERS] = "clusters"};
+    [PARTS_CLUSTERS] = "clusters", [PARTS_CACHE_KEYS] = "cache-keys"};
 
 const char *const story_names[STORY_COUNT + 1] = {
     "none",     "overtaken", "third", "late",   "forced",  "walked", "ahead",        "behind",

@@ -24,6 +24,7 @@ enum parts_kinds {
     PARTS_QUEUES, /* queues.h, instead of all other requests; only with --mode */
     PARTS_SHARDS, /* sharded.h, instead of everything else; only with --mode */
     PARTS_CLUSTERS, /* clusters.h, instead of everything else; only with --mode */
+    PARTS_CACHE_KEYS, /* kept_keys.h, instead of everything else; only with --mode */
     PARTS_KINDS
 };
 

@@ -1,0 +1,36 @@
+"""A node that does not know cache-keys never gets a policy under which it would evict other keys."""
+
+from kvtest import BINARY, Lab, Node, always, eventually
+from leadertest import ask, prepare_nodes, wait_voters
+from released import WITHOUT_IDS, released_program
+
+PAGES = [(f"cache:{number}", "v" * 8000) for number in range(1500)]
+JOBS = [f"job:{number}" for number in range(200)]
+
+
+def policy_of(node: Node) -> str:
+    return str(node.info()["maxmemory_policy"])
+
+
+def test_an_older_member_gets_no_policy_and_loses_no_job(kv: Lab) -> None:
+    nodes = prepare_nodes(kv, max_memory="4MiB")
+    new, _, old = nodes
+    old.binary = released_program(WITHOUT_IDS)
+    wait_voters([node.start() for node in nodes])
+    assert new.cmd("MSET", *(word for job in JOBS for word in (job, "v"))) == "OK"
+    assert new.cmd("CONFIG", "SET", "cache-keys", "cache:*") == "OK"
+    assert f"{old.name} runs an older version" in new.cmd("CONFIG", "SET", "maxmemory-policy", "allkeys-lfu")
+    assert policy_of(new) == "noeviction"
+
+    old.stop()
+    eventually(lambda: new.number("peers_linked") == 1, 10, "the older node is gone")
+    assert new.cmd("CONFIG", "SET", "maxmemory-policy", "allkeys-lfu") == "OK"
+    wait_voters([*nodes[:2], old.start()])
+    new.write_many(PAGES)
+    assert new.number("evicted_keys") > 0
+    always(lambda: policy_of(old) == "noeviction", 0.5, "the older node evicts nothing")
+
+    old.stop().binary = BINARY
+    wait_voters([*nodes[:2], old.start()])
+    eventually(lambda: policy_of(old) == "allkeys-lfu", 10, "the upgraded node has the policy")
+    assert ask(old, "EXISTS", *JOBS) == len(JOBS)
