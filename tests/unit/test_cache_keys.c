@@ -79,8 +79,8 @@ PAIR_TEST(2, cache_keys_spares_other_keys_and_collections_without_an_expiry)
 {
     struct pair *p = *state;
     start_with_cache(p);
-    assert_answer(p, "SET session v EX 99", "OK");
-    assert_answer(p, "SET cache:lock:a v EX 99", "OK");
+    assert_answer(p, "SETEX session 99 v", "OK");
+    assert_answer(p, "SETEX cache:lock:a 99 v", "OK");
     assert_answer(p, "SADD cache:tag a", "1");
     assert_answer(p, "RPUSH cache:queue a", "1");
     assert_answer(p, "HSET cache:hash a 1", "1");
@@ -101,7 +101,8 @@ PAIR_TEST(1, cache_keys_gives_way_to_other_keys_and_is_not_emptied_in_vain)
     write_values(p, "cache:", 300, "");
     write_values(p, "job:", 120, "");
     const uint64_t evicted = pair_info(p, 0, "evicted_keys");
-    assert_true(client_is_refused(p, "SETRANGE large 200000 v", "OOM"));
+    assert_true(
+        client_is_refused(p, "EVAL redis.call('SET','large',string.rep('v',200000)) 0", "OOM"));
     pair_run(p, 500);
     assert_int_equal(pair_info(p, 0, "evicted_keys"), evicted);
     assert_true(eviction_cache_bytes(replica_at(p, 0)) > 50000);
