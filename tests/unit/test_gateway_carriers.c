@@ -387,6 +387,17 @@ LOBBY_TEST(gateway_dials_its_last_leader_again_while_the_old_tunnels_drain)
     assert_string_equal(last_carrier(l)->host, l->a->host);
 }
 
+/* The tunnel may have reached that leader too late to be closed by it. */
+LOBBY_TEST(gateway_suspects_no_request_if_its_leader_has_stepped_down)
+{
+    lobby_lead(l, l->a);
+    const struct gateway_client *client = lobby_client(l, "INCR n\n");
+    lobby_send_frame(l, l->a, FRAME_REFUSED, bytes_of(NULL, 0));
+    lobby_break(l, l->a);
+    assert_int_equal(client->passage.state, PASSAGE_CUT);
+    assert_false(client->passage.was_lost);
+}
+
 /* Returns true if the gateway leaves its silent leader after the answer. NULL = the connection breaks. */
 static bool leaves_after(struct lobby *l, bool is_twin, const char *answer)
 {

@@ -125,6 +125,8 @@ static inline struct link *tunnel_link(const struct tunnel *t)
 void tunnels_init(struct tunnels *carrier, struct buffer *out, struct list *changed,
                   bool at_leader);
 void tunnels_cut_all(struct tunnels *carrier);
+/* The same, but they do not count as lost, because their leader has stepped down. */
+void tunnels_abandon_all(struct tunnels *carrier);
 
 static inline bool tunnels_have_output(const struct tunnels *carrier)
 {

@@ -112,6 +112,12 @@ void tunnels_cut_all(struct tunnels *carrier)
     }
 }
 
+void tunnels_abandon_all(struct tunnels *carrier)
+{
+    while (carrier->all != NULL)
+        tunnel_cut(carrier, carrier->all);
+}
+
 /* --- the owner ------------------------------------------------------------------------------- */
 
 struct tunnel *tunnel_open(struct tunnels *carrier)
