@@ -121,6 +121,7 @@ def test_the_guide_moves_all_data_and_a_queue_to_three_nodes_and_back(tree, star
     assert "3 of 3 up" in cache.run("KV_MAX_MEMORY=1GiB KV_MAX_MEMORY_POLICY=allkeys-lfu ./kv-cli.sh restart")
     policy = f"redis-cli -p {tree.ports['node1']} CONFIG GET maxmemory-policy"
     assert "allkeys-lfu" in cache.run(policy)
+    cache.blocks = [block for block in cache.blocks if "allkeys-lru" in block[1]]  # test_cache_recipes.py has the rest
     cache.type()
     eventually(lambda: "allkeys-lru" in cache.run(policy), 30, "the node has the page's policy")
     move_back = guide.next("sh").strip()
