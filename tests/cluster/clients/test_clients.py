@@ -345,7 +345,7 @@ def test_the_queue_settings_of_the_document(kv, node_packages, tmp_path):
 HELPING_PACKAGES = {"axe-core", "express-session", "playwright-core", "socket.io", "socket.io-client"}
 DEBIAN_LIBRARIES = {"redis-py": "python3-redis", "rq": "python3-rq", "redis-rb": "ruby-redis",
                     "sidekiq": "ruby-sidekiq", "phpredis": "php-redis", "laravel": "php-laravel-framework",
-                    "hiredis": "libhiredis-dev"}
+                    "hiredis": "libhiredis-dev", "rails": "ruby-railties"}
 
 
 def test_the_document_lists_the_versions_of_the_tested_libraries():
@@ -356,7 +356,7 @@ def test_the_document_lists_the_versions_of_the_tested_libraries():
     tested = {(re.sub(r"^redis$", "node-redis", re.sub(r"^.*/|\d$", "", name)), version)
               for name, version in packages.items() if name not in HELPING_PACKAGES}
     tested |= {(name, run("dpkg-query", "-W", "-f", "${Version}", package)) for name, package in DEBIAN_LIBRARIES.items()}
-    tested |= set(re.findall(r" (celery|redis-py)=(\S+)", (REPOSITORY / "tests/run.sh").read_text()))  # the benchmarks'
+    tested |= set(re.findall(r" (celery|django|redis-py)=(\S+)", (REPOSITORY / "tests/run.sh").read_text()))
     assert listed == {(name, re.search(r"\d+\.\d+", version)[0]) for name, version in tested}
 
 
