@@ -126,8 +126,9 @@ void checker_look_at_keys(struct sim *s, struct sim_node *n);
 
 /* What a node holds and whom it counts among its members, as one number that is not 0; and that a
  * peer was refused since, which shall have changed nothing of it. */
-uint64_t checker_state(const struct sim_node *n);
-void checker_refused(struct sim *s, const struct sim_node *n, uint64_t state_before);
+/* purges: a flush has left keys, which any look at the store may free. The digest changes then, but the data does not. */
+uint64_t checker_state(const struct sim_node *n, bool purges);
+void checker_refused(struct sim *s, const struct sim_node *n, uint64_t state_before, bool purges);
 
 /* A GET was answered. */
 void checker_read(struct sim *s, const struct sim_node *n, uint32_t key, struct bytes reply);

@@ -104,11 +104,12 @@ static uint64_t mix_vector(uint64_t sum, const struct vector *v)
     return hash_mix(sum, v->count);
 }
 
-uint64_t checker_state(const struct sim_node *n)
+uint64_t checker_state(const struct sim_node *n, bool purges)
 {
     const struct node *node = n->node;
-    uint64_t sum =
-        hash_mix(store_digest(node->replica.store), store_tombstone_count(node->replica.store));
+    const struct store *store = node->replica.store;
+    uint64_t sum = purges ? store_live_count(store)
+                          : hash_mix(store_digest(store), store_tombstone_count(store));
     sum = mix_vector(mix_vector(sum, &node->replica.vector), &node->replica.dropped);
     sum = hash_mix(sum, hash_mix(node->replica.clock.stamps.last, node->mesh.members.count));
     for (uint32_t i = 0; i < node->mesh.members.count; i++) {
@@ -119,9 +120,9 @@ uint64_t checker_state(const struct sim_node *n)
     return sum | 1;
 }
 
-void checker_refused(struct sim *s, const struct sim_node *n, uint64_t state_before)
+void checker_refused(struct sim *s, const struct sim_node *n, uint64_t state_before, bool purges)
 {
-    if (checker_state(n) != state_before)
+    if (checker_state(n, purges) != state_before)
         sim_fail(s, 16, "%s has changed by a peer that was refused", n->name);
 }
 
