@@ -87,8 +87,9 @@ static void cmd_memory_doctor(struct command_call *call)
                       "The data may take %" PRIu64 " bytes (maxmemory), with the policy %s.\n",
                       r->config.max_memory_bytes, eviction_policy_name(r->config.eviction_policy));
     if ((replica_refusals(r, call->now) & REPLICA_MEMORY_FULL) != 0)
-        buffer_append_text(&text, "The memory is full, so the node refuses writes that add data. "
-                                  "Delete keys, or raise the limit.\n");
+        buffer_append_text(
+            &text, "The memory is full, so the node refuses writes that add data. "
+                   "Delete keys, raise the limit, or name the keys of a cache in cache-keys.\n");
     command_reply_text(call, &text);
 }
 
