@@ -304,6 +304,8 @@ tests:
         values: 0+0x30
       - series: simplekv_memory_evictable{job="simple-kv", instance="node1"}
         values: 0+0x30
+      - series: simplekv_memory_noncache_bytes{job="simple-kv", instance="node1"}
+        values: 0+0x30
       - series: simplekv_memory_bytes{job="simple-kv", instance="cache"}
         values: 1000x30
       - series: simplekv_memory_limit_bytes{job="simple-kv", instance="cache"}
@@ -319,6 +321,81 @@ tests:
           - exp_labels: {severity: warning, job: simple-kv, instance: node1}
             exp_annotations:
               summary: node1 uses 95% of --max-memory
+              runbook: docs/guide/runbook.md#the-memory-is-almost-full
+
+  - name: with cache-keys, only the other keys count; one node has not counted them yet
+    interval: 1m
+    input_series:
+      - series: simplekv_memory_bytes{job="simple-kv", instance="healthy"}
+        values: 1000+0x30
+      - series: simplekv_memory_limit_bytes{job="simple-kv", instance="healthy"}
+        values: 1000+0x30
+      - series: simplekv_memory_effective_limit_bytes{job="simple-kv", instance="healthy"}
+        values: 1000+0x30
+      - series: simplekv_memory_cache_bytes{job="simple-kv", instance="healthy"}
+        values: 200+0x30
+      - series: simplekv_memory_noncache_bytes{job="simple-kv", instance="healthy"}
+        values: 800+0x30
+      - series: simplekv_memory_evictable{job="simple-kv", instance="healthy"}
+        values: 1+0x30
+      - series: simplekv_memory_bytes{job="simple-kv", instance="counting"}
+        values: 1000+0x30
+      - series: simplekv_memory_limit_bytes{job="simple-kv", instance="counting"}
+        values: 1000+0x30
+      - series: simplekv_memory_effective_limit_bytes{job="simple-kv", instance="counting"}
+        values: 1000+0x30
+      - series: simplekv_memory_cache_bytes{job="simple-kv", instance="counting"}
+        values: 0+0x30
+      - series: simplekv_memory_noncache_bytes{job="simple-kv", instance="counting"}
+        values: 0+0x30
+      - series: simplekv_memory_evictable{job="simple-kv", instance="counting"}
+        values: 1+0x30
+      - series: simplekv_memory_bytes{job="simple-kv", instance="crowded"}
+        values: 1000+0x30
+      - series: simplekv_memory_limit_bytes{job="simple-kv", instance="crowded"}
+        values: 1000+0x30
+      - series: simplekv_memory_effective_limit_bytes{job="simple-kv", instance="crowded"}
+        values: 1000+0x30
+      - series: simplekv_memory_cache_bytes{job="simple-kv", instance="crowded"}
+        values: 50+0x30
+      - series: simplekv_memory_noncache_bytes{job="simple-kv", instance="crowded"}
+        values: 950+0x30
+      - series: simplekv_memory_evictable{job="simple-kv", instance="crowded"}
+        values: 1+0x30
+      - series: simplekv_memory_bytes{job="simple-kv", instance="unmatched"}
+        values: 1000+0x30
+      - series: simplekv_memory_limit_bytes{job="simple-kv", instance="unmatched"}
+        values: 1000+0x30
+      - series: simplekv_memory_effective_limit_bytes{job="simple-kv", instance="unmatched"}
+        values: 1000+0x30
+      - series: simplekv_memory_cache_bytes{job="simple-kv", instance="unmatched"}
+        values: 0+0x30
+      - series: simplekv_memory_noncache_bytes{job="simple-kv", instance="unmatched"}
+        values: 1000+0x30
+      - series: simplekv_memory_evictable{job="simple-kv", instance="unmatched"}
+        values: 0+0x30
+    alert_rule_test:
+      - alertname: SimpleKvMemoryAlmostFull
+        eval_time: 10m
+      - alertname: SimpleKvCacheCrowded
+        eval_time: 4m
+      - alertname: SimpleKvCacheCrowded
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: simple-kv, instance: crowded}
+            exp_annotations:
+              summary: Keys outside the cache take 95% of the memory of crowded
+              runbook: docs/guide/runbook.md#the-memory-is-almost-full
+          - exp_labels: {severity: warning, job: simple-kv, instance: unmatched}
+            exp_annotations:
+              summary: Keys outside the cache take 100% of the memory of unmatched
+              runbook: docs/guide/runbook.md#the-memory-is-almost-full
+      - alertname: SimpleKvCacheUnmatched
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: simple-kv, instance: unmatched}
+            exp_annotations:
+              summary: unmatched is almost full, and --cache-keys matches no key that it could evict
               runbook: docs/guide/runbook.md#the-memory-is-almost-full
 
   - name: backups fail, on node2 since its start; node3 is empty
@@ -485,7 +562,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: simple-kv, instance: node1}
             exp_annotations:
-              summary: node1 refuses writes, because they would exceed --max-memory
+              summary: node1 refuses writes, because they would exceed --max-memory; --cache-keys can name keys to evict
               runbook: docs/guide/runbook.md#the-memory-is-almost-full
 
   - name: node1 refuses clients, and node2 has room for one more

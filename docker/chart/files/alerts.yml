@@ -89,7 +89,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.instance }} refuses writes, because they would exceed --max-memory"
+          summary: "{{ $labels.instance }} refuses writes, because they would exceed --max-memory; --cache-keys can name keys to evict"
           runbook: docs/guide/runbook.md#the-memory-is-almost-full
 
       - alert: SimpleKvTooManyClients
@@ -277,12 +277,33 @@ groups:
       - alert: SimpleKvMemoryAlmostFull
         expr: >-
           simplekv_memory_bytes / (simplekv_memory_limit_bytes > 0) > 0.9
-          unless simplekv_memory_evictable == 1
+          unless (simplekv_memory_evictable == 1 or simplekv_memory_noncache_bytes > 0)
         for: 5m
         labels:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of --max-memory"
+          runbook: docs/guide/runbook.md#the-memory-is-almost-full
+
+      # With --cache-keys, a full node is healthy. Only the keys that it never evicts count.
+      - alert: SimpleKvCacheCrowded
+        expr: simplekv_memory_noncache_bytes / (simplekv_memory_effective_limit_bytes > 0) > 0.9
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Keys outside the cache take {{ $value | humanizePercentage }} of the memory of {{ $labels.instance }}"
+          runbook: docs/guide/runbook.md#the-memory-is-almost-full
+
+      - alert: SimpleKvCacheUnmatched
+        expr: >-
+          simplekv_memory_noncache_bytes / (simplekv_memory_effective_limit_bytes > 0) > 0.9
+          and simplekv_memory_cache_bytes == 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} is almost full, and --cache-keys matches no key that it could evict"
           runbook: docs/guide/runbook.md#the-memory-is-almost-full
 
       # A backup that fails is tried again every minute, for half an interval. A node that has made
@@ -368,6 +389,7 @@ groups:
           simplekv_problem{level="warning",
           id!~"joining|election|no-expect|two-logs|old-image|both-ports|wrong-port|repaired|look-ups",
           id!~"policies|settings-differ|users-differ|unreached|gateway-refused|stays-late|rests|overload",
+          id!~"cache-crowded|cache-unmatched",
           id!~"memory-low|backup-old|offsite-old|history-short|certificate-old|certificate-host|file"} == 1
         for: 5m
         labels:

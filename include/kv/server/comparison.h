@@ -1,22 +1,24 @@
 /* The leader port has the settings of the node that leads, so a difference stays hidden until a failover. Each node
  * therefore compares its present settings with those in its peers' reports (kv/peer/report.h).
  *
- * A setting that one side does not report counts as equal. */
+ * A setting that one side does not report counts as equal, except cache-keys, which older nodes do not have. */
 #ifndef KV_SERVER_COMPARISON_H
 #define KV_SERVER_COMPARISON_H
 
 #include "kv/base/buffer.h"
 #include "kv/client/problems.h"
+#include "kv/data/cache_keys.h"
 #include "kv/options/value.h"
 
 #define COMPARISON_SETTINGS_MAX 32U
+#define COMPARISON_VALUE_BYTES  (CACHE_KEYS_BYTES + 1U) /* the longest one, with its NUL */
 
 struct loop;
 struct member;
 
 struct compared_setting {
     const char *name; /* static */
-    char value[VALUE_TEXT_BYTES_MAX]; /* of this node; "" = it does not matter here */
+    char value[COMPARISON_VALUE_BYTES]; /* of this node; "" = it does not matter here */
     uint64_t quiet_until_mono_ms; /* after a change, which the peers may yet report, too */
     bool is_logged; /* its present difference */
 };

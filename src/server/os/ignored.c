@@ -11,7 +11,7 @@
 
 extern char **environ;
 
-/* CONFIG SET changes these two for the whole cluster, on either port. Libraries add the events that they need. */
+/* CONFIG SET changes these three for the whole cluster, on either port. Libraries add the events that they need. */
 static void add_overridden(const struct loop *l, char *text, size_t size)
 {
     const struct options *o = l->options;
@@ -28,6 +28,11 @@ static void add_overridden(const struct loop *l, char *text, size_t size)
                  eviction_policy_name(wanted), policy);
         notice_join(text, size, sentence);
     }
+    if (o->cache_keys[0] != '\0' && setting_holds(&shared[SETTING_CACHE_KEYS]) &&
+        strcmp(o->cache_keys, l->node->replica.config.cache_keys.text) != 0)
+        notice_join(text, size,
+                    "--cache-keys has no effect: CONFIG SET cache-keys has set another value for "
+                    "the whole cluster");
     if (setting_holds(&shared[SETTING_EVENTS]) && (o->events & ~events) != 0) {
         snprintf(
             sentence, sizeof sentence,

@@ -21,7 +21,7 @@
 /* The fields of a report, each between spaces. */
 static const char REPORTED[] =
     " state version cluster_id shard shard_is_closed cluster_is_lost region keys digest clients"
-    " memory_bytes commands_per_second"
+    " memory_bytes used_memory_cache used_memory_noncache maxmemory_effective commands_per_second"
     " request_p50_us request_p99_us peers_linked peers_expected lag_ms history_oldest_ms"
     " last_backup last_offsite_copy"
     " leader leader_port leader_port_published leader_port_ready leader_nodes_reached"

@@ -21,6 +21,8 @@ static const struct member_key {
     {"commands_per_second", "commands_per_second", JSON_INTEGER},
     {"clients", "clients", JSON_INTEGER},
     {"memory_bytes", "memory_bytes", JSON_INTEGER},
+    {"memory_cache_bytes", "used_memory_cache", JSON_INTEGER},
+    {"memory_noncache_bytes", "used_memory_noncache", JSON_INTEGER},
     {"peers_linked", "peers_linked", JSON_INTEGER},
     {"peers_expected", "peers_expected", JSON_INTEGER},
     {"lag_ms", "lag_ms", JSON_INTEGER},

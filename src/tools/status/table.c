@@ -191,6 +191,49 @@ static void print_voters_of_shards(const struct overview *s)
     }
 }
 
+static void print_mib(uint64_t bytes)
+{
+    printf("%.1f MiB", (double)bytes / (1U << 20));
+}
+
+static void print_cache_share_of(struct bytes m)
+{
+    const uint64_t other = fields_number(m, "used_memory_noncache");
+    const uint64_t limit = fields_number(m, "maxmemory_effective");
+    (void)fputs("memory: ", stdout);
+    print_mib(fields_number(m, "used_memory_cache"));
+    (void)fputs(" cache, ", stdout);
+    print_mib(other);
+    (void)fputs(" other keys: ", stdout);
+    if (limit == 0) {
+        (void)fputs("no limit", stdout);
+    } else {
+        printf("%" PRIu64 " %% of ", other * 100 / limit);
+        print_mib(limit);
+    }
+    if (!fields_is(m, "shard", ""))
+        printf(" (shard %s)", show_field(m, "shard").text);
+    putchar('\n');
+}
+
+/* Only nodes with cache-keys report these figures. The members of a shard have the same keys, so one speaks for all: the
+ * leader, if it can. */
+static void print_cache_shares(const struct overview *s)
+{
+    for (size_t i = 0; i < s->count;) {
+        struct bytes best = {}, shard = fields_text(overview_member(s, i), "shard");
+        for (; i < s->count && bytes_equal(fields_text(overview_member(s, i), "shard"), shard);
+             i++) {
+            const struct bytes m = overview_member(s, i);
+            if (!fields_is(m, "used_memory_cache", "") &&
+                (best.size == 0 || fields_is(m, "is_leader", "1")))
+                best = m;
+        }
+        if (best.size > 0)
+            print_cache_share_of(best);
+    }
+}
+
 static bool is_first_with_its_id(const struct overview *s, size_t index)
 {
     const struct bytes id = fields_text(overview_member(s, index), "cluster_id");
@@ -279,6 +322,7 @@ void overview_print_table(const struct overview *s, bool shows_history)
         print_history_ages(s);
     print_copy_ages(s, "last-backup: ", "last_backup");
     print_copy_ages(s, "last-offsite-copy: ", "last_offsite_copy");
+    print_cache_shares(s);
     print_gateways_of(s);
     print_unsynced_voters(s);
     print_voters_of_shards(s);

@@ -1,6 +1,7 @@
 #include "memory.h"
 
 #include "../shared/info_text.h"
+#include "cache_marks.h"
 
 #include "kv/options/escape.h"
 
@@ -31,13 +32,14 @@ struct database_scan {
     uint64_t number, keys, cursor;
     bool is_done;
     struct call_load seen; /* without giants, like the next */
-    struct sums prefixes;
+    struct sums prefixes[KEY_CLASSES]; /* "" has all keys of the class */
 };
 
 struct shard_scan {
     struct remote *remote;
     uint64_t data_bytes, giant_bytes, seen_keys;
-    struct sums giants;
+    struct sums giants[KEY_CLASSES];
+    struct cache_marks marks;
     size_t count;
     struct database_scan databases[DATABASES_MAX];
 };
@@ -53,31 +55,35 @@ size_t top_key_label(char label[TOP_LABEL_BYTES], uint64_t database, struct byte
 /* --- sampling -------------------------------------------------------------------------------- */
 
 /* "user:17:cart" has only the prefix "user:", because a part with digits is usually an id. */
-static void add_prefixes(struct database_scan *d, struct bytes key, uint64_t bytes)
+static void add_prefixes(struct database_scan *d, enum key_class which, struct bytes key,
+                         uint64_t bytes)
 {
     const struct call_load load = {.calls = 1, .bytes = bytes};
     const char *separators = key.size > 0 && memchr(key.data, ':', key.size) ? ":" : "/._-|";
     char label[TOP_LABEL_BYTES];
     unsigned depth = 0;
     call_load_add(&d->seen, load);
+    sums_add(&d->prefixes[which], "", load);
     for (size_t i = 0; i < key.size && i < PREFIX_BYTES_MAX && depth < PREFIX_DEPTH_MAX; i++) {
         if (depth > 0 && key.data[i] >= '0' && key.data[i] <= '9')
             break;
         if (key.data[i] == 0 || strchr(separators, key.data[i]) == NULL)
             continue;
         top_key_label(label, d->number, bytes_of(key.data, i + 1));
-        sums_add(&d->prefixes, label, load);
+        sums_add(&d->prefixes[which], label, load);
         depth++;
     }
 }
 
-static void add_giant(struct shard_scan *s, uint64_t database, struct bytes key, uint64_t bytes)
+static void add_giant(struct shard_scan *s, enum key_class which, uint64_t database,
+                      struct bytes key, uint64_t bytes)
 {
     char label[TOP_LABEL_BYTES];
     top_key_label(label, database, key);
-    if (sums_find(&s->giants, bytes_text(label)) != NULL)
+    if (sums_find(&s->giants[KEYS_OTHER], bytes_text(label)) != NULL ||
+        sums_find(&s->giants[KEYS_CACHE], bytes_text(label)) != NULL)
         return;
-    sums_add(&s->giants, label, (struct call_load){.calls = 1, .bytes = bytes});
+    sums_add(&s->giants[which], label, (struct call_load){.calls = 1, .bytes = bytes});
     s->giant_bytes += bytes;
 }
 
@@ -88,13 +94,17 @@ static void measure_keys(struct shard_scan *s, struct database_scan *d,
     remote_select(s->remote, d->number);
     for (const struct key_name *at = names->first; at != NULL;) {
         const struct bytes name = key_names_next(&at), key = bytes_after(name, 1);
-        if (name.data[0] == d->number)
-            remote_ask(s->remote, "MEMORY USAGE", 1, &key);
+        if (name.data[0] != d->number)
+            continue;
+        cache_marks_ask(&s->marks, s->remote, name.data[0], key);
+        remote_ask(s->remote, "MEMORY USAGE", 1, &key);
     }
     for (const struct key_name *at = names->first; at != NULL;) {
         const struct bytes name = key_names_next(&at), key = bytes_after(name, 1);
         if (name.data[0] != d->number)
             continue;
+        const enum key_class which =
+            cache_marks_take(&s->marks, s->remote, name.data[0], key) ? KEYS_CACHE : KEYS_OTHER;
         const struct upstream_reply reply = remote_read_any(s->remote);
         struct bytes error = reply.text;
         if (reply.kind == '-' && bytes_equal(bytes_take_word(&error), bytes_text("NOPERM")))
@@ -103,9 +113,9 @@ static void measure_keys(struct shard_scan *s, struct database_scan *d,
             continue;
         const uint64_t bytes = (uint64_t)reply.number;
         if (bytes >= GIANT_BYTES_MIN && bytes >= s->data_bytes / 100 * GIANT_PERCENT)
-            add_giant(s, d->number, key, bytes);
+            add_giant(s, which, d->number, key, bytes);
         else if (is_fair)
-            add_prefixes(d, key, bytes);
+            add_prefixes(d, which, key, bytes);
     }
 }
 
@@ -171,18 +181,26 @@ static void scan_shard(struct shard_scan *s)
     }
 }
 
-static void keep_shard(struct memory_use *m, const struct shard_scan *s)
+static void keep_class(struct memory_use *m, const struct shard_scan *s, enum key_class which)
 {
     const struct sums_row *row = NULL;
-    while ((row = sums_next(&s->giants, row)) != NULL)
-        sums_add(&m->giants, row->label, row->load);
+    while ((row = sums_next(&s->giants[which], row)) != NULL)
+        sums_add(&m->giants[which], row->label, row->load);
     for (const struct database_scan *d = s->databases; d < s->databases + s->count; d++) {
-        sums_add(&m->prefixes, "", scale_to_database(d, d->seen));
-        while ((row = sums_next(&d->prefixes, row)) != NULL) {
-            if (row->load.calls >= PREFIX_KEYS_MIN)
-                sums_add(&m->prefixes, row->label, scale_to_database(d, row->load));
+        while ((row = sums_next(&d->prefixes[which], row)) != NULL) {
+            if (row->load.calls >= PREFIX_KEYS_MIN || row->label[0] == '\0')
+                sums_add(&m->prefixes[which], row->label, scale_to_database(d, row->load));
         }
     }
+}
+
+static void keep_shard(struct memory_use *m, const struct shard_scan *s)
+{
+    keep_class(m, s, KEYS_OTHER);
+    keep_class(m, s, KEYS_CACHE);
+    m->has_marks = m->has_marks || s->marks.keys.is_set;
+    m->class_bytes[KEYS_OTHER] += remote_number(s->remote, "used_memory_noncache");
+    m->class_bytes[KEYS_CACHE] += remote_number(s->remote, "used_memory_cache");
     m->data_bytes += s->data_bytes;
     m->missed_bytes += count_missed_bytes(s);
     m->shards++;
@@ -194,6 +212,9 @@ void memory_use_add(struct memory_use *m, struct remote *r, const struct key_nam
     struct bytes info = buffer_bytes(&r->info);
     s->remote = r;
     s->data_bytes = remote_number(r, "used_memory_dataset");
+    /* Otherwise the node has no cache-keys, and a refused CONFIG GET would be in its ACL LOG for nothing. */
+    if (remote_number(r, "used_memory_cache") + remote_number(r, "used_memory_noncache") > 0)
+        cache_marks_read(&s->marks, r);
     for (struct database_scan *d = s->databases;
          s->count < DATABASES_MAX && info_text_take_database(&info, &d->number, &d->keys); d++) {
         s->count++;
@@ -202,9 +223,11 @@ void memory_use_add(struct memory_use *m, struct remote *r, const struct key_nam
     scan_shard(s);
     if (r->status == 0)
         keep_shard(m, s);
-    for (size_t i = 0; i < s->count; i++)
-        sums_clear(&s->databases[i].prefixes);
-    sums_clear(&s->giants);
+    for (enum key_class which = 0; which < KEY_CLASSES; which++) {
+        for (size_t i = 0; i < s->count; i++)
+            sums_clear(&s->databases[i].prefixes[which]);
+        sums_clear(&s->giants[which]);
+    }
     free(s);
 }
 
@@ -225,7 +248,8 @@ static uint64_t less_by(uint64_t amount, uint64_t part)
 }
 
 /* From the longest prefix to the shortest, each one that is large enough takes its keys out of the shorter ones. */
-static void explain_prefixes(struct sums *rest, uint64_t total_bytes, struct sums *rows)
+static void explain_prefixes(struct sums *rest, uint64_t total_bytes, const char *mark,
+                             struct sums *rows)
 {
     char label[TOP_LABEL_BYTES];
     for (struct sums_row *row = NULL; (row = sums_next(rest, row)) != NULL;) {
@@ -234,10 +258,12 @@ static void explain_prefixes(struct sums *rest, uint64_t total_bytes, struct sum
         const uint64_t percent = is_inner ? INNER_PREFIX_PERCENT : PREFIX_PERCENT;
         if (row->load.bytes == 0 || row->load.bytes * 100 < total_bytes * percent)
             continue;
-        if (outer == NULL)
+        if (outer == NULL && mark[0] != '\0') /* "other keys" then means those outside the cache */
+            (void)snprintf(label, sizeof label, "%s(no common prefix)", mark);
+        else if (outer == NULL)
             snprintf(label, sizeof label, sums_count(rows) > 0 ? "(other keys)" : "*");
         else
-            snprintf(label, sizeof label, "%s*", row->label);
+            snprintf(label, sizeof label, "%s%s*", mark, row->label);
         sums_add(rows, label, row->load);
         for (; outer != NULL; outer = outer_prefix(rest, outer)) {
             outer->load.calls = less_by(outer->load.calls, row->load.calls);
@@ -246,17 +272,29 @@ static void explain_prefixes(struct sums *rest, uint64_t total_bytes, struct sum
     }
 }
 
-void memory_use_explain(const struct memory_use *m, struct sums *rows)
+static void explain_class(const struct memory_use *m, enum key_class which, struct sums *rows)
 {
+    static const char *const MARKS[KEY_CLASSES] = {"       ", "cache  "};
+    const char *mark = m->has_marks ? MARKS[which] : "";
+    char label[TOP_LABEL_BYTES];
     struct sums rest = {0};
     struct sums_row *row = NULL;
-    while ((row = sums_next(&m->giants, row)) != NULL)
-        sums_add(rows, row->label, row->load);
-    while ((row = sums_next(&m->prefixes, row)) != NULL)
+    while ((row = sums_next(&m->giants[which], row)) != NULL) {
+        (void)snprintf(label, sizeof label, "%s%s", mark, row->label);
+        sums_add(rows, label, row->load);
+    }
+    while ((row = sums_next(&m->prefixes[which], row)) != NULL)
         sums_add(&rest, row->label, row->load)->rank = (double)strlen(row->label);
     sums_sort(&rest);
-    explain_prefixes(&rest, m->data_bytes, rows);
+    explain_prefixes(&rest, m->data_bytes, mark, rows);
     sums_clear(&rest);
+}
+
+void memory_use_explain(const struct memory_use *m, struct sums *rows)
+{
+    struct sums_row *row = NULL;
+    explain_class(m, KEYS_OTHER, rows);
+    explain_class(m, KEYS_CACHE, rows);
     while ((row = sums_next(rows, row)) != NULL)
         row->rank = (double)row->load.bytes;
     sums_sort(rows);
@@ -264,7 +302,9 @@ void memory_use_explain(const struct memory_use *m, struct sums *rows)
 
 void memory_use_clear(struct memory_use *m)
 {
-    sums_clear(&m->prefixes);
-    sums_clear(&m->giants);
+    for (enum key_class which = 0; which < KEY_CLASSES; which++) {
+        sums_clear(&m->prefixes[which]);
+        sums_clear(&m->giants[which]);
+    }
     *m = (struct memory_use){0};
 }

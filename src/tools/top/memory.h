@@ -9,10 +9,15 @@
 /* Fits a label: an escaped key with its database, or a client. */
 #define TOP_LABEL_BYTES 640u
 
+/* One prefix can have keys of both classes, and then gets a row in each. */
+enum key_class { KEYS_OTHER, KEYS_CACHE, KEY_CLASSES };
+
 /* Begins zeroed. In the sums, `calls` counts keys. */
 struct memory_use {
-    struct sums prefixes; /* each includes the longer ones; "" has all keys but the giants */
-    struct sums giants;
+    struct sums prefixes[KEY_CLASSES]; /* each includes the longer ones; "" has all but giants */
+    struct sums giants[KEY_CLASSES];
+    bool has_marks; /* the sample knows the cache-keys of a shard */
+    uint64_t class_bytes[KEY_CLASSES]; /* by the count of the nodes that have cache-keys */
     uint64_t data_bytes; /* by the nodes' own count */
     uint64_t missed_bytes; /* of these, if the samples have missed many */
     uint64_t shards; /* that it has */
@@ -27,7 +32,8 @@ size_t top_key_label(char label[TOP_LABEL_BYTES], uint64_t database, struct byte
  * busy  keys that may be giants, each after a byte with its database. */
 void memory_use_add(struct memory_use *m, struct remote *r, const struct key_names *busy);
 
-/* Fills `rows` with the giants and the most exact prefixes, the largest first. Each key is in one row. */
+/* Fills `rows` with the giants and the most exact prefixes, the largest first. Each key is in one row.
+ * With `has_marks`, each label begins with a column that says "cache", or is blank. */
 void memory_use_explain(const struct memory_use *m, struct sums *rows);
 
 void memory_use_clear(struct memory_use *m);

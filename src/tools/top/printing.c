@@ -2,6 +2,7 @@
 
 #include "culprits.h"
 #include "kv/options/escape.h"
+#include "kv/server/description.h"
 
 #include <inttypes.h>
 
@@ -71,6 +72,21 @@ static void print_figures(struct buffer *out, struct bytes m)
         short_cell(fields_number(m, "lag_ms"), 1000, (const char *[]){"ms", "s", NULL}).text);
 }
 
+/* Of a node's problems, these two need the list MEMORY to be solved. `status` shows all. */
+static void print_cache_problems(struct buffer *out, const struct look *l, size_t index)
+{
+    const struct bytes m = overview_member(&l->members, index);
+    char field[32];
+    struct bytes diagnosis;
+    for (unsigned i = 0; (diagnosis = description_item(m, "diagnosis", i)).size > 0; i++) {
+        const struct bytes id = bytes_take_word(&diagnosis);
+        (void)snprintf(field, sizeof field, "problem%u", i);
+        if (bytes_equal(id, bytes_text("cache-crowded")) ||
+            bytes_equal(id, bytes_text("cache-unmatched")))
+            buffer_printf(out, "%s: %s\n", name_cell(l, index).text, field_cell(m, field).text);
+    }
+}
+
 static void print_node_table(struct buffer *out, const struct look *l)
 {
     int width = 15;
@@ -95,6 +111,8 @@ static void print_node_table(struct buffer *out, const struct look *l)
     for (size_t i = 0; i < l->members.count; i++) {
         if (l->nodes[i].trouble[0] != '\0')
             buffer_printf(out, "%s: %s\n", name_cell(l, i).text, l->nodes[i].trouble);
+        if (l->nodes[i].is_chosen)
+            print_cache_problems(out, l, i);
     }
 }
 
@@ -167,7 +185,12 @@ static void print_memory_use(struct buffer *out, const struct memory_use *m, uns
 {
     struct sums all = {0};
     memory_use_explain(m, &all);
-    buffer_append_text(out, "MEMORY\n");
+    if (m->class_bytes[KEYS_CACHE] + m->class_bytes[KEYS_OTHER] > 0)
+        buffer_printf(out, "MEMORY  %s cache, %s other keys\n",
+                      bytes_cell(m->class_bytes[KEYS_CACHE]).text,
+                      bytes_cell(m->class_bytes[KEYS_OTHER]).text);
+    else
+        buffer_append_text(out, "MEMORY\n");
     for (const struct sums_row *row = NULL; rows-- > 0 && (row = sums_next(&all, row)) != NULL;)
         buffer_printf(out, "  %3.0f%% %7s %6s %-4s  %s\n",
                       percent_of(row->load.bytes, m->data_bytes), bytes_cell(row->load.bytes).text,

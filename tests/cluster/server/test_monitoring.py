@@ -94,7 +94,8 @@ def watched(tmp_path_factory):
                              peers=",".join(f"127.0.0.1:{port}" for port in ports[:3]), bootstrap_expect=3,
                              users=user_line("metrics", "monitor"), tls_cert=certificate, tls_key=key,
                              data_dir=directory / f"data{i}", backup_dir=directory / "backups",
-                             offsite_file=directory / f"copied{i}", max_memory="1GiB") for i in range(3)]
+                             offsite_file=directory / f"copied{i}", max_memory="1GiB", cache_keys="k*")
+                 for i in range(3)]
         prometheus = Prometheus(directory, nodes)  # first, since it asks nobody for 5 s
         try:
             Cluster([node.start() for node in nodes]).wait_linked()
