@@ -1,7 +1,6 @@
 /* Sends the messages of this node's clients to the peers, and takes theirs. */
 #include "kv/peer/messages.h"
 
-#include "kv/leader/voting.h"
 #include "kv/peer/roles.h"
 #include "kv/peer/wire.h"
 
@@ -104,7 +103,7 @@ bool messages_can_step(const struct link *l)
 {
     if (l->messages_due > 0)
         return messages_may_follow(l);
-    return buffer_size(&l->messages) > 0 && !replica_is_paused(l->replica) && !requests_gather(l);
+    return buffer_size(&l->messages) > 0 && !replica_is_paused(l->replica);
 }
 
 bool messages_step(struct link *l)

@@ -160,7 +160,7 @@ void link_sender_tick(struct link *l, struct moment now)
         send_digest(l, now);
 }
 
-void link_sender_fill(struct link *l)
+void link_sender_fill(struct link *l, bool gathers)
 {
     uint32_t deltas_out = l->mesh->deltas_out, entries = 0;
     CHECK(l->role == LINK_SENDER);
@@ -170,7 +170,8 @@ void link_sender_fill(struct link *l)
     /* Alternate, so that neither stream, messages, tunnels nor delta starve on a full link. */
     while (more && link_has_room(l) && l->state != LINK_CLOSED) {
         more = stream_step(l);
-        more = messages_step(l) || more;
+        if (!gathers || buffer_size(&l->out) > 0)
+            more = messages_step(l) || more;
         if (tunnels_can_step(l)) {
             tunnels_step(&l->tunnels, l->now.wall_ms);
             more = true;

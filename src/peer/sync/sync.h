@@ -35,7 +35,8 @@ static inline bool run_is_linked(const struct mesh *mesh, uint64_t origin)
 
 /* sender.c */
 link_handler link_on_stream;
-void link_sender_fill(struct link *l);
+/* gathers: the messages wait for the leader's next batch, unless other output leaves now. */
+void link_sender_fill(struct link *l, bool gathers);
 bool link_stream_has_more(const struct link *l);
 void link_sender_tick(struct link *l, struct moment now);
 
