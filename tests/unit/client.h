@@ -40,10 +40,6 @@ void client_log_in(struct pair *p, const char *name);
 #define assert_answer(p, line, answer) assert_string_equal(pair_command(p, 0, line), answer)
 #define assert_resp(p, words, answer)  assert_string_equal(client_send(p, words), answer)
 
-#define CLIENT_OOM                                                                                 \
-    "-OOM command not allowed when used memory > 'maxmemory'. Delete keys, raise maxmemory, or "   \
-    "name the keys of a cache in cache-keys."
-
 #define CLIENT_TEST(name) TEST_WITH(name, client_set_up, pair_tear_down)
 
 #endif

@@ -46,7 +46,7 @@ CLIENT_TEST(bits_take_no_more_memory_than_there_is)
     static const char *const words[] = {"SETBIT k 100000 1", "BITFIELD k SET u8 100000 1",
                                         "SETBIT k 1 1"};
     for (size_t i = 0; i < 3; i++)
-        assert_resp(p, words[i], CLIENT_OOM);
+        assert_resp(p, words[i], "-OOM command not allowed when used memory > 'maxmemory'.");
     assert_resp(p, "EXISTS k", ":0");
 }
 

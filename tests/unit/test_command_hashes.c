@@ -50,7 +50,7 @@ CLIENT_TEST(a_limit_refuses_all_fields_or_none)
     p->nodes[0].node->replica.config.max_memory_bytes =
         store_memory_bytes(p->nodes[0].node->replica.store) + 100;
     assert_resp(p, "HSET h a 12345678 b 12345678 c 12345678 d 12345678 e 12345678 f 12345678",
-                CLIENT_OOM);
+                "-OOM command not allowed when used memory > 'maxmemory'.");
     assert_resp(p, "HLEN h", ":1");
     assert_resp(p, "HSET h b 1", ":1");
 }

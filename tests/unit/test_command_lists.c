@@ -23,9 +23,10 @@ CLIENT_TEST(a_limit_refuses_all_items_or_none)
     assert_resp(p, "RPUSH l a b", ":2");
     config->max_memory_bytes = store_memory_bytes(p->nodes[0].node->replica.store) + 100;
     assert_resp(p, "LPUSH l 0123456789012345678901234567890123456789 01234567890123456789 c",
-                CLIENT_OOM);
+                "-OOM command not allowed when used memory > 'maxmemory'.");
     config->max_memory_bytes = 1;
-    assert_resp(p, "LMOVE l m LEFT LEFT", CLIENT_OOM);
+    assert_resp(p, "LMOVE l m LEFT LEFT",
+                "-OOM command not allowed when used memory > 'maxmemory'.");
     assert_resp(p, "LPOP l", "$1\r\na");
     assert_resp(p, "LRANGE l 0 -1", "*1\r\n$1\r\nb");
 }

@@ -25,10 +25,10 @@ CLIENT_TEST(a_limit_refuses_all_members_or_none)
     assert_resp(p, "SADD s a b", ":2");
     config->max_memory_bytes = store_memory_bytes(p->nodes[0].node->replica.store) + 100;
     assert_resp(p, "SADD s 0123456789012345678901234567890123456789 01234567890123456789 c",
-                CLIENT_OOM);
+                "-OOM command not allowed when used memory > 'maxmemory'.");
     assert_resp(p, "SCARD s", ":2");
     config->max_memory_bytes = 1;
-    assert_resp(p, "SUNIONSTORE t s", CLIENT_OOM);
+    assert_resp(p, "SUNIONSTORE t s", "-OOM command not allowed when used memory > 'maxmemory'.");
     assert_resp(p, "SMOVE s t a", ":1");
     assert_resp(p, "SMEMBERS t", "*1\r\n$1\r\na");
 }

@@ -11,7 +11,7 @@ CLIENT_TEST(a_limit_refuses_the_whole_list)
     assert_resp(p, "SORT s GET w* GET w* GET w*",
                 "-ERR the answer would be over 60 bytes (--max-reply); ask for less at a time");
     p->nodes[0].node->replica.config.max_memory_bytes = 1;
-    assert_resp(p, "SORT s STORE t", CLIENT_OOM);
+    assert_resp(p, "SORT s STORE t", "-OOM command not allowed when used memory > 'maxmemory'.");
     assert_resp(p, "EXISTS t", ":0");
     assert_resp(p, "SORT t STORE s", ":0");
     assert_resp(p, "EXISTS s", ":0");

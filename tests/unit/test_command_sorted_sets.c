@@ -26,10 +26,10 @@ CLIENT_TEST(a_limit_refuses_all_members_or_none)
     assert_resp(p, "ZADD z 1 a 2 b", ":2");
     config->max_memory_bytes = store_memory_bytes(p->nodes[0].node->replica.store) + 100;
     assert_resp(p, "ZADD z 1 0123456789012345678901234567890123456789 2 01234567890123456789 3 c",
-                CLIENT_OOM);
+                "-OOM command not allowed when used memory > 'maxmemory'.");
     assert_resp(p, "ZCARD z", ":2");
     config->max_memory_bytes = 1;
-    assert_resp(p, "ZUNIONSTORE t 1 z", CLIENT_OOM);
+    assert_resp(p, "ZUNIONSTORE t 1 z", "-OOM command not allowed when used memory > 'maxmemory'.");
     assert_resp(p, "ZPOPMIN z", "*2\r\n$1\r\na\r\n$1\r\n1");
 }
 

@@ -82,7 +82,7 @@ CLIENT_TEST(full_memory_refuses_what_adds_to_it)
                                           "APPEND other 1", "SETRANGE k 99 1",  "COPY k other",
                                           "SETRANGE a 1 1", "INCRBYFLOAT a 1.5"};
     for (size_t i = 0; i < sizeof refused / sizeof refused[0]; i++)
-        assert_resp(p, refused[i], CLIENT_OOM);
+        assert_resp(p, refused[i], "-OOM command not allowed when used memory > 'maxmemory'.");
     assert_resp(p, "GET k", "$8\r\n12345678");
     assert_resp(p, "SET k 87654321", "+OK");
     assert_resp(p, "INCR k", ":87654322");

@@ -107,9 +107,7 @@ def test_a_full_server_starts_a_script_with_flags_only_if_they_allow_it(kv, redi
         for words in ("EVAL", f"#!lua flags={flag}\nreturn 1", 0), ("FCALL", f"f{i}", 0):
             assert {end.ask(*words).raw[:4] for end in both.ends} == {b":1\r\n" if flag else b"-OOM"}, words
     assert both.compare("EVAL", "return redis.call('GET', 'k')", 0) == b"$1\r\nv\r\n"
-    theirs, ours = (end.ask("EVAL", "return redis.call('SET', 'new', 1)", 0).raw for end in both.ends)
-    advice = b" Delete keys, raise maxmemory, or name the keys of a cache in cache-keys."
-    assert ours == theirs.replace(b"'maxmemory'.", b"'maxmemory'." + advice) != theirs
+    assert both.compare("EVAL", "return redis.call('SET', 'new', 1)", 0).startswith(b"-OOM")
     assert both.compare("EVAL", "#!lua flags=allow-oom\nreturn redis.call('SET', 'new', 1)", 0) == b"+OK\r\n"
 
 

@@ -103,7 +103,7 @@ def test_a_node_without_the_setting_names_it_only_when_it_is_full(kv: Lab) -> No
     assert json.loads(tool(node, "status", "--json"))["members"][0]["memory_cache_bytes"] is None
     with Resp(node.host, node.port) as conn:
         error = conn.ask("SET", "large", VALUE * 100).raw
-        assert error.startswith(b"-OOM command not allowed when used memory > 'maxmemory'.") and b"cache-keys" in error
+        assert error.startswith(b"-OOM command not allowed when used memory > 'maxmemory'.")
         assert b"cache-keys" in conn.value("MEMORY", "DOCTOR")
     assert problems(node) == ["memory-full"] and "--cache-keys" in page_of(node)
     node.wait_log("refused a write: .*--cache-keys")
