@@ -72,6 +72,7 @@ x-node: &node
 # The nodes take these options from .env, as in KV_MAX_MEMORY=4GiB. Names, addresses and paths belong in x-environment.
 x-options: &options
   KV_ACK_TIMEOUT:
+  KV_CACHE_KEYS:
   KV_DATABASES:
   KV_FORGET_AFTER:
   KV_FSYNC:

@@ -13,7 +13,7 @@
 #include <unistd.h>
 
 #define REWRITE_FILE_BYTES_MAX (1u << 20)
-#define REWRITE_LINE_BYTES     512
+#define REWRITE_LINE_BYTES     640 /* also for a value that has only quotes */
 #define REWRITE_ARGUMENTS_MAX  1024
 #define REWRITE_ACL_BYTES_MAX  4096
 #define REWRITE_APPEND_ONLY    "appendonly"
@@ -54,7 +54,19 @@ static int rewrite_fail_io(struct conf_rewrite *r, int error)
 
 /* --- the text -------------------------------------------------------------------------------- */
 
-/* No value contains quotes. One with blanks is several words in a redis.conf. */
+/* value: printable, and without a backslash. */
+static void rewrite_quoted(const char *name, const char *value, char line[REWRITE_LINE_BYTES])
+{
+    size_t used = (size_t)snprintf(line, REWRITE_LINE_BYTES, "%s \"", name);
+    for (; *value != '\0' && used + sizeof "\\\"\"" <= REWRITE_LINE_BYTES; value++) {
+        if (*value == '"')
+            line[used++] = '\\';
+        line[used++] = *value;
+    }
+    snprintf(line + used, REWRITE_LINE_BYTES - used, "\"");
+}
+
+/* Except for cache-keys, no value contains quotes, and one with blanks is several words in a redis.conf. */
 static const char *rewrite_line(const struct conf_rewrite *r, enum setting_id id,
                                 char line[REWRITE_LINE_BYTES])
 {
@@ -63,6 +75,8 @@ static const char *rewrite_line(const struct conf_rewrite *r, enum setting_id id
     if (SETTING_ROWS[id].kind == SETTING_KIND_SIZE && bytes_parse_u64(bytes_text(value), &bytes) &&
         bytes != 0 && bytes % SETTING_MIB == 0)
         snprintf(line, REWRITE_LINE_BYTES, "%s %" PRIu64 "mb", name, bytes / SETTING_MIB);
+    else if (id == SETTING_CACHE_KEYS)
+        rewrite_quoted(name, value, line);
     else
         snprintf(line, REWRITE_LINE_BYTES, "%s %s", name, value[0] == '\0' ? "\"\"" : value);
     return line;

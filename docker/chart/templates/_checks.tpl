@@ -25,6 +25,24 @@ options.replication-backlog must fit into resources.limits.memory, which leaves 
 {{- end -}}
 {{- end -}}
 
+{{- define "simple-kv.checkCacheKeys" -}}
+{{- with get (.options | default dict) "cache-keys" -}}
+{{- $words := regexFindAll "[^ ,]+" . -1 -}}
+{{- $named := 0 -}}
+{{- $prefixes := 0 -}}
+{{- $isWrong := false -}}
+{{- range $words -}}
+{{- $isPrefix := regexMatch `^(![^*?\[\\]|[^!*?\[\\])[^*?\[\\]*\*$` . -}}
+{{- $isWrong = or $isWrong (not (or $isPrefix (regexMatch "^db(25[0-5]|2[0-4][0-9]|1?[0-9]?[0-9])$" .))) -}}
+{{- if $isPrefix }}{{ $prefixes = add1 $prefixes }}{{ end -}}
+{{- if not (hasPrefix "!" .) }}{{ $named = add1 $named }}{{ end -}}
+{{- end -}}
+{{- if or $isWrong (eq $named 0) (gt $prefixes 16) }}
+options.cache-keys is {{ quote . }}; expected words such as db1 (a database), cache:* (a prefix) and !cache:lock:* (an exception); at most 16 prefixes
+{{- end -}}
+{{- end -}}
+{{- end -}}
+
 {{/* Outside its volumes, a container can write nothing. */}}
 {{- define "simple-kv.checkPaths" -}}
 {{- $backups := get (.options | default dict) "backup-dir" -}}

@@ -40,6 +40,6 @@
 {{- end }}
 {{- end }}
 {{- end }}
-{{- with print (include "simple-kv.checkNumbers" .) (include "simple-kv.checkLogins" .) (include "simple-kv.checkPaths" .Values) (include "simple-kv.checkContainer" .Values) (include "simple-kv.checkExposure" .) (include "simple-kv.checkVariables" .) (include "simple-kv.checkBackup" .) (include "simple-kv.checkRewind" .) }}
+{{- with print (include "simple-kv.checkNumbers" .) (include "simple-kv.checkCacheKeys" .Values) (include "simple-kv.checkLogins" .) (include "simple-kv.checkPaths" .Values) (include "simple-kv.checkContainer" .Values) (include "simple-kv.checkExposure" .) (include "simple-kv.checkVariables" .) (include "simple-kv.checkBackup" .) (include "simple-kv.checkRewind" .) }}
 {{- fail . }}
 {{- end }}

@@ -103,9 +103,10 @@ static bool limit_could_harm(struct setup *s, uint64_t mib)
     if (s->informant == NULL)
         return s->request.replaced != NULL || s->request.is_added;
     const struct remote *r = &s->informant->remote;
+    const uint64_t room_mib = mib * 9 / 10 + (remote_number(r, "used_memory_cache") >> 20);
     return !remote_field_is(r, "maxmemory_policy", "noeviction") ||
            (remote_number(r, "maxmemory") == 0 && remote_number(r, "keys") > 0) ||
-           remote_number(r, "used_memory") >> 20 > mib * 9 / 10;
+           remote_number(r, "used_memory") >> 20 > room_mib;
 }
 
 /* All nodes have the same data, so without a limit, they would all be killed at once. */

@@ -15,6 +15,7 @@ CHANGES = {"appendfsync": "no", "busy-reply-threshold": "9000", "client-query-bu
            "maxmemory-policy": "allkeys-lru", "notify-keyspace-events": "xE", "proto-max-bulk-len": "2000000",
            "save": "900 5 60 7", "slowlog-log-slower-than": "-1", "slowlog-max-len": "64", "tcp-keepalive": "60",
            "timeout": "300", "tracking-table-max-keys": "9", "rdbcompression": "no", "min-replicas-max-lag": "7",
+           "cache-keys": "db1 Cache:* !Cache:\"it's\":* #x*",
            "client-output-buffer-limit": "normal 0 0 0 slave 0 0 0 pubsub 0 5000 6"}
 
 

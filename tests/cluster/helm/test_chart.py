@@ -12,6 +12,7 @@ from chart import (CHART, DOCUMENT, MANIFEST, Pods, Refused, files_of, needs_hel
                    variables_of)
 from chartvalues import MANY_VALUES, PROMETHEUS, SCHEDULING
 from kvtest import MIB, REPOSITORY, eventually
+from resp import Resp
 from securitytest import PASSWORD, Authority, password_of, user_line
 
 pytestmark = needs_helm
@@ -126,6 +127,8 @@ def test_the_schema_names_every_wrong_value():
     ({"podDisruptionBudget": {"minAvailable": 2, "maxUnavailable": 0}}, "maxUnavailable, not both"),
     ({"prometheusRule": {"enabled": True}}, "needs serviceMonitor.enabled"),
     ({"extraEnvVars": [{"name": "KV_PEERS", "value": "other:8080"}]}, "cannot set KV_PEERS"),
+    ({"options": {"cache-keys": "db1 cache:"}}, r"such as db1 .*cache:\* "),
+    ({"options": {"cache-keys": "!cache:*"}}, "options.cache-keys is"),
     ({"fullnameOverride": "k" * 48}, "at most 47"),
     ({"shards": {"a": "0-99", "b": "101-16383"}}, "exactly one shard; look at slot 100$"),
     ({"shards": {"a": "0-8191,16000", "b": "8192-16383"}}, "exactly one shard; look at slot 16000$"),
@@ -148,6 +151,19 @@ def test_the_chart_knows_the_limits_of_each_option(kv):
         assert all(re.search(rf"--{option} [^[]*\[{word}]", kv.run("--help").stdout) for word in words)
     for column in 1, 2, -1:
         render({"options": {option: row[column] for option, row in limits.items() if option != "min-acks"}})
+
+
+def test_the_chart_passes_on_the_cache_keys_that_a_node_takes(kv):
+    node = kv.node()
+    for text in ("db0,db255 Cache:* !Cache:\"it's\":*", "!a:b* a:*", "*", "db256", "a*b*", "a?*", "a* !*", "a* !db1",
+                 "a* " * 16, "a* " * 17):
+        try:
+            pod = render({"options": {"cache-keys": text}})["StatefulSet/simple-kv"]["spec"]["template"]["spec"]
+            rendered = {"name": "KV_CACHE_KEYS", "value": text} in pod["containers"][0]["env"]
+        except Refused:
+            rendered = False
+        with Resp(node.host, node.port) as conn:
+            assert rendered != conn.ask("CONFIG", "SET", "cache-keys", text).is_error, text
 
 
 @pytest.mark.parametrize("words", [{"fsync": "no", "leader-gives-way": "no", "link-compression": "off"},
