@@ -128,15 +128,19 @@ static bool hold_other_shards(struct slot_move *move, uint64_t hold_ms)
     struct reshard *r = move->r;
     uint8_t digits[BYTES_DIGITS_MAX];
     hold_ms = hold_ms < HOLD_MS_MAX ? hold_ms : HOLD_MS_MAX;
-    reshard_ask_bystanders(r, move->from, move->to, "RESHARD HOLD",
-                           bytes_of(digits, bytes_print_u64(hold_ms, digits)));
+    const struct bytes duration = bytes_of(digits, bytes_print_u64(hold_ms, digits));
+    reshard_ask_bystanders(r, move->from, move->to, "RESHARD HOLD", duration);
     for (uint32_t i = 0; i < r->map.shard_count; i++) {
         if (i != move->from && i != move->to)
             remote_read(&r->leaders[i], '+');
     }
-    enum eviction_policy policy = r->policies[move->to];
-    return remote_run(&move->mirror.target, "RESHARD HOLD %" PRIu64 " %s", hold_ms,
-                      policy == EVICTION_NONE ? "" : eviction_policy_name(policy));
+    const struct eviction_rule *rule = &r->evictions[move->to];
+    const struct bytes words[] = {duration, bytes_text(eviction_policy_name(rule->policy)),
+                                  bytes_text(rule->cache_keys.text)};
+    const size_t count = !eviction_rule_evicts(rule) ? 1 : rule->cache_keys.is_set ? 3 : 2;
+    remote_ask(&move->mirror.target, "RESHARD HOLD", count, words);
+    remote_read(&move->mirror.target, '+');
+    return move->mirror.target.status == 0;
 }
 
 /* True if the source has given the slots away. */
