@@ -1,5 +1,8 @@
 #include "move_settings.h"
 
+#include "../shared/eviction_rule.h"
+
+#include "kv/data/eviction.h"
 #include "kv/server/description.h"
 
 #define SETTING_VALUE_BYTES 32U
@@ -51,7 +54,10 @@ static bool copy_policy(struct move *m)
     read_policy(m->node, present);
     if (wanted[0] == '\0' || present[0] == '\0' || strcmp(wanted, present) == 0)
         return true;
-    if (strcmp(present, DEFAULT_POLICY) == 0)
+    /* With cache-keys, the default is a choice: libraries of queues check for it. */
+    const bool has_cache_keys =
+        fields_text(remote_try(m->node, "TRANSFER STATUS").text, "cache_keys").size > 0;
+    if (strcmp(present, DEFAULT_POLICY) == 0 && !has_cache_keys)
         return set_in_cluster(m, "maxmemory-policy", wanted);
     move_say(m, "The cluster keeps its maxmemory-policy %s. Redis has %s.", present, wanted);
     return true;
@@ -91,6 +97,33 @@ static bool raise_sync(struct move *m)
                  "it restarts. Give all nodes --fsync %s.",
                  m->node->name, SYNC_MODES[most]);
     return least == wanted || set_in_cluster(m, "appendfsync", SYNC_MODES[most]);
+}
+
+void move_settings_check(struct move *m)
+{
+    struct eviction_rule cluster, redis;
+    eviction_rule_read(&cluster, m->node, true);
+    if (!cluster.cache_keys.is_set)
+        return;
+    eviction_rule_read(&redis, m->redis, false);
+    const char *keys = cluster.cache_keys.text, *policy = eviction_policy_name(redis.policy);
+    const bool redis_evicts = eviction_rule_evicts(&redis);
+    if (m->node->status != 0 || m->redis->status != 0)
+        return;
+    if (m->request.is_inward)
+        move_say(
+            m,
+            "After the switch, a full cluster evicts the keys of its cache-keys \"%s\", and no "
+            "others. Redis evicts %s%s.",
+            keys, redis_evicts ? "by " : "nothing", redis_evicts ? policy : "");
+    else if (redis_evicts)
+        steps_object(&m->steps, STATUS_FAILED, m->redis->name,
+                     "it could evict keys (%s) that the cluster keeps, because Redis has no "
+                     "cache-keys. Set its maxmemory-policy to noeviction. If it may evict them, "
+                     "set the policy again after the move",
+                     policy);
+    else
+        move_say(m, "Warning: Redis has no cache-keys, so it will not evict \"%s\".", keys);
 }
 
 bool move_settings_copy(struct move *m)

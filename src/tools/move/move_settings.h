@@ -4,8 +4,11 @@
 
 #include "move_state.h"
 
-/* Call it before the switch, so that an abandoned copy changes no setting. It copies the policy only over the default, and
- * only raises appendfsync. If either side forbids that, it says so, and goes on.
+/* For a cluster with cache-keys, which Redis lacks: says what changes, and objects if Redis could evict the other keys. */
+void move_settings_check(struct move *m);
+
+/* Call it before the switch, so that an abandoned copy changes no setting. It copies the policy only over the default and
+ * without cache-keys, and only raises appendfsync. If either side forbids that, it says so, and goes on.
  * Returns false after a message if the cluster may accept a later attempt. */
 bool move_settings_copy(struct move *m);
 
