@@ -14,10 +14,16 @@ static void print_setup(const struct clients *clients, struct buffer *text)
 {
     if (clients->installation_id[0] != '\0')
         buffer_printf(text, SETUP_INSTALLATION ":%s\n", clients->installation_id);
+    const struct node_config *config = &clients->replica->config;
+    const bool has_cache_policy =
+        config->cache_keys.is_set && config->eviction_policy != EVICTION_NONE;
     for (enum setting_id id = 0; id < SETTING_IDS; id++) {
         const struct shared_setting *one = &clients->mesh->settings.all[id];
         if (setting_holds(one))
-            buffer_printf(text, "%s:%s\n", settings_name(id), one->text);
+            buffer_printf(text, "%s:%s\n",
+                          id == SETTING_EVICTION && has_cache_policy ? SETUP_CACHE_POLICY
+                                                                     : settings_name(id),
+                          one->text);
     }
 }
 

@@ -12,6 +12,9 @@
 
 #define SETUP_INSTALLATION "installation_id"
 
+/* The name of an evicting maxmemory-policy beside cache-keys. Alone, it would evict any key, so older tools must skip it. */
+#define SETUP_CACHE_POLICY "maxmemory-policy/cache-keys"
+
 /* The setup in the store, and so in the history. No node reads it. */
 #define CLUSTER_RECORD_SETUP "setup"
 

@@ -51,6 +51,10 @@ int trial_take(struct restore_trial *t, struct moment now, const struct record *
                struct replica **into);
 void trial_measure(struct restore_trial *t, const struct record *rec);
 
+/* In place of trial_take(), for a record of a key that the node may evict. It needs no room. */
+void trial_take_evictable(struct restore_trial *t, struct moment now, const struct record *rec,
+                          bool is_first);
+
 /* Notes what the key of a record would overwrite. made_ms: when the backup was made. */
 void trial_note_key(struct restore_trial *t, struct moment now, const struct record *rec,
                     uint64_t made_ms);
@@ -60,6 +64,12 @@ void trial_finish(struct restore_trial *t);
 
 /* keys: of the backup. */
 void trial_answer(const struct restore_trial *t, uint64_t keys, struct reply *reply);
+
+/* True if the node has cache-keys and a limit. These keys then count as free room, both its own and those of the backup. */
+bool restore_evicts_cache(const struct replica *r);
+
+/* True for such a key. Reads only its name, database, expiry and what it holds. */
+bool restore_may_evict(const struct replica *r, const struct record *key);
 
 /* Frees some of the data that is deleted or overwritten, but still counts for --max-memory. False if there is none. */
 bool restore_free_some(struct replica *r);

@@ -6,12 +6,14 @@
 
 #include "kv/base/fields.h"
 #include "kv/data/settings_table.h"
+#include "kv/data/setup_records.h"
 #include "kv/formats/segment_file.h"
 
 #include <inttypes.h>
 #include <unistd.h>
 
 #define VALUE_LIMIT "proto-max-bulk-len"
+#define CACHE_KEYS  "cache-keys"
 
 /* The node that gets the keys hears of a setting from its leader. */
 #define SPREAD_WAIT_MS 10000u
@@ -19,6 +21,7 @@
 
 struct saved_setting {
     struct bytes name, value;
+    bool needs_cache_keys;
 };
 
 /* Skips the id of the installation, and the names of later versions. False at the end. */
@@ -27,6 +30,9 @@ static bool take_saved_setting(struct bytes *setup, struct saved_setting *s)
     while (setup->size > 0) {
         s->value = bytes_take_until(setup, '\n');
         s->name = bytes_take_until(&s->value, ':');
+        s->needs_cache_keys = bytes_equal(s->name, bytes_text(SETUP_CACHE_POLICY));
+        if (s->needs_cache_keys)
+            s->name = bytes_text(SETTING_ROWS[SETTING_EVICTION].name);
         if (setting_find(s->name) != SETTING_IDS)
             return true;
     }
@@ -63,13 +69,37 @@ static struct bytes stored_setting_names(struct remote *node)
     return fields_text(remote_try(node, "TRANSFER STATUS").text, "settings");
 }
 
-/* A restore that was interrupted may have written the limit of the values. */
+static bool stores_setting(struct remote *node, struct bytes name)
+{
+    for (struct bytes names = stored_setting_names(node); names.size > 0;) {
+        if (bytes_equal(names, name) || bytes_equal(bytes_take_until(&names, ','), name))
+            return true;
+    }
+    return false;
+}
+
+static struct saved_setting find_saved_setting(struct bytes setup, const char *name)
+{
+    return (struct saved_setting){.name = bytes_text(name), .value = fields_text(setup, name)};
+}
+
+static bool is_written(struct remote *node, const struct saved_setting *s)
+{
+    return s->value.size > 0 && stores_setting(node, s->name) && is_in_force(node, s);
+}
+
+/* A restore that was interrupted may have written the two settings that come before the keys. */
 static bool has_no_own_settings(struct remote *node, struct bytes setup)
 {
-    const struct bytes names = stored_setting_names(node);
-    const struct saved_setting limit = {bytes_text(VALUE_LIMIT), fields_text(setup, VALUE_LIMIT)};
-    return bytes_equal(names, bytes_text("-")) ||
-           (bytes_equal(names, limit.name) && is_in_force(node, &limit));
+    const struct saved_setting limit = find_saved_setting(setup, VALUE_LIMIT),
+                               cache = find_saved_setting(setup, CACHE_KEYS);
+    size_t count = 0;
+    struct bytes names = stored_setting_names(node);
+    if (bytes_equal(names, bytes_text("-")))
+        return true;
+    for (; names.size > 0; count++)
+        bytes_take_until(&names, ',');
+    return count > 0 && count == (size_t)is_written(node, &limit) + is_written(node, &cache);
 }
 
 /* --- the plan --------------------------------------------------------------------------------- */
@@ -108,7 +138,7 @@ void saved_settings_plan(struct saved_users *u, const struct visit *v)
         if (is_fresh && depends_on_machines(&s)) {
             if (!is_in_force(v->node, &s))
                 list_setting(&for_machines, &s);
-        } else if (come_back || !is_in_force(v->node, &s)) {
+        } else if (come_back ? !is_written(v->node, &s) : !is_in_force(v->node, &s)) {
             list_setting(&list, &s);
         }
     }
@@ -138,16 +168,8 @@ static struct bytes planned_setup(const struct saved_users *u, const struct visi
                : bytes_text("");
 }
 
-static bool stores_setting(struct remote *node, struct bytes name)
-{
-    for (struct bytes names = stored_setting_names(node); names.size > 0;) {
-        if (bytes_equal(names, name) || bytes_equal(bytes_take_until(&names, ','), name))
-            return true;
-    }
-    return false;
-}
-
-static void write_setting(struct saved_users *u, struct remote *leader,
+/* Returns false if the node has not taken it. */
+static bool write_setting(struct saved_users *u, struct remote *leader,
                           const struct saved_setting *s)
 {
     remote_ask(leader, "CONFIG SET", 2, (struct bytes[]){s->name, s->value});
@@ -161,15 +183,114 @@ static void write_setting(struct saved_users *u, struct remote *leader,
                   "%s has no leader port, so %.*s holds only on this node, until it restarts. Add "
                   "it to the options",
                   leader->name, (int)s->name.size, (const char *)s->name.data);
+    return a.kind == '+';
 }
 
+static bool has_cache_keys(struct remote *node)
+{
+    return fields_text(remote_try(node, "TRANSFER STATUS").text, "cache_keys").size > 0;
+}
+
+/* Without cache-keys, a policy evicts any key. So that setting is written first, or cleared last. */
 void saved_settings_write(struct saved_users *u, const struct visit *v)
 {
-    struct saved_setting s;
-    for (struct bytes setup = planned_setup(u, v); take_saved_setting(&setup, &s);) {
-        if (!depends_on_machines(&s))
+    struct bytes setup = planned_setup(u, v);
+    struct saved_setting s, cache = find_saved_setting(setup, CACHE_KEYS);
+    bool clears_cache_keys = false;
+    if (cache.value.size > 0)
+        write_setting(u, v->node, &cache);
+    while (take_saved_setting(&setup, &s)) {
+        if (setting_find(s.name) == SETTING_CACHE_KEYS)
+            clears_cache_keys = s.value.size == 0;
+        else if (s.needs_cache_keys && !has_cache_keys(v->node))
+            tool_warn(u->tool, "%s: without " CACHE_KEYS ", maxmemory-policy does not come back",
+                      v->node->name);
+        else if (!depends_on_machines(&s))
             write_setting(u, v->node, &s);
     }
+    if (clears_cache_keys)
+        write_setting(u, v->node, &cache);
+}
+
+/* --- settings that come before the keys ------------------------------------------------------- */
+
+static void await_setting(struct tool *t, const struct saved_setting *s)
+{
+    const uint64_t begun_ms = upstream_clock_ms();
+    struct waiting waiting = {0};
+    struct remote r;
+    tool_connect(t, t->node, &r);
+    while (!is_in_force(&r, s) && r.status == 0 && upstream_clock_ms() - begun_ms < SPREAD_WAIT_MS)
+        waiting_sleep(&waiting, SPREAD_POLL_MS, t->node->name, "it lacks the new setting");
+    remote_close(&r);
+}
+
+static void write_early(struct saved_users *u, const struct visit *v, const struct saved_setting *s)
+{
+    leader_port_enter(v->node);
+    const bool is_taken = write_setting(u, v->node, s);
+    if (steps_take_failure(&u->tool->steps, v->node, "nothing was written") && is_taken &&
+        v->map == NULL)
+        await_setting(u->tool, s);
+}
+
+/* Returns the exit status. */
+static int ask_to_write_early(const struct saved_users *u, const char *question)
+{
+    struct tool *t = u->tool;
+    if (u->asks && !tool_is_terminal(STDIN_FILENO))
+        return tool_misused(t, "%s changes this setting; --yes says that it may", t->command->name);
+    if (u->asks && !tool_agrees(question))
+        return tool_fail(t, STATUS_FAILED, "nothing was written");
+    return 0;
+}
+
+/* --- cache keys ------------------------------------------------------------------------------- */
+
+struct cache_admission {
+    struct saved_users *users;
+    bool is_needed, is_allowed;
+};
+
+static bool has_memory_limit(struct remote *node)
+{
+    return fields_number(remote_try(node, "TRANSFER STATUS").text, "lowest_maxmemory") !=
+           UINT64_MAX;
+}
+
+/* A node of an older version has no such setting. */
+static void admit_cache_of(void *admission, const struct visit *v)
+{
+    struct cache_admission *a = admission;
+    const struct saved_setting cache = find_saved_setting(planned_setup(a->users, v), CACHE_KEYS);
+    if (cache.value.size == 0 || !has_memory_limit(v->node) || is_in_force(v->node, &cache) ||
+        bytes_equal(present_setting(v->node, cache.name), bytes_text("?")))
+        return;
+    a->is_needed = true;
+    if (a->is_allowed)
+        write_early(a->users, v, &cache);
+}
+
+int saved_settings_admit_cache(struct saved_users *u)
+{
+    struct tool *t = u->tool;
+    struct cache_admission a = {.users = u};
+    int status = u->come_back ? visit_shards(t, u->of_all_shards, admit_cache_of, &a) : 0;
+    if (status != 0 || !a.is_needed)
+        return status;
+    tool_say("The cache counts as free room, so " CACHE_KEYS " comes back before the keys.");
+    if (u->only_tries) {
+        tool_say("--try changes no setting, so it may find too little room.");
+        return 0;
+    }
+    status = ask_to_write_early(
+        u,
+        "Set " CACHE_KEYS " now, so that the nodes may evict these keys, and then check the keys?");
+    if (status != 0)
+        return status;
+    a.is_allowed = true;
+    status = visit_shards(t, u->of_all_shards, admit_cache_of, &a);
+    return status != 0 ? status : tool_go_ahead(t);
 }
 
 /* --- long values ------------------------------------------------------------------------------ */
@@ -214,32 +335,15 @@ static bool refuses_values(struct admission *a, struct remote *node, struct byte
     return a->longest_bytes > present;
 }
 
-static void await_setting(struct tool *t, const struct saved_setting *s)
-{
-    const uint64_t begun_ms = upstream_clock_ms();
-    struct waiting waiting = {0};
-    struct remote r;
-    tool_connect(t, t->node, &r);
-    while (!is_in_force(&r, s) && r.status == 0 && upstream_clock_ms() - begun_ms < SPREAD_WAIT_MS)
-        waiting_sleep(&waiting, SPREAD_POLL_MS, t->node->name, "it lacks the new " VALUE_LIMIT);
-    remote_close(&r);
-}
-
 static void admit_values_of(void *admission, const struct visit *v)
 {
     struct admission *a = admission;
-    struct tool *t = a->users->tool;
-    const struct saved_setting limit = {bytes_text(VALUE_LIMIT),
-                                        fields_text(planned_setup(a->users, v), VALUE_LIMIT)};
+    const struct saved_setting limit = find_saved_setting(planned_setup(a->users, v), VALUE_LIMIT);
     if (!refuses_values(a, v->node, limit.value))
         return;
     a->is_needed = true;
-    if (!a->is_allowed)
-        return;
-    leader_port_enter(v->node);
-    write_setting(a->users, v->node, &limit);
-    if (steps_take_failure(&t->steps, v->node, "nothing was written") && v->map == NULL)
-        await_setting(t, &limit);
+    if (a->is_allowed)
+        write_early(a->users, v, &limit);
 }
 
 int saved_settings_admit_values(struct saved_users *u, const struct input *inputs, size_t count)
@@ -255,10 +359,9 @@ int saved_settings_admit_values(struct saved_users *u, const struct input *input
         return tool_fail(t, STATUS_FAILED,
                          "--try changes no setting, so it cannot check the keys. Without it, the "
                          "command raises the limit, and then checks them");
-    if (u->asks && !tool_is_terminal(STDIN_FILENO))
-        return tool_misused(t, "%s changes this setting; --yes says that it may", t->command->name);
-    if (u->asks && !tool_agrees("Raise the limit now, and then check the keys?"))
-        return tool_fail(t, STATUS_FAILED, "nothing was written");
+    status = ask_to_write_early(u, "Raise the limit now, and then check the keys?");
+    if (status != 0)
+        return status;
     a.is_allowed = true;
     status = visit_shards(t, u->of_all_shards, admit_values_of, &a);
     return status != 0 ? status : tool_go_ahead(t);

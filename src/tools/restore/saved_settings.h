@@ -12,6 +12,9 @@ void saved_settings_plan(struct saved_users *u, const struct visit *v);
  * Returns the exit status. */
 int saved_settings_admit_values(struct saved_users *u, const struct input *inputs, size_t count);
 
+/* The same for cache-keys, if the cluster has a memory limit. */
+int saved_settings_admit_cache(struct saved_users *u);
+
 /* Writes the planned settings. One that the node refuses gets only a warning. */
 void saved_settings_write(struct saved_users *u, const struct visit *v);
 
