@@ -40,6 +40,7 @@ struct kept_run {
     struct random random;
     bool has_leader_ports;
     uint32_t count, pages;
+    uint32_t sets; /* with an expiry. All but the last have got a PERSIST */
     uint64_t evictions;
     struct kept_key keys[KEPT_KEYS_MAX];
 };
@@ -60,8 +61,8 @@ static void kept_check_node(struct kept_run *r, const struct sim_node *n, bool i
         const bool is_found = store_find_in(replica->store, 0, bytes_text(k->name), &rec);
         const bool is_live =
             store_get_in(replica->store, 0, bytes_text(k->name), 0, &(struct record){});
-        if (!is_live && ((is_found && rec.evicted) ||
-                         (is_calm && vector_covers(&replica->vector, k->origin, k->stamp))))
+        if (!is_live && vector_covers(&replica->vector, k->origin, k->stamp) &&
+            (is_calm || (is_found && rec.evicted)))
             sim_fail(r->sim, KEPT_INVARIANT, "%s has lost %s", n->name, k->name);
     }
 }
@@ -169,14 +170,38 @@ static void kept_add_key(struct kept_run *r)
     r->count += c.stamp != 0;
 }
 
+/* A set of the cache becomes a kept key, and the next one enters the cache. */
+static void kept_persist_set(struct kept_run *r)
+{
+    struct port_client c = {.sim = r->sim, .node = kept_leader(r->sim), .of_leader = true};
+    struct kept_key *k = &r->keys[r->count];
+    struct record set;
+    char command[128];
+    if (c.node == nullptr)
+        return;
+    (void)snprintf(k->name, sizeof k->name, "cache:set:%u", r->sets);
+    (void)snprintf(command, sizeof command, "PERSIST %s", k->name);
+    (void)port_client_run(&c, command);
+    k->origin = c.origin;
+    k->stamp = c.stamp;
+    r->count += c.stamp != 0 &&
+                store_get_in(c.node->node->replica.store, 0, bytes_text(k->name), 0, &set) &&
+                set.expires_ms == 0;
+    (void)snprintf(
+        command, sizeof command,
+        "EVAL redis.call('SADD',KEYS[1],'v')redis.call('EXPIRE',KEYS[1],9000) 1 cache:set:%u",
+        ++r->sets);
+    kept_send(&c, command);
+}
+
 /* Returns true if the node has written the page. */
 static bool kept_add_page(struct kept_run *r)
 {
     static const char *const scripts[] = {
         "redis.call('SET',KEYS[1],string.rep('v',4000),'EX',9000)",
         "redis.call('SELECT',1)redis.call('SET',KEYS[1]:sub(7),string.rep('v',4000),'EX',9000)",
-        "redis.call('HSET',KEYS[1],'a',string.rep('v',2000),'b',string.rep('v',2000))"
-        "redis.call('EXPIRE',KEYS[1],9000)"};
+        ("redis.call('HSET',KEYS[1],'a',string.rep('v',2000),'b',string.rep('v',2000))"
+         "redis.call('EXPIRE',KEYS[1],9000)")};
     struct port_client c = kept_client(r);
     char command[192];
     (void)snprintf(command, sizeof command, "EVAL %s 1 cache:page:%u", scripts[kept_draw(r, 3)],
@@ -215,6 +240,8 @@ static void kept_play_round(struct kept_run *r)
     for (uint32_t i = 0; i < KEPT_ROUND_WRITES && s->failed_invariant == 0; i++) {
         if (kept_draw(r, 8) == 0 && r->count < KEPT_KEYS_MAX)
             kept_add_key(r);
+        if (kept_draw(r, 16) == 0 && r->count < KEPT_KEYS_MAX)
+            kept_persist_set(r);
         if (kept_draw(r, 40) == 0)
             kept_stir(r);
         if (kept_draw(r, 200) == 0)

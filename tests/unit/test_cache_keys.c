@@ -1,5 +1,6 @@
 /* cache-keys: only the named keys are evicted, and the node knows how much memory they take. */
 #include "client.h"
+#include "visitor.h"
 
 #include "kv/peer/beginning.h"
 
@@ -143,6 +144,87 @@ PAIR_TEST(1, cache_keys_estimate_follows_expiries_and_flushes)
     assert_answer(p, "FLUSHDB", "OK");
     pair_settle(p);
     assert_estimate_is_near(p, 0, 0);
+}
+
+PAIR_TEST(1, cache_keys_that_are_flushed_make_room_at_once)
+{
+    struct pair *p = *state;
+    start_with_cache(p);
+    write_values(p, "cache:", 300, "");
+    assert_answer(p, "FLUSHDB", "OK");
+    pair_settle(p);
+    write_values(p, "job:", 20, "");
+}
+
+PAIR_TEST(1, cache_keys_that_are_tiny_give_way_with_their_tables)
+{
+    struct pair *p = *state;
+    start_with_cache(p);
+    assert_answer(p, "EVAL \"for i=1,1000 do redis.call('SET','cache:'..i,1) end return 1\" 0",
+                  "1");
+    pair_run(p, 500);
+    assert_answer(p, "EVAL return(redis.call('SET','job',string.rep('v',300000))) 0", "OK");
+}
+
+/* Node 0 leads, and has written two cache keys. Then the local port of node 2 fills the cache. */
+static void flood_follower(struct pair *p, bool is_cut_off)
+{
+    char line[96];
+    for (uint32_t i = 0; i < p->size; i++)
+        p->nodes[i].config.max_value_bytes = LIMIT_BYTES;
+    pair_start_with_leader(p);
+    struct visitor *v = visitor_new(p, 0);
+    assert_answer(p, "CONFIG SET cache-keys cache:*", "OK");
+    assert_string_equal(
+        visitor_ask(v, "SET cache:page v\nSADD cache:set a\nEXPIRE cache:set 999\n"), "OK\n1\n1\n");
+    pair_run(p, 500);
+    if (is_cut_off) {
+        pair_cut(p, 2, 0);
+        pair_cut(p, 2, 1);
+        pair_run(p, 3000);
+    }
+    replica_at(p, 2)->config.max_memory_bytes = LIMIT_BYTES / 8;
+    for (unsigned i = 0; i < 2000; i++) {
+        (void)snprintf(line, sizeof line, "SET cache:%u v", i);
+        assert_string_equal(pair_command(p, 2, line), "OK");
+        pair_settle(p);
+    }
+}
+
+/* A PERSIST of the leader port may be on its way. */
+PAIR_TEST(3, cache_keys_leaves_the_collections_of_the_log_to_the_leader)
+{
+    flood_follower(*state, false);
+    assert_string_equal(pair_command(*state, 2, "EXISTS cache:set"), "1");
+    assert_string_equal(pair_command(*state, 2, "EXISTS cache:page"), "0");
+}
+
+/* The majority may have changed the setting. */
+PAIR_TEST(3, cache_keys_of_the_log_stay_on_a_node_without_a_leader)
+{
+    flood_follower(*state, true);
+    assert_string_equal(pair_command(*state, 2, "EXISTS cache:set cache:page"), "2");
+}
+
+PAIR_TEST(2, cache_keys_of_an_option_go_along_with_a_policy_that_must_reach_all)
+{
+    struct pair *p = *state;
+    assert_true(cache_keys_parse(bytes_text("db1"), &p->nodes[0].config.cache_keys));
+    pair_start_all(p);
+    pair_run(p, 3000);
+    assert_answer(p, "CONFIG SET maxmemory-policy allkeys-lfu", "OK");
+    pair_run(p, 200);
+    assert_string_equal(replica_at(p, 1)->config.cache_keys.text, "db1");
+    pair_stop(p, 0);
+    p->nodes[0].config.cache_keys = (struct cache_keys){};
+    pair_start(p, 0);
+    pair_run(p, 6000);
+    assert_int_equal(replica_at(p, 0)->config.eviction_policy, EVICTION_ALLKEYS_LFU);
+    assert_string_equal(replica_at(p, 0)->config.cache_keys.text, "db1");
+    pair_stop(p, 1);
+    pair_run(p, 200);
+    assert_true(client_is_refused(p, "CONFIG SET cache-keys db2", "is not linked"));
+    assert_answer(p, "CONFIG SET cache-keys db2 maxmemory-policy noeviction", "OK");
 }
 
 /* Each SETTING arrives in a turn of its own. */

@@ -42,7 +42,6 @@ static const char INFO_FIELDS[] =
     "total_system_memory_human used_memory_lua used_memory_lua_human number_of_cached_scripts "
     "number_of_libraries maxmemory maxmemory_human maxmemory_effective maxmemory_policy "
     "used_memory_cache used_memory_noncache "
-    ""
     "mem_not_counted_for_evict mem_fragmentation_ratio mem_fragmentation_bytes "
     "mem_replication_backlog mem_clients_normal loading "
     "async_loading rdb_changes_since_last_save rdb_bgsave_in_progress rdb_last_save_time "

@@ -10,7 +10,7 @@ struct replica;
 struct cache_share {
     bool is_known; /* cache-keys is set, and the store has counted its keys */
     uint64_t cache_bytes;
-    uint64_t other_bytes; /* with the tables of all keys */
+    uint64_t other_bytes; /* at least 1, because tools take 0 for unknown */
 };
 
 struct cache_share cache_share_of(const struct replica *r);

@@ -22,15 +22,13 @@ def test_an_older_member_gets_no_policy_and_loses_no_job(kv: Lab) -> None:
     assert f"{old.name} runs an older version" in new.cmd("CONFIG", "SET", "maxmemory-policy", "allkeys-lfu")
     assert policy_of(new) == "noeviction"
 
-    old.stop()
-    eventually(lambda: new.number("peers_linked") == 1, 10, "the older node is gone")
-    assert new.cmd("CONFIG", "SET", "maxmemory-policy", "allkeys-lfu") == "OK"
-    wait_voters([*nodes[:2], old.start()])
-    new.write_many(PAGES)
-    assert new.number("evicted_keys") > 0
-    always(lambda: policy_of(old) == "noeviction", 0.5, "the older node evicts nothing")
-
     old.stop().binary = BINARY
     wait_voters([*nodes[:2], old.start()])
-    eventually(lambda: policy_of(old) == "allkeys-lfu", 10, "the upgraded node has the policy")
+    eventually(lambda: new.cmd("CONFIG", "SET", "maxmemory-policy", "allkeys-lfu") == "OK", 10, "all are linked")
+    new.write_many(PAGES)
+    assert new.number("evicted_keys") > 0
+
+    late = kv.node("late", binary=released_program(WITHOUT_IDS), peers=new.address, max_memory="4MiB")
+    eventually(lambda: late.cmd("EXISTS", *JOBS) == str(len(JOBS)), 20, "a further older node has joined")
+    always(lambda: policy_of(late) == "noeviction", 0.5, "it evicts nothing")
     assert ask(old, "EXISTS", *JOBS) == len(JOBS)

@@ -50,7 +50,7 @@ def wait_reports(nodes: list[Node]) -> None:
 
 def test_a_full_cache_is_healthy_until_the_other_keys_fill_the_memory(kv: Lab) -> None:
     node = kv.node(max_memory=LIMIT, cache_keys="cache:*", http_port=free_ports(1)[0])
-    fill(node, "job:", 100)
+    fill(node, "job:", 110)
     wait_counted(node)
     fill(node, "cache:", 600)
     assert node.number("evicted_keys") > 0 and problems(node) == []
