@@ -40,7 +40,7 @@ static void write_values(struct pair *p, const char *prefix, unsigned count, con
 
 static void assert_estimate_is_near(struct pair *p, uint32_t node, uint64_t bytes)
 {
-    assert_in_range(eviction_cache_bytes(replica_at(p, node)), bytes - (bytes / 8),
+    assert_in_range(store_cache_bytes(replica_at(p, node)->store), bytes - (bytes / 8),
                     bytes + (LIMIT_BYTES / 8));
 }
 

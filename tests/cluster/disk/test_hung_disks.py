@@ -77,6 +77,9 @@ def prepare_machines(storage: SharedStorage, kv: Lab, count: int, **options: obj
 def start_lone_node(storage: SharedStorage, kv: Lab) -> Node:
     [node] = prepare_machines(storage, kv, 1, peers=None)
     wait_leader([node.start().wait_ready()])
+    # Keys before the first tick make the node rewrite `members`. If a hang catches that, ext4 blocks all writes.
+    eventually(lambda: node.number("uptime_in_seconds") >= 1, 10, "the node has had its first tick")
+    node.wait_stored()
     for key in "old", "session":
         assert ask_local(node, "SET", key, "v") == b"OK"
     return node

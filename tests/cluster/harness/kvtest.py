@@ -393,6 +393,14 @@ class Node:
                    f"{self.name} has joined")
         return self
 
+    def wait_stored(self):
+        """A new node stores its cluster id while it serves. A test that touches the node's files must not race with that."""
+        if self.options.get("data_dir") and "LD_PRELOAD" not in self.env:
+            unfinished = os.path.join(self.options["data_dir"], "members.tmp")
+            eventually(lambda: not os.path.exists(unfinished) or not self.running or "disk:" in self.log(), 15,
+                       f"{self.name} has stored its id")
+        return self
+
     @property
     def running(self):
         return self.process is not None and self.process.poll() is None
@@ -581,7 +589,7 @@ class Lab:
         return node
 
     def node(self, name=None, **options):
-        return self.prepare(name, **options).start().wait_ready()
+        return self.prepare(name, **options).start().wait_ready().wait_stored()
 
     def node_with_data(self, name=None, **options):
         """A node that has served clients before. A new one would wait for its peers without a timeout."""
