@@ -74,12 +74,18 @@ def prepare_machines(storage: SharedStorage, kv: Lab, count: int, **options: obj
     return nodes
 
 
+def wait_files(nodes: list[Node]) -> None:
+    """A new node rewrites `members` at its next ticks. If a hang catches that, ext4 blocks all writes."""
+    later_s = nodes[-1].number("uptime_in_seconds") + 2
+    eventually(lambda: nodes[-1].number("uptime_in_seconds") >= later_s, 10, "the nodes have had some ticks")
+    for node in nodes:
+        node.wait_stored()
+
+
 def start_lone_node(storage: SharedStorage, kv: Lab) -> Node:
     [node] = prepare_machines(storage, kv, 1, peers=None)
     wait_leader([node.start().wait_ready()])
-    # Keys before the first tick make the node rewrite `members`. If a hang catches that, ext4 blocks all writes.
-    eventually(lambda: node.number("uptime_in_seconds") >= 1, 10, "the node has had its first tick")
-    node.wait_stored()
+    wait_files([node])
     for key in "old", "session":
         assert ask_local(node, "SET", key, "v") == b"OK"
     return node
@@ -122,6 +128,7 @@ def test_three_nodes_serve_reads_while_all_disks_hang(storage: SharedStorage, kv
     nodes = prepare_machines(storage, kv, 3, bootstrap_expect=3)
     leader = wait_voters([node.start() for node in nodes])
     assert ask(leader, "SET", "old", "v") == b"OK"
+    wait_files(nodes)
     readers = [stack.enter_context(connect(node)) for node in nodes]
     storage.hang()
     writer = send(stack, leader_port(leader), "SET", "unanswered", "v")
@@ -144,6 +151,7 @@ def test_three_nodes_serve_reads_while_all_disks_hang(storage: SharedStorage, kv
 def test_the_load_is_not_blamed_after_all_disks_have_hung(storage: SharedStorage, kv: Lab, stack: ExitStack) -> None:
     nodes = prepare_machines(storage, kv, 3, bootstrap_expect=3)
     leader = wait_voters([node.start() for node in nodes])
+    wait_files(nodes)
     storage.hang()
     send(stack, leader_port(leader), "SET", "late", "v")
     eventually(lambda: all(node.info()["late"] == "disk" for node in nodes), 30, "each node notices its disk")

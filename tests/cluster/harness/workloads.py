@@ -132,9 +132,10 @@ class Pops(Watcher):
     """Notes in a Queue which jobs only a worker has, and which connections have closed during a BRPOP."""
 
     def __init__(self, queue):
-        self.queue, self.asked = queue, ""
+        self.queue, self.asked, self.popped = queue, "", []
 
     def request(self, data):
+        self.popped = []
         self.asked += data.decode("latin-1")
 
     def _has_asked(self, command):
@@ -142,13 +143,16 @@ class Pops(Watcher):
 
     def reply(self, data):
         if self._has_asked("BRPOP"):
-            self.queue.taken.update(JOB.findall(data.decode("latin-1")))
+            self.popped = JOB.findall(data.decode("latin-1"))
+            self.queue.taken.update(self.popped)
         elif self._has_asked("HSET") and b"*2\r\n:" in data:  # the reply of EXEC: Celery has stored the job again
             self.queue.taken.difference_update(JOB.findall(self.asked))
         self.asked = ""
 
     def closed(self):
-        if self._has_asked("BRPOP"):
+        """A client whose timeout ends just as the reply arrives does not read it."""
+        self.queue.taken.difference_update(self.popped)
+        if self.popped or self._has_asked("BRPOP"):
             self.queue.unanswered_pops.append(self)
 
 
