@@ -2,6 +2,7 @@
 
 import os
 import shutil
+import signal
 import subprocess
 import time
 from itertools import count
@@ -339,8 +340,8 @@ def test_a_kill_at_any_step_loses_neither_side(kv):
         (path / "dump.rdb").write_bytes(dump_with("restored"))
         node.env = faults.killing("renameat", number, "before")
         try:
-            node.start().kill()
-            assert number > 4
+            node.start().process.kill()  # the rename of its list of members may have killed it already
+            assert node.wait() == -signal.SIGKILL and number > 4
             return  # a node listens only after the last step
         except RuntimeError:
             node.env = {}
