@@ -1,8 +1,8 @@
-"""Which files have changed since the last release. The slow checks of tests/run.sh take only those.
+"""Which files have changed since LAST_CHECKED, a commit that has passed the slow checks. tests/run.sh takes only those.
 
     changed.py FILE...    prints those of the files that have changed. The paths begin at the top of the repository
 
-With KV_LONG, or without the release in the history of git, every file counts as changed."""
+With KV_LONG, or without that commit in the history of git, every file counts as changed."""
 
 import functools
 import os
@@ -10,7 +10,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-LAST_RELEASE = "06cadd0a"
+LAST_CHECKED = "655a7464"
 ROOT = Path(__file__).resolve().parents[1]
 
 
@@ -24,11 +24,11 @@ def git(*words: str) -> str | None:
 
 @functools.cache
 def unchanged_files() -> frozenset[str]:
-    released = git("ls-tree", "-r", "-z", "--name-only", LAST_RELEASE)
-    changed = git("diff", "-z", "--name-only", "--no-renames", "--relative", LAST_RELEASE, "--")
-    if os.environ.get("KV_LONG") or released is None or changed is None:
+    checked = git("ls-tree", "-r", "-z", "--name-only", LAST_CHECKED)
+    changed = git("diff", "-z", "--name-only", "--no-renames", "--relative", LAST_CHECKED, "--")
+    if os.environ.get("KV_LONG") or checked is None or changed is None:
         return frozenset()
-    return frozenset(released.split("\0")) - frozenset(changed.split("\0"))
+    return frozenset(checked.split("\0")) - frozenset(changed.split("\0"))
 
 
 def has_changed(path: str) -> bool:
@@ -36,9 +36,9 @@ def has_changed(path: str) -> bool:
     return path not in unchanged_files()
 
 
-def released_text(path: str) -> str:
-    """Returns the file as the last release had it, or an empty text."""
-    return git("show", f"{LAST_RELEASE}:./{path}") or ""
+def checked_text(path: str) -> str:
+    """Returns the file as LAST_CHECKED had it, or an empty text."""
+    return git("show", f"{LAST_CHECKED}:./{path}") or ""
 
 
 if __name__ == "__main__":

@@ -3,7 +3,7 @@
     mutations.py SIMULATOR [NAME…]          prints a table. Exits with 1 if a mutation is not caught, if an
                                             invariant has caught none, or if a mutation no longer fits the sources
     mutations.py --changed SIMULATOR        the same, but runs a mutation only if it, its source file or its test has
-                                            changed since the last release. All must still fit the sources
+                                            changed; see tests/changed.py. All must still fit the sources
     mutations.py --lines SIMULATOR [NAME…]  instead prints lines for the list of regressions: for each mutation
                                             the first seed that is caught and passes with the rule whole, shrunk
     mutations.py --drifted SIMULATOR [NAME…]  prints the table only for mutations that rely on seeds, and never searches
@@ -35,7 +35,7 @@ import time
 
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1]))
 
-from changed import has_changed, released_text  # noqa: E402
+from changed import has_changed, checked_text  # noqa: E402
 
 INVARIANTS = range(1, 67)
 LIMIT_S = 300  # for one search
@@ -240,12 +240,12 @@ def files_of_test(unit_test: str | None) -> list[str]:
 
 
 def changed_names() -> list[str]:
-    released, names = descriptions(released_text), []
+    checked, names = descriptions(checked_text), []
     for name, description in descriptions(todays_text).items():
         places, unit_test, _ = description
         tests = files_of_test(unit_test)  # none if the test was deleted, which the run must report
         files = [path for path, _, _ in places] + tests
-        if description != released.get(name) or not tests or any(map(has_changed, files)):
+        if description != checked.get(name) or not tests or any(map(has_changed, files)):
             names.append(name)
     return names
 

@@ -1,4 +1,4 @@
-"""What tests/run.sh --full takes for changed since the last release, in a small repository."""
+"""What tests/run.sh --full takes for changed since the last checked commit, in a small repository."""
 
 import os
 import re
@@ -34,7 +34,7 @@ def tree(tmp_path: Path) -> Path:
     for words in "init -q", "add .", "-c user.name=a -c user.email=a@example.com commit -q -m release":
         output(tmp_path, "git", *words.split())
     (commit,) = output(tmp_path, "git", "rev-parse", "HEAD")
-    script = re.sub("LAST_RELEASE = .*", f"LAST_RELEASE = {commit!r}", (TESTS / "changed.py").read_text())
+    script = re.sub("LAST_CHECKED = .*", f"LAST_CHECKED = {commit!r}", (TESTS / "changed.py").read_text())
     (tmp_path / "tests/changed.py").write_text(script)
     shutil.copy(TESTS / "sim/mutations.py", tmp_path / "tests/sim")
     return tmp_path
