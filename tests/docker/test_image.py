@@ -65,6 +65,7 @@ def test_the_program_has_the_usual_protections_of_debian(tmp_path):
     headers = kv.run("readelf", "--wide", "--program-headers", "--dynamic", "--dyn-syms", program)
     assert all(word in headers for word in ("GNU_RELRO", "BIND_NOW", " PIE", "__vsnprintf_chk", "__memcpy_chk"))
     assert re.search(r"GNU_STACK.* RW ", headers)
+    assert not re.search("RPATH|RUNPATH", headers), "it must load the libraries that Debian updates"
     canaries = kv.run("objdump", "-d", "--no-show-raw-insn", program).count("<__stack_chk_fail")
     assert canaries > 300  # Debian's Lua brings about 100
 
