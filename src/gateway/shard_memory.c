@@ -33,6 +33,38 @@ struct bytes gateway_shards_memory(struct gateway_shards *s)
     return buffer_bytes(&s->memory);
 }
 
+/* Removes the memory of one core from the file. */
+static bool core_memory_lists(struct frame_reader *file, const char *host, uint16_t port)
+{
+    struct frame_reader payload;
+    struct greeting old;
+    enum frame_type type;
+    const bool has_magic = frame_read_u64(file) == GATEWAY_MEMORY_MAGIC;
+    (void)frame_read_u64(file);
+    if (!has_magic || greeting_take_frame(&file->rest, &type, &payload) <= 0 ||
+        type != FRAME_MEMBERS || !greeting_read(&payload, &old))
+        return false;
+    for (const struct greeting_place *p = old.places; p < old.places + old.place_count; p++) {
+        if (bytes_equal(p->host, bytes_text(host)) && (port == 0 || port == p->port))
+            return true;
+    }
+    return false;
+}
+
+bool gateway_shards_memory_lists(struct bytes memory, const char *host, uint16_t port)
+{
+    struct frame_reader file = {.rest = memory}, payload;
+    enum frame_type type;
+    bool is_listed = core_memory_lists(&file, host, port);
+    while (!is_listed && greeting_take_frame(&file.rest, &type, &payload) > 0) {
+        (void)frame_read_text(&payload);
+        (void)frame_read_u16(&payload);
+        (void)frame_read_u16(&payload);
+        is_listed = core_memory_lists(&payload, host, port);
+    }
+    return is_listed;
+}
+
 /* The given addresses are those of a removed shard. So the others take their place, or a recovery would lock the gateway out. */
 static void shard_trust_recalled(struct gateway *g)
 {

@@ -122,7 +122,7 @@ static const struct {
     {&NEW_DIR, &FOR_APP, "join --dir", SETUP_BE_GATEWAY, SETUP_ALLOWED},
     {&MEMBER, &FOR_APP, "join", SETUP_ADD_GATEWAY, SETUP_ALLOWED},
     {&MEMBER, &FOR_APP, "join --containers", SETUP_ADD_GATEWAY, SETUP_ALLOWED},
-    {&MEMBER, &FOR_APP, "join --replace", SETUP_ADD_GATEWAY, REFUSE_SEAT_FOR_GATEWAY},
+    {&MEMBER, &FOR_APP, "join --add", SETUP_ADD_GATEWAY, REFUSE_SEAT_FOR_GATEWAY},
     {&DRAFT, &FOR_APP, "join", SETUP_ADD_GATEWAY, SETUP_ALLOWED},
     {&BY_HAND, &FOR_APP, "join", SETUP_ADD_GATEWAY, SETUP_ALLOWED},
     {&RETIRED, &FOR_APP, "join", SETUP_ADD_GATEWAY, SETUP_ALLOWED},
@@ -159,6 +159,46 @@ TEST(setup_decides_by_the_machine_the_token_and_the_options)
         if (task != DECISIONS[i].task || refusal != DECISIONS[i].refusal)
             fail_msg("row %zu, `%s`: task %d, refusal %d", i, DECISIONS[i].command, (int)task,
                      (int)refusal);
+    }
+}
+
+TEST(setup_repoints_no_gateway_to_another_cluster_unasked)
+{
+    const struct {
+        const struct setup_host *host;
+        const char *command;
+        enum setup_kinship first, second;
+        enum setup_task task;
+        enum setup_refusal refusal;
+    } rows[] = {
+        {&FRESH, "join", SETUP_NO_GATEWAY, SETUP_NO_GATEWAY, SETUP_BE_GATEWAY, SETUP_ALLOWED},
+        {&GATEWAY, "join", SETUP_SAME_ADDRESS, SETUP_OTHER_CLUSTER, SETUP_BE_GATEWAY,
+         SETUP_ALLOWED},
+        {&GATEWAY, "join", SETUP_SAME_LOGIN, SETUP_SAME_LOGIN, SETUP_BE_GATEWAY, SETUP_ALLOWED},
+        {&GATEWAY, "join", SETUP_OTHER_CLUSTER, SETUP_NO_GATEWAY, SETUP_ADD_GATEWAY, SETUP_ALLOWED},
+        {&GATEWAY, "join", SETUP_OTHER_CLUSTER, SETUP_SAME_ADDRESS, SETUP_ADD_GATEWAY,
+         SETUP_ALLOWED},
+        {&GATEWAY, "join", SETUP_SAME_ADDRESS, SETUP_SAME_LOGIN, SETUP_ADD_GATEWAY, SETUP_ALLOWED},
+        {&GATEWAY, "join", SETUP_OTHER_CLUSTER, SETUP_OTHER_CLUSTER, SETUP_ADD_GATEWAY,
+         REFUSE_NO_FREE_SERVICE},
+        {&GATEWAY, "join --dir", SETUP_OTHER_CLUSTER, SETUP_NO_GATEWAY, SETUP_BE_GATEWAY,
+         REFUSE_NO_FREE_SERVICE},
+        {&GATEWAY, "join --replace", SETUP_NAMED_GATEWAY, SETUP_SAME_LOGIN, SETUP_BE_GATEWAY,
+         SETUP_ALLOWED},
+        {&GATEWAY, "join --replace", SETUP_OTHER_CLUSTER, SETUP_NAMED_GATEWAY, SETUP_ADD_GATEWAY,
+         SETUP_ALLOWED},
+        {&MEMBER, "join", SETUP_NO_GATEWAY, SETUP_SAME_ADDRESS, SETUP_ADD_GATEWAY, SETUP_ALLOWED},
+        {&MEMBER, "join", SETUP_NO_GATEWAY, SETUP_OTHER_CLUSTER, SETUP_ADD_GATEWAY,
+         REFUSE_NO_FREE_SERVICE},
+        {&MEMBER, "join --replace", SETUP_NO_GATEWAY, SETUP_NO_GATEWAY, SETUP_ADD_GATEWAY,
+         REFUSE_SEAT_FOR_GATEWAY}};
+    for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
+        const struct setup_request r = request_of(rows[i].command);
+        enum setup_task task = setup_choose_task(&r, rows[i].host, SETUP_GATEWAY_TOKEN);
+        const enum setup_refusal refusal =
+            setup_choose_gateway(&task, &r, rows[i].first, rows[i].second);
+        if (task != rows[i].task || refusal != rows[i].refusal)
+            fail_msg("row %zu: task %d, refusal %d", i, (int)task, (int)refusal);
     }
 }
 

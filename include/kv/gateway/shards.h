@@ -81,6 +81,9 @@ bool gateway_shards_notice(const struct gateway_shards *s, const struct gateway_
 /* Returns what to store for the next start: up to GATEWAY_SHARDS_MEMORY_BYTES, borrowed until the next call. Empty = nothing. */
 struct bytes gateway_shards_memory(struct gateway_shards *s);
 
+/* True if such a memory has this leader port, in any shard. Port 0 matches any. */
+bool gateway_shards_memory_lists(struct bytes memory, const char *host, uint16_t port);
+
 /* Like gateway_recall(), with all shards and their ports. If it returns false, it may still have taken the ports. */
 bool gateway_shards_recall(struct gateway_shards *s, struct moment now, struct bytes memory);
 

@@ -3,9 +3,11 @@
 
 #include "../files/notes.h"
 #include "kv/base/check.h"
+#include "kv/server/gateway.h"
 
 #include <errno.h>
 #include <fcntl.h>
+#include <stdlib.h>
 #include <unistd.h>
 
 #define MEMBERS_FILE_RETRY_MS 5000u
@@ -22,6 +24,19 @@ static void members_file_read(uv_work_t *work)
     f->size = size < 0 ? 0 : (size_t)size;
     if (fd >= 0)
         close(fd);
+}
+
+bool gateway_has_learnt(const struct options *o, const struct options_address *a)
+{
+    struct members_file *f = calloc(1, sizeof *f);
+    if (f == NULL)
+        return false;
+    f->path = o->gateway.members_file;
+    members_file_read(&f->work);
+    const bool is_listed =
+        gateway_shards_memory_lists(bytes_of(f->content, f->size), a->host, a->port);
+    free(f);
+    return is_listed;
 }
 
 /* A power cut during the first write can leave zeros. */

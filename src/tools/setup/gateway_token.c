@@ -112,8 +112,10 @@ static int choose_token_logins(struct setup *s, struct join_token *token)
 
 struct token_login {
     const char *name;
-    char hash[2 * SHA256_DIGEST_LENGTH + 1]; /* of the password, which no node gets */
+    char hash[2 * SHA256_DIGEST_LENGTH +
+              1]; /* of the password, which no node gets; "" = the token has none */
     bool is_stored; /* then it keeps its rules */
+    bool has_other_password;
 };
 
 static struct token_login describe_token_login(struct setup *s, const struct join_token *token,
@@ -123,18 +125,20 @@ static struct token_login describe_token_login(struct setup *s, const struct joi
     struct token_login login = {.name = setup_text(s, "%s%s", token->fields[JOIN_LOGIN], suffix)};
     uint8_t hash[SHA256_DIGEST_LENGTH];
     SHA256((const uint8_t *)token->fields[field], strlen(token->fields[field]), hash);
-    for (size_t i = 0; i < sizeof hash; i++)
+    for (size_t i = 0; join_token_has(token, field) && i < sizeof hash; i++)
         snprintf(login.hash + 2 * i, 3, "%02x", hash[i]);
     return login;
 }
 
-/* Sets is_stored. Returns false if the user was deleted, turned off, or given another password. */
+/* Sets the login's flags. Returns false if the user was deleted or turned off. */
 static bool look_up_token_login(struct setup *s, struct bytes users, struct bytes roll,
                                 struct token_login *login)
 {
     const char *line = setup_copy(s, stored_lines_find(users, bytes_text(login->name)).whole);
     login->is_stored = line[0] != '\0';
-    return login->is_stored ? strstr(line, " on ") != NULL && strstr(line, login->hash) != NULL
+    login->has_other_password =
+        login->is_stored && (login->hash[0] == '\0' || strstr(line, login->hash) == NULL);
+    return login->is_stored ? strstr(line, " on ") != NULL
                             : !token_roll_has(roll, bytes_text(login->name));
 }
 
@@ -155,6 +159,18 @@ struct login_store {
     struct token_login gateway, app;
 };
 
+/* A new password for the application revokes nothing. Without the roll, a deletion still shows if one login is left: an
+ * interrupted write_logins() can leave only that of the application, with the token's password. */
+static bool look_up_token(struct setup *s, struct bytes users, struct bytes roll,
+                          struct login_store *store)
+{
+    struct token_login *gateway = &store->gateway, *app = &store->app;
+    if (!look_up_token_login(s, users, roll, gateway) || !look_up_token_login(s, users, roll, app))
+        return false;
+    return gateway->is_stored ? app->is_stored && !gateway->has_other_password
+                              : !app->has_other_password;
+}
+
 /* Leaves a failure of the connection in the remote. must_ask: is set with the first warning. */
 static int check_old_token(struct setup *s, struct login_store *store, bool *must_ask)
 {
@@ -165,8 +181,7 @@ static int check_old_token(struct setup *s, struct login_store *store, bool *mus
     const struct upstream_reply reply = remote_try(r, "TRANSFER USERS TOKENS");
     const struct bytes roll = reply.kind == '$' ? reply.text : bytes_text("");
     const bool is_new = users.version == 0;
-    const bool is_valid = look_up_token_login(s, buffer_bytes(&users.stored), roll, gateway) &&
-                          look_up_token_login(s, buffer_bytes(&users.stored), roll, app);
+    const bool is_valid = look_up_token(s, buffer_bytes(&users.stored), roll, store);
     const bool knows_revoked = roll.size > 0;
     node_users_close(&users);
     remote_query(r, "INFO everything");
@@ -245,13 +260,19 @@ static int find_login_stores(struct setup *s, const struct shard_map *map,
     return 0;
 }
 
-static int write_logins(struct setup *s, struct login_store *store)
+static int write_logins(struct setup *s, struct login_store *store, bool has_app_password)
 {
     struct remote *r = &store->entrance->remote;
     const struct token_login *gateway = &store->gateway, *app = &store->app;
     /* In this order, a running gateway lets no application in before its login exists. */
     if (!app->is_stored && !s->request.is_trial)
-        remote_run(r, "ACL SETUSER %s on #%s " TOKEN_APP_RULES, app->name, app->hash);
+        remote_run(r, "ACL SETUSER %s on %s " TOKEN_APP_RULES, app->name,
+                   has_app_password ? setup_text(s, "#%s", app->hash) : "resetpass");
+    if (!app->is_stored && !has_app_password)
+        tool_warn(s->tool,
+                  "the token has no password of the application. Send this to %s: ACL SETUSER %s "
+                  "'>PASSWORD'",
+                  r->name, app->name);
     if (!gateway->is_stored && !s->request.is_trial)
         remote_run(r, "ACL SETUSER %s on #%s " TOKEN_GATEWAY_RULES, gateway->name, gateway->hash);
     if (r->status != 0)
@@ -260,9 +281,10 @@ static int write_logins(struct setup *s, struct login_store *store)
     return 0;
 }
 
-/* A token that one shard has revoked changes no other. */
+/* A token that one shard has revoked changes no other. A password that one has replaced reaches no other, and leaves the token. */
 static int store_in_all_shards(struct setup *s, const struct shard_map *map,
-                               struct token_login gateway, struct token_login app)
+                               struct join_token *token, struct token_login gateway,
+                               struct token_login app)
 {
     struct login_store *stores = (void *)setup_allocate(s, SHARDS_MAX * sizeof *stores);
     size_t count = 0;
@@ -272,24 +294,31 @@ static int store_in_all_shards(struct setup *s, const struct shard_map *map,
         stores[i].gateway = gateway;
         stores[i].app = app;
         status = s->request.is_again ? check_old_token(s, &stores[i], &must_ask) : 0;
+        if (stores[i].app.has_other_password)
+            token->fields[JOIN_APP_PASSWORD] = "";
     }
     status = status != 0 || !must_ask ? status : ask_to_store(s);
     for (size_t i = 0; i < count; i++) {
-        status = status != 0 ? status : write_logins(s, &stores[i]);
+        status = status != 0
+                     ? status
+                     : write_logins(s, &stores[i], join_token_has(token, JOIN_APP_PASSWORD));
         remote_close(&stores[i].entrance->remote);
     }
     return status;
 }
 
 /* map: NULL = there are no shards. */
-static int store_logins(struct setup *s, const struct join_token *token,
-                        const struct shard_map *map)
+static int store_logins(struct setup *s, struct join_token *token, const struct shard_map *map)
 {
     const struct token_login gateway = describe_token_login(s, token, JOIN_GATEWAY_PASSWORD);
     const struct token_login app = describe_token_login(s, token, JOIN_APP_PASSWORD);
-    const int status = store_in_all_shards(s, map, gateway, app);
+    const int status = store_in_all_shards(s, map, token, gateway, app);
     if (status != 0)
         return status;
+    if (!join_token_has(token, JOIN_APP_PASSWORD))
+        tool_say(
+            "The application's password was replaced, so the printed token has none. Store it in "
+            "place of a token that has the old one.");
     if (s->request.is_trial)
         tool_say("Would create %s users, and print a token for %s.",
                  s->request.is_again ? "the missing" : "two", token->fields[JOIN_PEERS]);

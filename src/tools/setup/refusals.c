@@ -107,8 +107,9 @@ int setup_refuse(const struct setup *s, enum setup_refusal refusal)
         return tool_misused(s->tool, "join takes either --replace or --add");
     case REFUSE_SEAT_FOR_GATEWAY:
         return tool_misused(
-            s->tool,
-            "this is a token for a gateway; --add and --replace need that of `init --token`");
+            s->tool, "this is a token for a gateway; a new member needs that of `init --token`%s",
+            s->request.is_added ? ""
+                                : ". No gateway of this machine uses the address of --replace");
     case REFUSE_GATEWAY_OPTION:
         return tool_misused(
             s->tool, "this is a token for members; %s needs that of `init --token --gateway`",

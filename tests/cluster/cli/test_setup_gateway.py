@@ -109,3 +109,18 @@ def test_join_leads_to_the_right_token_a_free_port_and_a_url_for_containers(site
     repeated = app.run("join", token=token)
     assert "needs no change" in repeated.stderr and len(repeated.stdout.split()) == 2
     assert app.setting("gateway-way") == "nearest"
+
+
+def test_the_token_of_another_cluster_replaces_a_gateway_only_on_request(site: Site) -> None:
+    queue, cache = site.machines(2)
+    for member in queue, cache:
+        begin([member])
+    app, token = application_machine(site), cache.token("--gateway")
+    app.join(queue.token("--gateway"))
+    port = app.setting("port")
+    said = app.refusal("join", token=token)
+    assert "of another cluster" in said and "--dir a new directory" in said and f"--replace {queue.host}:6379" in said
+    assert "No gateway of this machine" in app.refusal("join", "--replace", cache.host, token=token, status=2)
+    assert "Set in" in app.join(token, "--replace", queue.host)
+    assert "needs no change" in app.join(token, "--replace", queue.host)
+    assert (app.setting("gateway"), app.setting("port")) == (f"{cache.host}:6379", port)

@@ -1,5 +1,6 @@
 """A lost cluster is deployed again, with a new gateway token or the old one, and then gets its keys and users back."""
 
+import base64
 import pty
 import re
 import subprocess
@@ -166,7 +167,7 @@ def test_a_revoked_token_is_refused_or_needs_consent(site: Site) -> None:
     assert "--yes needs" in member.refusal("init", "--token", "--yes", status=2)
 
     for change, status in ((f"SETUSER {app} -flushall", 0), (f"SETUSER {app} off", 1),
-                           (f"SETUSER {app} on resetpass >other", 1), (f"DELUSER {app}", 1), (f"DELUSER {gateway}", 1)):
+                           (f"SETUSER {app} on", 0), (f"DELUSER {app}", 1), (f"DELUSER {gateway}", 1)):
         admin.execute_command("ACL", *change.split())
         before = admin.acl_list()
         said = member.run(*AGAIN, "--yes", token=token, status=status).stderr
@@ -178,3 +179,31 @@ def test_a_revoked_token_is_refused_or_needs_consent(site: Site) -> None:
     assert answer_again(member, token, b"n") == 1 and admin.acl_deluser(app, gateway) == 0
     assert answer_again(member, token, b"y") == 0 and admin.acl_deluser(app, gateway) == 2
     assert member.run(*AGAIN, "--yes", token=token).stdout == token and admin.acl_deluser(app, gateway) == 2
+
+
+def test_a_token_outlives_the_password_of_its_application(site: Site) -> None:
+    member, app = site.machine(1), site.machine(9)
+    begin([member])
+    app.add(f"port = {free_ports(1)[0]}")
+    token, admin = member.token("--gateway"), member.client()
+    url = app.run("join", token=token).stdout
+    user, old = re.split("[:@]", url.removeprefix("redis://"))[:2]
+    gateway = user.replace("-app", "-gateway")
+    admin.execute_command("ACL", "SETUSER", user, ">second", f"<{old}")
+    users = admin.acl_list()
+    renewed = member.run(*AGAIN, token=token).stdout
+    assert admin.acl_list() == users and old.encode() not in base64.b64decode(renewed.strip()[4:-4])
+    for one in token, renewed:
+        joined = app.run("join", token=one)
+        assert joined.stdout == url.replace(old, "PASSWORD") and "Write the present one" in joined.stderr
+
+    admin.execute_command("ACL", "SETUSER", "metrics")  # from now on, no deletion is recorded
+    admin.acl_deluser(gateway)
+    assert "has revoked" in member.refusal(*AGAIN, "--yes", token=token)
+    assert "no member accepts" in app.refusal("join", token=renewed)
+    admin.acl_deluser(user)
+    assert f"ACL SETUSER {user} '>PASSWORD'" in member.run(*AGAIN, "--yes", token=renewed).stderr
+    [line] = [line for line in admin.acl_list() if user in line]
+    assert "#" not in line and "nopass" not in line
+    admin.acl_deluser(user)
+    assert "has revoked" in member.refusal(*AGAIN, "--yes", token=token)

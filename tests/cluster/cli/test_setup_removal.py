@@ -37,6 +37,8 @@ def test_the_first_shard_goes_and_its_gateway_outlasts_a_recovery(site: Site) ->
     url = app.run("join", token=gateway_token).stdout.strip()
     app.start()
     eventually(lambda: reads_both(url), 30, "the URL works")
+    eventually(lambda: b.host.encode() in (app.home / "gateway.members").read_bytes(), 30, "the gateway keeps shard b")
+    assert "Would set" in app.join(b.token("--gateway"), "--try")  # another login and address, but no other cluster
     said = a.tool(*PATIENT, "--remove", "a")
     assert said.endswith(REMOVED) and "`sudo simple-kv init --token` prints" in said
     token = a.token()
