@@ -64,6 +64,8 @@ static void reach_put_report(struct gateway *g, const struct greeting *news, con
         frame_put_u16(out, version[i]);
     if (has_version && g->config.says_goodbye)
         frame_put_u16(out, g->has_said_goodbye ? GREETING_GOODBYE : GREETING_STAYS);
+    if (has_version && g->config.says_goodbye && !g->has_said_goodbye)
+        frame_put_u64(out, g->heard_mono_ms - g->config.started_mono_ms);
     frame_end(out, begun, FRAME_HEARTBEAT);
 }
 
@@ -82,4 +84,12 @@ void gateway_say_goodbye(struct gateway *g)
     g->has_said_goodbye = true;
     if (g->leader != NULL)
         reach_report(g, NULL);
+}
+
+/* A leader that follows a long time without one expects no gateways. */
+bool gateway_owes_goodbye(const struct gateway *g, struct moment now)
+{
+    if (g->is_dismissed || g->is_retired || g->counts.leaders == 0)
+        return false;
+    return g->leader != NULL || now.mono_ms - g->leaderless_mono_ms < g->election_ms;
 }

@@ -4,6 +4,7 @@
 #include "net/bus_links.h"
 #include "net/conn.h"
 #include "net/dial.h"
+#include "web/gateway_copies.h"
 
 /* Maximum time that a turn spends on trimming a collection. It cannot wait for ticks, because some commands wait for it. */
 #define TRIM_NS 250000u
@@ -162,6 +163,7 @@ static void work_in_background(struct server *s, struct moment now)
     struct loop *l = &s->loop;
     dial_due(s, now);
     node_end_turn(l->node, now);
+    gateway_copies_turn(l->node, &s->recorder.leader, now);
     if (!s->has_left) /* the links that this node has closed say nothing about its peers */
         recorder_turn(&s->recorder, l->node, loop_now(l));
     server_compact(s, now);

@@ -187,3 +187,19 @@ LOBBY_TEST(gateway_takes_a_new_cluster_once_no_address_has_the_old_one)
         assert_true(l->c->vouches);
     }
 }
+
+LOBBY_TEST(gateway_owes_its_goodbye_until_a_leader_has_greeted_it_again)
+{
+    assert_false(gateway_owes_goodbye(l->gateway, l->now));
+    lobby_lead(l, l->a);
+    gateway_say_goodbye(l->gateway);
+    lobby_break(l, l->a);
+    assert_true(gateway_owes_goodbye(l->gateway, l->now));
+    assert_false(gateway_owes_goodbye(
+        l->gateway, (struct moment){.mono_ms = l->now.mono_ms + LOBBY_ELECTION_MS}));
+    l->news.term++;
+    lobby_lead(l, l->b);
+    assert_true(gateway_owes_goodbye(l->gateway, l->now));
+    lobby_greet(l, l->b);
+    assert_false(gateway_owes_goodbye(l->gateway, l->now));
+}

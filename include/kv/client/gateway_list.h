@@ -24,6 +24,9 @@ uint32_t gateway_list_count(const struct clients *clients);
 /* True if the gateway would be lost if this connection ended now. */
 bool gateway_list_expects(const struct carrier *c);
 
+/* Lets the connected gateways take the places of lost ones, if this node leads. */
+void gateway_list_replace_lost(struct clients *clients);
+
 /* Returns zeros unless this node leads. */
 struct gateway_totals gateway_list_totals(const struct clients *clients, struct moment now);
 

@@ -6,7 +6,7 @@
 #include "kv/base/moment.h"
 #include "kv/peer/tunnel.h"
 
-#define LOST_GATEWAYS_MAX        16u
+#define LOST_GATEWAYS_MAX        64u
 #define LOST_GATEWAY_PATIENCE_MS 10000u
 #define LOST_GATEWAY_KEPT_MS     900000u
 
@@ -14,7 +14,7 @@ enum lost_gateway_state {
     LOST_GATEWAY_UNUSED,
     LOST_GATEWAY_AWAITED, /* it may only be changing its way to the leader */
     LOST_GATEWAY_MISSING,
-    LOST_GATEWAY_REPLACED /* as many gateways as before are connected */
+    LOST_GATEWAY_REPLACED /* it has returned, or another one has taken its place */
 };
 
 struct lost_gateway {
@@ -23,12 +23,22 @@ struct lost_gateway {
     uint32_t connected; /* gateways before the loss */
     struct moment
         ended; /* zero until the next tick. A copied row has only wall_ms, until this node awaits it */
+    uint64_t doubt_ms; /* it may have vanished so long before `ended` */
     uint64_t run; /* the checksum of its secret */
+    uint64_t successor; /* the run that has taken its place; 0 = none */
 };
 
 /* Begins zeroed. */
 struct lost_gateways {
     struct lost_gateway rows[LOST_GATEWAYS_MAX];
+    bool has_goodbye; /* a gateway has stopped cleanly, and the followers do not know it yet */
+};
+
+/* A connected gateway, which may take the place of a lost one. */
+struct gateway_heir {
+    const char *address; /* "IP:port"; borrowed */
+    uint64_t run;
+    uint64_t started_wall_ms;
 };
 
 static inline bool lost_gateway_is_certain(const struct lost_gateway *row)
@@ -36,14 +46,20 @@ static inline bool lost_gateway_is_certain(const struct lost_gateway *row)
     return row->state >= LOST_GATEWAY_MISSING;
 }
 
-/* Notes that a connection from "IP:port" has ended. Does nothing if all rows are awaited or missing. */
-void lost_gateways_note_end(struct lost_gateways *all, const char *address, uint64_t run,
-                            uint32_t connected);
+/* Notes that a connection from "IP:port" has ended. row: has `run`, `connected` and `doubt_ms`. Does nothing if all rows are
+ * awaited or missing. */
+void lost_gateways_note_end(struct lost_gateways *all, const char *address,
+                            struct lost_gateway row);
 
 void lost_gateways_note_return(struct lost_gateways *all, uint64_t run);
 
-/* connected: the gateways of this node, if it leads. */
-void lost_gateways_tick(struct lost_gateways *all, struct moment now, bool leads,
-                        uint32_t connected);
+/* Returns the earliest Unix time at which a gateway can have started that takes a place. MOMENT_NEVER = no place is open. */
+uint64_t lost_gateways_open_since(const struct lost_gateways *all);
+
+/* Gives the gateway the place of one that was lost before it started, best at the same IP address. It gets at most one.
+ * Another address also needs as many `connected` gateways as before the loss: it may only have restarted after a clean stop. */
+void lost_gateways_offer(struct lost_gateways *all, struct gateway_heir heir, uint32_t connected);
+
+void lost_gateways_tick(struct lost_gateways *all, struct moment now, bool leads);
 
 #endif

@@ -17,6 +17,7 @@ struct link_report {
     bool is_requested;
     uint32_t told_checksum; /* sender: of the last report; 0 = it has sent none */
     struct buffer text; /* receiver: the last report */
+    bool is_unread; /* receiver: set when a report arrives; the caller may clear it */
 };
 
 /* Asks each newly linked peer for its reports. Returns true if a peer waits for this node's first one. */

@@ -45,6 +45,21 @@ bool gateway_list_expects(const struct carrier *c)
            (map == NULL || map->shards[map->own].slot_count > 0) && s->user != NULL;
 }
 
+void gateway_list_replace_lost(struct clients *clients)
+{
+    const uint64_t since_ms = lost_gateways_open_since(&clients->lost_gateways);
+    if (since_ms == MOMENT_NEVER || !election_is_leader(&clients->mesh->election))
+        return;
+    const uint32_t connected = gateway_list_count(clients);
+    list_for_each (item, &clients->carriers) {
+        const struct carrier *c = carrier_of_item(item);
+        if (is_listed(c) && c->owes_goodbye && c->started_wall_ms >= since_ms)
+            lost_gateways_offer(
+                &clients->lost_gateways,
+                (struct gateway_heir){c->theirs, carrier_run(c), c->started_wall_ms}, connected);
+    }
+}
+
 struct gateway_totals gateway_list_totals(const struct clients *clients, struct moment now)
 {
     const struct refused_gateway *refused[REFUSED_GATEWAYS_MAX];
@@ -161,9 +176,9 @@ static void list_lost(const struct lost_gateways *all, struct buffer *out)
         if (lost_gateway_is_certain(row))
             buffer_printf(out,
                           "lost_gateway%" PRIu32 ":ip=%s,lost_ms=%" PRIu64 ",connected=%" PRIu32
-                          ",replaced=%d\n",
+                          ",replaced=%d,run=%" PRIu64 ",successor=%" PRIu64 "\n",
                           count++, row->ip, row->ended.wall_ms, row->connected,
-                          row->state == LOST_GATEWAY_REPLACED);
+                          row->state == LOST_GATEWAY_REPLACED, row->run, row->successor);
     }
 }
 
@@ -273,8 +288,10 @@ void gateway_list_print(const struct clients *clients, struct moment now, uint32
 
 static void list_expected(const struct lost_gateway *row, uint32_t index, struct buffer *out)
 {
-    buffer_printf(out, "expected_gateway%" PRIu32 ":ip=%s,run=%" PRIu64 ",connected=%" PRIu32 "\n",
-                  index, row->ip, row->run, row->connected);
+    buffer_printf(out,
+                  "expected_gateway%" PRIu32 ":ip=%s,run=%" PRIu64 ",connected=%" PRIu32
+                  ",successor=%" PRIu64 "\n",
+                  index, row->ip, row->run, row->connected, row->successor);
 }
 
 void gateway_list_print_expected(const struct clients *clients, struct buffer *out)

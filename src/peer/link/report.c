@@ -50,6 +50,7 @@ void link_on_report(struct link *l, struct moment now, struct frame_reader *payl
     versions_hear_report(l, now, payload->rest);
     buffer_close(&l->report.text);
     buffer_append(&l->report.text, payload->rest);
+    l->report.is_unread = true;
 }
 
 struct bytes report_of(const struct member *m)

@@ -1,10 +1,13 @@
 /* Fills the rows of kv/client/lost_gateways.h from the leader's report. */
 #include "gateway_copies.h"
 
-#include "kv/peer/report.h"
+#include "kv/peer/link.h"
 #include "kv/server/description.h"
 
 #include <stdio.h>
+
+/* The next leader usually begins within so many times --leader-timeout. */
+#define FAILOVER_TIMEOUTS 2u
 
 static struct lost_gateway copy_gateway_row(struct bytes pairs, enum lost_gateway_state state,
                                             uint64_t wall_ms)
@@ -13,7 +16,8 @@ static struct lost_gateway copy_gateway_row(struct bytes pairs, enum lost_gatewa
     struct lost_gateway row = {.state = state,
                                .connected = (uint32_t)description_pair_number(pairs, "connected"),
                                .ended.wall_ms = wall_ms,
-                               .run = description_pair_number(pairs, "run")};
+                               .run = description_pair_number(pairs, "run"),
+                               .successor = description_pair_number(pairs, "successor")};
     snprintf(row.ip, sizeof row.ip, "%.*s", (int)ip.size, (const char *)ip.data);
     return row;
 }
@@ -38,27 +42,38 @@ static void copy_gateway_rows(struct lost_gateways *all, struct bytes report, st
     }
 }
 
-/* A goodbye can miss the report of a leader that stops as planned, as both do when their machine shuts down. And during a long
- * time without a leader, gateways stop without one. */
-static void await_copied_gateways(struct lost_gateways *all, bool follows_failure,
-                                  struct moment now)
+/* During a long time without a leader, gateways stop without a goodbye. */
+static void await_copied_gateways(struct node *n, bool follows_promptly, struct moment now)
 {
-    for (struct lost_gateway *row = all->rows; row < all->rows + LOST_GATEWAYS_MAX; row++) {
+    struct lost_gateway *rows = n->clients.lost_gateways.rows;
+    for (struct lost_gateway *row = rows; row < rows + LOST_GATEWAYS_MAX; row++) {
         if (row->state != LOST_GATEWAY_AWAITED || row->ended.wall_ms == 0 ||
             row->ended.mono_ms != 0)
             continue;
-        if (follows_failure)
-            row->ended.mono_ms = now.mono_ms;
-        else
-            row->state = LOST_GATEWAY_UNUSED;
+        row->state = follows_promptly ? LOST_GATEWAY_AWAITED : LOST_GATEWAY_UNUSED;
+        row->ended = now;
+        row->doubt_ms = FAILOVER_TIMEOUTS * n->replica.config.leader_timeout_ms;
     }
 }
 
-void gateway_copies_tick(struct node *n, const struct recorded_leader *leader, struct moment now)
+/* This cannot wait for a tick: a leader that stops sends its last report, hands over, and closes its links. */
+void gateway_copies_turn(struct node *n, const struct recorded_leader *leader, struct moment now)
 {
-    const struct member *followed = description_followed(n);
-    if (followed != NULL && !fields_is(report_of(followed), "gateways", ""))
-        copy_gateway_rows(&n->clients.lost_gateways, report_of(followed), now);
-    else if (leader->leads && leader->member == &n->mesh.election.self)
-        await_copied_gateways(&n->clients.lost_gateways, leader->follows_failure, now);
+    const struct member *m = leader->member;
+    if (m == NULL || m == &n->mesh.election.self || m->receiver == NULL ||
+        !m->receiver->report.is_unread)
+        return;
+    m->receiver->report.is_unread = false;
+    if (!fields_is(report_of(m), "gateways", ""))
+        copy_gateway_rows(&n->clients.lost_gateways, report_of(m), now);
+}
+
+void gateway_copies_tick(struct node *n, const struct recorded_leader *leader,
+                         struct report_pace *pace, struct moment now)
+{
+    if (leader->leads && leader->member == &n->mesh.election.self)
+        await_copied_gateways(n, leader->follows_promptly, now);
+    if (n->clients.lost_gateways.has_goodbye)
+        pace->look_mono_ms = 0;
+    n->clients.lost_gateways.has_goodbye = false;
 }

@@ -19,6 +19,24 @@ static void print_refused_row(struct page *p, struct bytes row)
     html_since(p->out, description_pair_number(row, "first_ms"), p->now.wall_ms);
 }
 
+static void print_lost_row(struct page *p, struct bytes row, bool is_replaced)
+{
+    print_gateway_text(p, is_replaced ? "<tr><td>" : "<tr class=\"fault\"><td>",
+                       description_pair(row, "ip"));
+    buffer_append_text(p->out, PAGE_EMPTY_CELL PAGE_EMPTY_CELL "<td>lost ");
+    html_since(p->out, description_pair_number(row, "lost_ms"), p->now.wall_ms);
+    buffer_append_text(p->out, is_replaced ? "; back, or replaced" : "");
+}
+
+static void print_lost_rows(struct page *p, struct bytes list, bool are_replaced)
+{
+    struct bytes row;
+    for (unsigned i = 0; (row = description_item(list, "lost_gateway", i)).size > 0; i++) {
+        if ((description_pair_number(row, "replaced") != 0) == are_replaced)
+            print_lost_row(p, row, are_replaced);
+    }
+}
+
 static void print_connected_row(struct page *p, struct bytes row)
 {
     const struct bytes relay = description_pair(row, "relay");
@@ -60,7 +78,7 @@ void page_gateways(struct page *p)
     const uint64_t refused = fields_number(list, "gateways_refused");
     const uint64_t connected = fields_number(list, "gateways");
     const uint64_t shown = connected < GATEWAY_LIST_REPORTED ? connected : GATEWAY_LIST_REPORTED;
-    if (refused + connected == 0)
+    if (refused + connected == 0 && fields_is(list, "lost_gateway0", ""))
         return;
     buffer_append_text(p->out, "<section class=\"wide\"><h2 id=\"gateways\">Gateways</h2>");
     print_gateways_note(p, list, connected - shown);
@@ -68,9 +86,11 @@ void page_gateways(struct page *p)
                        "<div class=\"scrolls rows gateways\" role=\"region\" "
                        "aria-labelledby=\"gateways\" tabindex=\"0\"><table><thead><tr><th>machine"
                        "<th>version<th>connections<th>state</thead><tbody>");
+    print_lost_rows(p, list, false);
     for (unsigned i = 0; i < refused && i < GATEWAY_LIST_REPORTED; i++)
         print_refused_row(p, description_item(list, "refused_gateway", i));
     for (unsigned i = 0; i < shown; i++)
         print_connected_row(p, description_item(list, "gateway", i));
+    print_lost_rows(p, list, true);
     buffer_append_text(p->out, "</tbody></table></div></section>\n");
 }

@@ -19,7 +19,7 @@ struct recorded_leader {
     const struct member *member; /* NULL = there has been none */
     uint64_t run, term;
     bool leads;
-    bool follows_failure; /* its predecessor has failed, only a moment before */
+    bool follows_promptly; /* its predecessor has led until a moment before */
     bool hands_over; /* it is this node, and has chosen a successor */
     enum late_cause rests; /* kept, because the link to a sick leader may break */
     struct operator_order order; /* the last one of its term */

@@ -82,7 +82,7 @@ static struct leader_cause cause_of(const struct recorded_leader *last, const st
     return (struct leader_cause){"lost the votes of the majority", true};
 }
 
-/* Returns true if the new leader has promptly replaced one that has failed. */
+/* Returns true if the new leader has promptly replaced the last one. */
 static bool record_leader(struct recorder *r, const struct mesh *mesh, struct moment now)
 {
     const struct recorded_leader *last = &r->leader;
@@ -103,7 +103,7 @@ static bool record_leader(struct recorder *r, const struct mesh *mesh, struct mo
     timeline_add(&r->timeline, now, event, "%s became the leader%s %s %s", leader->name,
                  leader == last->member ? " again, after" : ", because", last->member->name,
                  cause.text);
-    return cause.is_fault;
+    return true;
 }
 
 static void record_gap(struct recorder *r, const struct mesh *mesh, struct moment now)
@@ -153,11 +153,11 @@ void recorder_watch_leader(struct recorder *r, const struct mesh *mesh, struct m
         /* The news of a failed disk can come after the leader has stepped down. */
         if (last->member != NULL && last->failure == NULL)
             last->failure = failure_of(last, mesh, now);
-        const bool follows_failure = record_leader(r, mesh, now);
+        const bool follows_promptly = record_leader(r, mesh, now);
         *last = (struct recorded_leader){.member = e->leader,
                                          .run = e->leader->origin,
                                          .leads = true,
-                                         .follows_failure = follows_failure};
+                                         .follows_promptly = follows_promptly};
     }
     last->term = stamp_greater(last->term, candidacy_of(e, e->leader).term);
     if (election_is_leader(e))

@@ -625,18 +625,22 @@ class Lab:
                   if node.process and not node.running and not node.awaited]
         running = [node for node in self.nodes if node.running]
         for node in running:
-            # In this order: SIGCONT takes back the SIGSTOP by which the check for leaks, at the end of a
+            # Before SIGTERM: SIGCONT takes back the SIGSTOP by which the check for leaks, at the end of a
             # process, holds its threads; then that waits for ever.
             node.send_signal(signal.SIGCONT)
-            node.send_signal(signal.SIGTERM)
-        for node in running:
-            try:
-                status = node.wait()
-                if status != 0:
-                    faults.append(f"{node.name} ended with {status} on SIGTERM")
-            except subprocess.TimeoutExpired:
-                node.kill()
-                faults.append(f"{node.name} did not end on SIGTERM")
+        # A gateway that stops together with its leader would wait a second for the next one.
+        gateways = [node for node in running if node.options.get("gateway")]
+        for group in gateways, [node for node in running if node not in gateways]:
+            for node in group:
+                node.send_signal(signal.SIGTERM)
+            for node in group:
+                try:
+                    status = node.wait()
+                    if status != 0:
+                        faults.append(f"{node.name} ended with {status} on SIGTERM")
+                except subprocess.TimeoutExpired:
+                    node.kill()
+                    faults.append(f"{node.name} did not end on SIGTERM")
         for node in self.nodes:
             report = SANITIZER_REPORT.search(node.log())
             if report:
