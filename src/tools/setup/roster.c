@@ -51,6 +51,8 @@ struct remote *setup_prepare(struct setup *s, struct machine *m, uint16_t port)
         a->ip = strchr(bind, ':') != NULL ? "::1" : "127.0.0.1";
     if (join_token_has_tls(&s->token))
         choose_trust(s, a);
+    if (m != s->self)
+        setup_await_probe(s, r, port);
     return r;
 }
 
@@ -72,6 +74,8 @@ static enum machine_answer demand_proof(struct setup *s, struct machine *m)
 {
     struct challenge *c = &s->tool->challenge;
     struct remote *r = setup_prepare(s, m, m->address.port);
+    if (r->status != 0)
+        return MACHINE_SILENT;
     if (strcmp(c->cluster, s->token.fields[JOIN_CLUSTER]) != 0) /* the key depends on the name */
         c->of_peers = (struct tls_key){0};
     snprintf(c->cluster, sizeof c->cluster, "%s", s->token.fields[JOIN_CLUSTER]);

@@ -3,7 +3,10 @@
 import base64
 import pty
 import re
+import socket
 import subprocess
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
@@ -207,3 +210,21 @@ def test_a_token_outlives_the_password_of_its_application(site: Site) -> None:
     assert "#" not in line and "nopass" not in line
     admin.acl_deluser(user)
     assert "has revoked" in member.refusal(*AGAIN, "--yes", token=token)
+
+
+def test_join_waits_for_all_dead_machines_at_once(site: Site) -> None:
+    lost = site.machines()
+    token = lost[0].run("init", "--no-tls", *(machine.host for machine in lost)).stdout
+    new = [site.machine(number) for number in (4, 5, 6)]
+
+    def count_dialled() -> int:
+        table = Path("/proc/net/tcp").read_text()
+        return sum(f" {socket.inet_aton(machine.host)[::-1].hex().upper()}:1F90 02 " in table for machine in lost)
+
+    with ThreadPoolExecutor() as pool, ExitStack() as silence:
+        for machine in lost:  # a full backlog drops packets, as a dead machine does
+            silence.enter_context(socket.create_server((machine.host, 8080), backlog=0))
+            silence.enter_context(socket.create_connection((machine.host, 8080)))
+        joined = pool.submit(new[0].join, token, *(machine.host for machine in new))
+        eventually(lambda: count_dialled() == len(lost), 50, "join dials all lost machines")
+    assert "no member answers" in joined.result()
