@@ -156,6 +156,19 @@ int reshard_remove(struct reshard *r)
     return status;
 }
 
+static void advise_on_single_shard(const struct reshard *r)
+{
+    if (r->map.shard_count - (index_of_removed(r) < r->map.shard_count) != 1)
+        return;
+    fprintf(r->messages,
+            "One shard is left, and its clients still get CROSSSLOT. To end the rules of Redis "
+            "Cluster, first give the applications a plain Redis client. %s\n",
+            runs_in_chart(r)
+                ? "Then delete the value `shards`, and run `helm upgrade`."
+                : "Then remove `shards` and `shard` from the configuration of its nodes, and "
+                  "restart them one at a time. Afterwards, replace a stored token for members.");
+}
+
 void reshard_report_removal(struct reshard *r)
 {
     for (uint32_t i = 0; r->lacks_members_file && i < r->map.shard_count; i++) {
@@ -164,6 +177,7 @@ void reshard_report_removal(struct reshard *r)
     }
     fflush(r->out);
     if (runs_in_chart(r)) {
+        advise_on_single_shard(r);
         fprintf(r->messages,
                 "Shard %s is removed, and every key is on another shard. Write these slots into "
                 "the value `shards`, and run `helm upgrade`.\n",
@@ -171,6 +185,7 @@ void reshard_report_removal(struct reshard *r)
         return;
     }
     reshard_offer_token(r);
+    advise_on_single_shard(r);
     fprintf(r->messages,
             "If a gateway token lists the removed machines, `sudo simple-kv init --token --gateway "
             "--again` on another shard renews it.\n"

@@ -1,6 +1,8 @@
-"""`reshard --remove` on machines that `init` and `join` have set up. The operator edits no file."""
+"""`reshard --remove` on machines that `init` and `join` have set up."""
 
+import re
 import shutil
+from contextlib import suppress
 
 import redis
 
@@ -84,3 +86,36 @@ def test_the_name_and_the_machines_of_a_removed_shard_can_return(site: Site) -> 
     wait_shards_green([a, b])
     assert b.setting("shard") == "b" and "a -> b: moved 8192 slots with 1 keys" in a.tool(*PATIENT, "--even")
     wait_shards_green([a, b])
+
+
+def test_the_last_shard_becomes_a_plain_cluster_and_can_grow_again(site: Site) -> None:
+    a, b, gateway_token = grow_to_two(site)
+    (app := site.machine(9)).add(f"port = {free_ports(1)[0]}")
+    url = app.run("join", token=gateway_token).stdout.strip()
+    app.start()
+    eventually(lambda: reads_both(url), 30, "the URL works")
+    step = re.search(r"CROSSSLOT.*remove `(\w+)` and `(\w+)` from the configuration", a.tool(*PATIENT, "--remove", "a"))
+    assert step
+    eventually(lambda: "removed a" in (b.home / "node.members").read_text(), 20, "the members file has the removal")
+    a.kill()
+    for setting in step.groups():
+        b.drop(setting)
+    b.kill()
+    b.start()
+
+    def reads_two_slots() -> bool:
+        with suppress(redis.RedisError), redis.from_url(url) as client:
+            return client.mget("foo", "bar") == [b"1", b"2"]
+        return False
+
+    eventually(reads_two_slots, 30, "a plain client reads two slots at once")
+    with redis.from_url(f"{url}/1") as second:
+        second.set("key", "value")
+        b.tool("backup", backup := f"{site.directory}/all.backup")
+        second.delete("key")
+        assert "OK 3 keys" in b.tool("restore", "--yes", backup) and second.delete("key")
+
+    join_shard([c := site.machine(3)], add_first_shard([b], [c]))
+    wait_shards_green([b, c])
+    assert "b -> c: moved 8192 slots" in b.tool(*PATIENT, "--even", "--force")
+    eventually(lambda: reads_both(url), 30, "the URL serves both shards")

@@ -148,6 +148,8 @@ class Pod(Node):
                 files = files_of(objects["Secret/" + volume["secret"]["secretName"]])
                 files = {item["path"]: files[item["key"]] for item in volume["secret"].get("items", [])} or files
             elif "configMap" in volume:
+                if self.process and "ConfigMap/" + volume["configMap"]["name"] not in objects:
+                    continue  # a running pod keeps the files of a deleted ConfigMap
                 files = files_of(objects["ConfigMap/" + volume["configMap"]["name"]])
             for key, text in files.items():
                 replace_text(path / key, text)

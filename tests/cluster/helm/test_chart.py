@@ -275,3 +275,6 @@ def test_a_shard_goes_as_the_document_says_but_the_first_one_stays(network, kv):
     pods.apply(render({**values, "shards": dict(line.split()[:2] for line in done.stdout.splitlines())}))
     assert list(pods.pods) == [name] and pods.ask(name, "GET", "foo") == b"1"
     assert pods[name].execute(["simple-kv", "status"]).returncode == 0
+    assert "CROSSSLOT" in done.stderr and "delete the value `shards`" in done.stderr
+    pods.apply(render(values), rolls=True)
+    eventually(lambda: pods.ask(name, "MSET", "foo", "2", "bar", "3") == b"OK", 60, "a command may use two slots")
