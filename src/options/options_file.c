@@ -9,6 +9,7 @@
 #include <ini.h>
 #include <stdio.h>
 #include <string.h>
+#include <strings.h>
 
 #define QUOTED_BYTES_MAX 60
 
@@ -104,7 +105,7 @@ static int take_file_setting(void *user, const char *section, const char *key, c
     if (r->result != 0)
         return 0;
     r->in_setting = true;
-    if (section[0] != '\0' && strcmp(section, OPTIONS_FILE_SECTION) != 0)
+    if (section[0] != '\0' && strcasecmp(section, OPTIONS_FILE_SECTION) != 0)
         malformed(r, section, "the section [" OPTIONS_FILE_SECTION "] or none");
     else if (r->set(r->user, r->line, key, value, r->continues) != 0)
         r->result = -ECANCELED;

@@ -3,6 +3,7 @@
 
 #include <ctype.h>
 #include <string.h>
+#include <strings.h>
 
 #define SUGGEST_BYTES_MAX 32 /* longest name to compare; no option may be longer */
 #define PREFIX_BYTES_MIN  3 /* shortest prefix that suggests an option */
@@ -19,6 +20,15 @@ const struct option *option_find(const char *name, size_t name_bytes)
     for (size_t i = 0; i < OPTION_COUNT; i++) {
         const char *known = OPTION_TABLE[i].name;
         if (strlen(known) == name_bytes && memcmp(known, name, name_bytes) == 0)
+            return &OPTION_TABLE[i];
+    }
+    return NULL;
+}
+
+const struct option *option_find_in_any_case(const char *name)
+{
+    for (size_t i = 0; i < OPTION_COUNT; i++) {
+        if (strcasecmp(OPTION_TABLE[i].name, name) == 0)
             return &OPTION_TABLE[i];
     }
     return NULL;

@@ -14,3 +14,11 @@ bool options_traits(const struct options *o, size_t index, struct option_traits 
         .suits_gateway = options_gateway_takes(o, (enum option_id)index, false)};
     return true;
 }
+
+bool options_take_fixed_words(const char *name)
+{
+    const struct option *option = option_find_in_any_case(name);
+    return option != NULL && (option->kind == OPTION_CHOICE || option->kind == OPTION_WORD ||
+                              option->kind == OPTION_NUMBER || option->kind == OPTION_SIZE ||
+                              option->kind == OPTION_TIME);
+}

@@ -68,7 +68,7 @@ int value_parse_choice(const char *text, const char *choices, uint64_t *index)
     const size_t text_bytes = strlen(text);
     for (uint64_t i = 0; text_bytes > 0; i++) {
         size_t bytes = strcspn(choices, "|");
-        if (bytes == text_bytes && memcmp(choices, text, bytes) == 0) {
+        if (bytes_equal_ignoring_case(bytes_of(choices, bytes), bytes_of(text, text_bytes))) {
             *index = i;
             return 0;
         }

@@ -43,13 +43,11 @@ static void find_plain(struct written *w)
         w->end--;
 }
 
-/* A name may contain quotes, and a path also blanks and '#'. So the whole text could be meant.
+/* A path may contain quotes, blanks and '#'. So the whole text could be meant.
  * Returns how to make it clear, or NULL if it is clear. */
 static const char *find_doubt(const struct option *option, const char *text,
                               const struct written *w)
 {
-    if (option->kind == OPTION_NAME && w->quoted)
-        return "expected the name without quotes";
     if (option->kind != OPTION_PATH)
         return NULL;
     bool tight = w->comment[0] == '#' && w->comment[1] != '\0' && !written_is_blank(w->comment[1]);

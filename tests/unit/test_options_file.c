@@ -14,6 +14,23 @@ FIXTURE_TEST(options_parse_reads_a_file_with_comments_and_a_section)
     assert_string_equal(f->o.cluster, "a;b");
 }
 
+FIXTURE_TEST(options_parse_ignores_case_only_in_option_names_and_fixed_words)
+{
+    struct fixture *f = *state;
+    const char *path =
+        write_file(f, "[Simple-KV]\nNAME = \"Shop\"\nData-Dir = /Srv\ncluster = 'Eu'\n"
+                      "log-level = WARN\nmax-memory-policy = AllKeys-LRU\n"
+                      "keys-limit = NONE\nleader-port = Auto\npassword-file = NONE");
+    assert_accepted(f, ARGUMENTS("--config", path), NULL);
+    assert_string_equal(f->o.name, "Shop");
+    assert_string_equal(f->o.data_dir, "/Srv");
+    assert_string_equal(f->o.cluster, "Eu");
+    assert_int_equal(f->o.log_level, LOG_LEVEL_WARN);
+    assert_string_equal(f->o.max_memory_policy, "allkeys-lru");
+    assert_true(f->o.keys_limit == OPTIONS_NO_NUMBER && f->o.leader_port_is_auto);
+    assert_false(options_are_open(&f->o)); /* it may be a file */
+}
+
 /* Each line is read in the same way in a file and in a variable. */
 FIXTURE_TEST(options_parse_reads_a_value_without_what_is_around_it)
 {
@@ -61,7 +78,7 @@ FIXTURE_TEST(options_parse_refuses_a_value_that_can_be_read_in_two_ways)
         {"data-dir = /srv/kv\"", "expected straight quotes at both ends"},
         {"backup-dir = /srv/kv' # fast disk", "expected straight quotes at both ends"},
         {"data-dir = \xe2\x80\x9c/srv/kv\xe2\x80\x9d", "expected straight quotes at both ends"},
-        {"name = \"node1\"", "expected the name without quotes"},
+        {"name = \"node1", "expected a closing quote"},
     };
     for (size_t i = 0; i < COUNT_OF(CASES); i++) {
         const char *path = write_file(f, CASES[i][0]);

@@ -274,7 +274,6 @@ static const struct {
     {"max-output-total", "1023KiB", "from 1MiB to 1024GiB"},
     {"log-level", "", "debug|info|warn|error"},
     {"log-level", "verbose", "debug|info|warn|error"},
-    {"log-level", "INFO", "debug|info|warn|error"},
     {"log-level", "debug|info", "debug|info|warn|error"},
     {"log-level", "inf", "debug|info|warn|error"},
     {"log-level", "info|", "debug|info|warn|error"},

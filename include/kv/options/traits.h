@@ -14,4 +14,7 @@ struct option_traits {
 /* index: from 0. Returns false after the last row. */
 bool options_traits(const struct options *o, size_t index, struct option_traits *out);
 
+/* True if the option takes only numbers and fixed words, whose case does not matter. */
+bool options_take_fixed_words(const char *name);
+
 #endif

@@ -1,6 +1,10 @@
 /* Edits single settings of a configuration, and keeps the rest of its text. src/options/options_file.h has the format. */
 #include "setup.h"
 
+#include "kv/options/traits.h"
+
+#include <ctype.h>
+
 #define CONFIG_MARK "# from the token:\n"
 
 /* From the name to the end of the last line that continues the value. */
@@ -29,11 +33,25 @@ static struct config_span find_setting(const char *at, const char *name)
     while (*(at += strspn(at, " \t\r\n\xef\xbb\xbf")) != '\0') { /* also a byte order mark */
         const char *end =
             strchr("#;[", *at) != NULL ? at + strcspn(at, "\r\n") : end_of_setting(at);
-        if (bytes_equal(bytes_of(at, strcspn(at, " \t=:")), bytes_text(name)))
+        if (bytes_equal_ignoring_case(bytes_of(at, strcspn(at, " \t=:")), bytes_text(name)))
             found = (struct config_span){at, end};
         at = end;
     }
     return found;
+}
+
+/* Tokens carry the result to other files. So it keeps the quotes that it needs there. */
+static const char *spell_plainly(struct setup *s, const char *name, struct bytes value)
+{
+    const char *text = setup_copy(s, value);
+    char *lower = setup_allocate(s, value.size + 1);
+    if (value.size >= 2 && strchr("\"'", text[0]) != NULL && text[value.size - 1] == text[0] &&
+        strcspn(text + 1, "\"'#; \t") == value.size - 2)
+        value = bytes_of(value.data + 1, value.size - 2);
+    if (value.size == 0 || !isalpha(value.data[0]) || !options_take_fixed_words(name))
+        return setup_copy(s, value);
+    bytes_lower(value, lower);
+    return lower;
 }
 
 const char *config_value(struct setup *s, const char *name)
@@ -49,7 +67,7 @@ const char *config_value(struct setup *s, const char *name)
             break;
         size = strchr(" \t", at[i]) == NULL ? i + 1 : size;
     }
-    return setup_copy(s, bytes_of(at, size));
+    return spell_plainly(s, name, bytes_of(at, size));
 }
 
 static void replace_span(struct setup *s, struct config_span old, const char *lines)

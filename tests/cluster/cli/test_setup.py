@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from kvtest import BINARY
-from setuptest import address
+from setuptest import Site, address, site_fixture  # noqa: F401
 
 HOSTS = (address(1), address(2), address(3))
 
@@ -221,3 +221,13 @@ def test_wrong_addresses_are_refused(tmp_path: Path) -> None:
 def test_join_at_an_unlisted_address_names_replace_and_add(tmp_path: Path, token: str) -> None:
     advice = join(tmp_path, token, "--address", address(31), status=2)
     assert "`join --replace OLD`" in advice and "`join --add`" in advice
+
+
+def test_settings_count_in_any_case_and_in_quotes(site: Site) -> None:
+    first, second = site.machines(2)
+    first.add('NAME = "Shop"\nfsync = EVERYSEC\nMax-Memory-Policy = \'AllKeys-LRU\'\nrealm = "Eu"')
+    second.add("FSYNC = 'everysec'")
+    token = first.run("init", "--no-tls", first.host, second.host).stdout
+    assert 'NAME = "Shop"' in first.config.read_text() and first.setting("name") is None
+    assert "keeps" not in second.join(token) and second.setting("fsync") is None
+    assert (second.setting("max-memory-policy"), second.setting("realm")) == ("allkeys-lru", "Eu")
