@@ -10,6 +10,7 @@
 #include <inttypes.h>
 
 #define SIGHT_TEXT_BYTES     100u /* of a name or value, after escaping */
+#define SIGHT_CONTEXT_BYTES  16u /* on each side of a difference; they fit even if all are escaped */
 #define SIGHT_ELEMENTS_SHOWN 5u
 #define SIGHT_SEARCHED_MAX   1000u /* fields, at each deadline */
 
@@ -104,6 +105,23 @@ void sight_of_part(const struct viewer *v, const struct record *of, struct part_
         seen->digest = 0;
 }
 
+void sight_copy_text(const struct viewer *v, const struct record *of, struct buffer *out)
+{
+    struct record key;
+    struct part part;
+    if (!sight_find(v, &key) || type_of_kind(key.holds) != type_of_kind(of->kind))
+        return;
+    const struct type *type = type_of_kind(key.holds);
+    if (type->kind == RECORD_KEY) {
+        if (key.holds != RECORD_REGISTERS && !hll_string_has_header(key.value))
+            parts_whole_string(v->store, &key, out);
+    } else if (type->value == TYPE_VALUE_TEXT && of->kind == type->kind) {
+        const struct parts parts = sight_parts(v, &key, of->kind);
+        if (parts.count > 0 && parts_find(&parts, of->part, &part))
+            buffer_append(out, part.value);
+    }
+}
+
 /* --- words ------------------------------------------------------------------------------------ */
 
 /* head: the beginning of a text that has `size` bytes. */
@@ -130,6 +148,44 @@ static void sight_quote_head(struct buffer *out, struct bytes head, uint64_t siz
 void sight_quote(struct buffer *out, struct bytes text)
 {
     sight_quote_head(out, text, text.size);
+}
+
+static bool sight_looks_alike(struct bytes a, struct bytes b)
+{
+    char of_a[SIGHT_TEXT_BYTES], of_b[SIGHT_TEXT_BYTES];
+    escape_text(of_a, sizeof of_a, (const char *)a.data, a.size, ESCAPE_TEXT);
+    escape_text(of_b, sizeof of_b, (const char *)b.data, b.size, ESCAPE_TEXT);
+    return strcmp(of_a, of_b) == 0;
+}
+
+/* Returns how many of the next bytes continue a character of UTF-8. */
+static size_t sight_rest_of_character(struct bytes text)
+{
+    size_t count = 0;
+    while (count < text.size && count < 3 && (text.data[count] & 0xc0) == 0x80)
+        count++;
+    return count;
+}
+
+void sight_describe_difference(struct bytes before, struct bytes after, struct buffer *out)
+{
+    const size_t shorter = before.size < after.size ? before.size : after.size;
+    size_t head = 0, tail = 0; /* the equal bytes that are left out */
+    if (shorter == 0 || bytes_equal(before, after) || !sight_looks_alike(before, after))
+        return;
+    while (head < shorter && before.data[head] == after.data[head])
+        head++;
+    while (head + tail < shorter &&
+           before.data[before.size - 1 - tail] == after.data[after.size - 1 - tail])
+        tail++;
+    head = head > SIGHT_CONTEXT_BYTES ? head - SIGHT_CONTEXT_BYTES : 0;
+    head += head > 0 ? sight_rest_of_character(bytes_after(after, head)) : 0;
+    tail = tail > SIGHT_CONTEXT_BYTES ? tail - SIGHT_CONTEXT_BYTES : 0;
+    tail -= sight_rest_of_character(bytes_after(after, after.size - tail));
+    buffer_printf(out, ", where at byte %zu ", head);
+    sight_quote(out, bytes_of(before.data + head, before.size - head - tail));
+    buffer_append_text(out, " became ");
+    sight_quote(out, bytes_of(after.data + head, after.size - head - tail));
 }
 
 void sight_describe_size(const struct key_sight *seen, struct buffer *out)

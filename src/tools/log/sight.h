@@ -37,6 +37,12 @@ void sight_of_part(const struct viewer *v, const struct record *of, struct part_
 
 /* The functions below append to `out`. */
 
+/* The whole string, or the text of the element that `of` names; nothing if there is none. out: empty. */
+void sight_copy_text(const struct viewer *v, const struct record *of, struct buffer *out);
+
+/* Where two such texts differ, if they look alike once they are cut. */
+void sight_describe_difference(struct bytes before, struct bytes after, struct buffer *out);
+
 void sight_quote(struct buffer *out, struct bytes text);
 
 /* The whole key, which exists: a string's value, or the type and the first elements. */

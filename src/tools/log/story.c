@@ -15,6 +15,9 @@
 
 #define STORY_FREE_PAGES 256u
 
+/* The line for a piece of a shorter string shows the whole string. */
+#define STORY_SHORT_BYTES (PIECE_BYTES / 4)
+
 /* --- the state to bring back ------------------------------------------------------------------ */
 
 static void story_note_change(struct story *s, uint64_t ms)
@@ -76,9 +79,23 @@ static void story_tell_expiry(const struct story *s, const char *before, struct 
                       when_text(s->seen.expires_ms, (char[WHEN_TEXT_BYTES]){0}));
 }
 
+/* A text that does not fit into the memory only leaves the line shorter. */
+static void story_tell_difference(struct story *s, const struct record *of, struct buffer *line)
+{
+    struct buffer text;
+    if (buffer_size(&s->replaced) == 0 || buffer_failed(&s->replaced))
+        return;
+    buffer_init(&text, s->allocator);
+    sight_copy_text(&s->viewer, of, &text);
+    if (!buffer_failed(&text))
+        sight_describe_difference(buffer_bytes(&s->replaced), buffer_bytes(&text), line);
+    buffer_close(&text);
+}
+
 static void story_tell_whole(struct story *s, struct buffer *line)
 {
     sight_describe(&s->viewer, line);
+    story_tell_difference(s, &(struct record){.kind = RECORD_KEY}, line);
     story_tell_expiry(s, "; ", line);
 }
 
@@ -125,7 +142,7 @@ static bool story_tell_part(struct story *s, const struct record *rec, const str
     if (!new.exists && !record_kinds[rec->kind].is_element)
         return false;
     const bool is_piece = rec->kind == RECORD_PIECE;
-    if (rec->kind == RECORD_REGISTERS || (is_piece && s->seen.size < PIECE_BYTES / 4)) {
+    if (rec->kind == RECORD_REGISTERS || (is_piece && s->seen.size < STORY_SHORT_BYTES)) {
         story_note_change(s, ms);
         story_tell_whole(s, is_piece ? &log_lines_add(&s->lines, ms)->text
                                      : log_lines_add_total(&s->lines, ms));
@@ -134,10 +151,12 @@ static bool story_tell_part(struct story *s, const struct record *rec, const str
     const char *verb = is_piece ? "wrote" : !new.exists ? "removed" : old->exists ? "set" : "added";
     struct buffer *line = log_lines_add_element(&s->lines, ms, verb, &s->seen);
     story_note_change(s, ms);
-    if (line != NULL && is_piece)
+    if (line != NULL && is_piece) {
         sight_describe_piece(rec, old, &new, line);
-    else if (line != NULL)
+    } else if (line != NULL) {
         sight_describe_part(rec, new.exists ? &new : old, !new.exists, line);
+        story_tell_difference(s, rec, line);
+    }
     return true;
 }
 
@@ -197,10 +216,14 @@ static void story_take_write(struct story *s, const struct record *rec)
     const struct key_sight old = s->seen;
     if (names_part)
         sight_of_part(&s->viewer, rec, &part);
+    if (!rec->tombstone && (rec->kind == RECORD_PIECE ? old.size < STORY_SHORT_BYTES
+                                                      : names_part || rec->kind == RECORD_KEY))
+        sight_copy_text(&s->viewer, rec, &s->replaced);
     story_merge(s, rec);
     s->seen = sight_of_key(&s->viewer);
     if (!s->is_away && !(names_part && story_tell_part(s, rec, &part)))
         story_tell_key(s, rec, &old);
+    buffer_close(&s->replaced);
 }
 
 /* --- slots ------------------------------------------------------------------------------------ */
@@ -341,6 +364,7 @@ void story_init(struct story *s, struct allocator *allocator, struct bytes key, 
     s->viewer = (struct viewer){.key = key, .database = database};
     s->present_ms = present_ms;
     log_lines_init(&s->lines, allocator);
+    buffer_init(&s->replaced, allocator);
     buffer_init(&s->tombstones, allocator);
 }
 

@@ -41,6 +41,8 @@ struct story {
     uint64_t base_stamp; /* the newest one of the key */
     uint64_t changed_ms;
     struct story_state latest;
+    struct buffer
+        replaced; /* the text that the present record replaces, if its line may need that */
     struct buffer tombstones; /* the last encoded ones of parts */
 };
 

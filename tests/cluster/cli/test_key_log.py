@@ -98,6 +98,18 @@ def test_it_shows_what_clients_saw_in_each_type(client, cli):
     check_all_types(client, cli)
 
 
+def test_it_shows_where_long_values_differ(client, cli):
+    old, new = ("x" * 3000 + "€" * 9 + f'"discount":{number},' + "€" * 500 for number in ("0.1", "12.5"))
+    send(client, ("SET", "text", old), ("SET", "text", new), ("SET", "text", "y" + new), ("HSET", "hash", "f", old),
+         ("HSET", "hash", "f", new), ("RPUSH", "list", old), ("LSET", "list", "0", new),
+         ("SET", "short", "x" * 150), "SETRANGE short 149 y", "SET last v")
+    cli.wait_line("last", 'value "v"')
+    difference = r', where at byte 3024 "€\"discount\":0.1,€€€€€" became "€\"discount\":12.5,€€€€€"'
+    assert [line.endswith(difference) for line in cli.story("text")] == [False, True, False]
+    assert difference + "; the" in cli.story("hash")[1] and difference + "; the" in cli.story("list")[1]
+    assert cli.story("short")[1].endswith(f'at byte 133 "{"x" * 17}" became "{"x" * 16}y"')
+
+
 def test_a_follower_shows_the_same_and_adds_up_the_increments_of_all_nodes(kv, tmp_path):
     nodes = start_cluster(kv, leader_timeout="10s")
     cli = Reader(followers(nodes)[:1], tmp_path)
