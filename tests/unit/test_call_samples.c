@@ -47,6 +47,24 @@ CLIENT_TEST(samples_name_the_busiest_clients_for_a_minute)
     assert_int_equal(call_samples_busiest(clients, now, busiest, 2, &total), 0);
 }
 
+CLIENT_TEST(samples_keep_long_names_apart_wherever_they_differ)
+{
+#define LONG_PART "checkout-service-production-europe-west-"
+    struct pair *p = *state;
+    struct busy_client busiest[4];
+    struct call_load total;
+    uint64_t now_us = 0;
+    const struct clients *clients = start_sampling(p, &now_us);
+    send_as(p, LONG_PART "1" LONG_PART "pod1", "GET k", 800);
+    send_as(p, LONG_PART "1" LONG_PART "pod2", "GET k", 200);
+    send_as(p, LONG_PART "2" LONG_PART "pod2", "GET k", 200);
+    assert_int_equal(call_samples_busiest(clients, pair_now(p, 0), busiest, 4, &total), 3);
+    assert_int_equal(strlen(busiest[0].client.name), SAMPLE_NAME_BYTES - 1);
+    assert_memory_equal(busiest[0].client.name, "checkout-service-", 17);
+    assert_non_null(strstr(busiest[0].client.name, "europe-west-pod1"));
+#undef LONG_PART
+}
+
 CLIENT_TEST(a_full_slice_keeps_the_sums_and_the_costly_calls)
 {
     struct pair *p = *state;

@@ -1,6 +1,7 @@
 /* Keeps samples of calls, and finds the busiest clients among them. */
 #include "kv/client/call_samples.h"
 
+#include "kv/base/abridge.h"
 #include "kv/base/hash.h"
 #include "kv/client/clients.h"
 #include "kv/client/keys.h"
@@ -79,12 +80,6 @@ static void sample_key(struct call_sample *to, const struct command_call *call, 
         memcpy(to->key, key.data, to->key_bytes);
 }
 
-static void sample_name(char to[SAMPLE_NAME_BYTES], struct bytes name)
-{
-    if (name.size > 0)
-        memcpy(to, name.data, name.size < SAMPLE_NAME_BYTES ? name.size : SAMPLE_NAME_BYTES - 1);
-}
-
 /* To ask the kernel each time would double the cost of a sample. */
 static void learn_ip(struct session *s)
 {
@@ -102,8 +97,8 @@ static void sample_client(struct sampled_client *to, struct session *s)
 {
     memset(to, 0, sizeof *to);
     if (s->user != NULL)
-        sample_name(to->user, s->user->name);
-    sample_name(to->name, session_label(s, SESSION_NAME));
+        abridge_name(s->user->name, to->user, sizeof to->user);
+    abridge_name(session_label(s, SESSION_NAME), to->name, sizeof to->name);
     if (s->ip[0] == '\0')
         learn_ip(s);
     memcpy(to->ip, s->ip, sizeof to->ip);
