@@ -11,6 +11,10 @@
 
 #define VERDICT_RUNBOOK "docs/guide/runbook.md#two-nodes-have-data-of-different-clusters"
 
+/* cluster_id_blames_data() looks for these words, also in the reasons of other nodes. */
+#define VERDICT_SEPARATE "have data of clusters"
+#define VERDICT_FORKED   "have logs that have forked"
+
 /* "NAME (COUNT keys)" */
 #define VERDICT_SIDE_BYTES (MEMBER_NAME_BYTES + 32U)
 
@@ -89,6 +93,13 @@ static enum refusal verdict_set_aside(const struct meeting *m)
         "%s has served apart from its cluster; it joins when it has %s", verdict_side(&m->own, own),
         (m->own.flags & CLAIM_IS_CACHE) != 0 ? "dropped its keys" : "set those writes aside");
     return REFUSED_CLUSTER;
+}
+
+bool cluster_id_blames_data(struct bytes reason)
+{
+    char text[2 * LINK_REASON_BYTES];
+    (void)snprintf(text, sizeof text, "%.*s", (int)reason.size, (const char *)reason.data);
+    return strstr(text, VERDICT_SEPARATE) != nullptr || strstr(text, VERDICT_FORKED) != nullptr;
 }
 
 /* --- the rules ------------------------------------------------------------------------------- */
@@ -264,9 +275,9 @@ static enum refusal verdict_of_two_ids(const struct meeting *m)
     /* An inherited cluster can have several ids, and the first delta will bring its runs. */
     if (m->own.id.born_ms == 0 && l->mesh->is_new && !cluster_id_has_data(l->mesh))
         return verdict_later(m);
-    return verdict_keep_out(
-        m, REFUSED_CLUSTER,
-        "have data of clusters that began separately; correct --peers, or see " VERDICT_RUNBOOK);
+    return verdict_keep_out(m, REFUSED_CLUSTER,
+                            VERDICT_SEPARATE
+                            " that began separately; correct --peers, or see " VERDICT_RUNBOOK);
 }
 
 /* --- links ----------------------------------------------------------------------------------- */
@@ -320,8 +331,7 @@ enum refusal cluster_verdict_hello(struct link *l, const struct cluster_claim *p
     if (l->mesh->cluster.sets_aside)
         return verdict_set_aside(&m);
     if (verdict_may_be_one_cluster(&m) && verdict_has_forked(l))
-        return verdict_keep_out(&m, REFUSED_CLUSTER,
-                                "have logs that have forked; see " VERDICT_RUNBOOK);
+        return verdict_keep_out(&m, REFUSED_CLUSTER, VERDICT_FORKED "; see " VERDICT_RUNBOOK);
     const enum refusal code =
         cluster_id_equal(&m.own.id, &peer->id) ? REFUSED_NOT : verdict_of_two_ids(&m);
     if (code == REFUSED_NOT)

@@ -2,6 +2,7 @@
 #include "overview.h"
 
 #include "kv/options/escape.h"
+#include "kv/peer/cluster_id.h"
 #include "kv/peer/members.h"
 
 /* What an overview shows of the other members of one shard. */
@@ -9,6 +10,7 @@ struct absentees {
     char names[MEMBERS_MAX][TOOL_NAME_BYTES]; /* of the voters that are down */
     size_t count;
     bool has_unlinked;
+    bool has_other_data; /* an unlinked node is refused because of its data */
     bool may_have_leader; /* a member runs, and does not say that it has none */
 };
 
@@ -30,13 +32,26 @@ static void name_absentee(const struct overview *s, struct bytes m, char out[TOO
         escape_text(out, TOOL_NAME_BYTES, (const char *)address.data, address.size, ESCAPE_TEXT);
 }
 
+static bool is_refused_for_data(struct bytes m)
+{
+    struct bytes line;
+    for (unsigned i = 0; (line = description_item(m, "problem", i)).size > 0; i++) {
+        if (cluster_id_blames_data(line))
+            return true;
+    }
+    return false;
+}
+
 static void find_absentees(const struct overview *s, struct bytes own, struct absentees *a)
 {
     for (size_t i = 0; i < s->count && a->count < MEMBERS_MAX; i++) {
         const struct bytes m = overview_member(s, i), name = fields_text(m, "member");
         if (!bytes_equal(fields_text(m, "shard"), fields_text(own, "shard")))
             continue;
-        a->has_unlinked |= fields_is(m, "state", "unlinked");
+        const bool is_unlinked =
+            fields_is(m, "state", "unlinked") || fields_is(m, "is_unlinked", "1");
+        a->has_unlinked |= is_unlinked;
+        a->has_other_data |= is_unlinked && is_refused_for_data(m);
         if (!fields_is(m, "state", "down"))
             a->may_have_leader |= !fields_is(m, "leader", "-");
         else if (is_among_voters(fields_text(own, "voters"), name))
@@ -71,7 +86,12 @@ void overview_advise(const struct overview *s, const struct tool *t)
         if (fields_is(m, "is_default", "1") && lacks_voters(m))
             find_absentees(s, m, &a);
     }
-    if (a.has_unlinked)
+    if (a.has_other_data)
+        tool_say(
+            "The nodes refuse each other, because they have data of different clusters. Either "
+            "side may have the only copy. If they do not belong together, correct --peers. "
+            "Otherwise, see docs/reference/networks.md#merge-two-clusters");
+    else if (a.has_unlinked)
         tool_say(
             "The unlinked nodes still run, and may have newer writes. To get a leader, link them. "
             "Unless a line above names another cause, repair the network, or give all nodes the "

@@ -18,6 +18,12 @@ struct overview {
 /* Asks each node of KV_NODES, and a node of each further shard; with -n, only that node. Says why a node of KV_NODES does not answer. */
 void overview_take(struct overview *s, struct tool *t);
 
+/* A node that has refused a link has no name in the other's description. If it also has a row of its own, this moves the
+ * problem into that row, adds the field `is_unlinked:1`, and removes the row without a name. */
+void overview_merge_nameless(struct overview *s);
+
+void overview_remove(struct overview *s, size_t index);
+
 void overview_close(struct overview *s);
 
 static inline struct bytes overview_member(const struct overview *s, size_t index)
