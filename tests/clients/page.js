@@ -63,6 +63,7 @@ async function assertTellsSilence(context, page) {
   await context.setOffline(true);
   await eventually(() => alert.isVisible(), true, 'the page says that the node does not answer');
   const now = [await page.title(), await page.locator('link').getAttribute('href'), await colours(page)];
+  assert.match(await alert.innerText(), /^node1 has not answered since [\d-]+ [\d:]+ UTC\..*another node.*simple-kv status/);
   assert.equal(now[0], `(no answer) ${before[0]}`);
   assert.notEqual(now[1], before[1]);
   now[2].forEach((colour, i) => assert.notEqual(colour, before[2][i]));

@@ -1,8 +1,10 @@
 """One table of an operator's tasks, typed beside a node with no variable set: in Compose, in the image for Redis, and
-with sudo on a machine with the package. Each node needs a password."""
+with sudo on a machine with the package. Each node needs a password. Also the status page's advice that names `join`."""
 
+import html
 import os
 import re
+import shlex
 import subprocess
 
 import pytest
@@ -114,3 +116,41 @@ def test_the_package(image):
         machine.run("systemctl stop simple-kv && simple-kv rewind latest --output /root/stopped.backup")
     finally:
         machine.remove()
+
+
+def follow_advice(member, title, new):
+    """Types the advice's two commands: one on the member, and one on the new machine."""
+    def read_advice():
+        page = member.run("curl -s -u viewer:tiger http://127.0.0.1:8090/", expect=None)
+        return re.search(f"<h3>{title}</h3>(.*?)</li>", page)
+
+    init, join = map(html.unescape, re.findall("<code>(sudo .*?)</code>", kv.until(title, read_advice, TIMEOUT_S)[1]))
+    token = member.run(init, timeout_s=TIMEOUT_S)
+    assert "This machine has joined" in new.run(f"{join} 2>&1 <<<{shlex.quote(token)}", timeout_s=TIMEOUT_S)
+    kv.until("three voters", lambda: re.search("1 more may fail.*3 of 3 up", new.run("simple-kv status", None), re.S),
+             TIMEOUT_S)
+
+
+def test_the_advice_of_the_status_page_adds_and_replaces_a_machine(image):
+    first, second, third, successor = machines = [Machine(f"{CONTAINER}-{number}") for number in range(4)]
+    build_image()
+    package = build_package("1.0")
+    try:
+        for machine in machines:
+            machine.start()
+        for machine in machines:
+            machine.copy(package, "/root")
+            machine.wait_up()
+            machine.run("dpkg -i /root/simple-kv_*.deb", timeout_s=TIMEOUT_S)
+        hosts = " ".join(machine.run("hostname -I").split()[0] for machine in (first, second))
+        token = first.run(f"simple-kv init {hosts}", timeout_s=TIMEOUT_S)
+        second.run(f"simple-kv join <<<{shlex.quote(token)}", timeout_s=TIMEOUT_S)
+        add_viewer = "simple-kv call ACL SETUSER viewer on '>tiger' +info"
+        kv.until("a login for the page", lambda: "OK" in first.run(add_viewer, None), TIMEOUT_S)
+        follow_advice(second, "Only two nodes vote", third)
+        first.remove()
+        follow_advice(third, "node1 is not reachable", successor)
+        successor.run("grep -x 'name = node1' /etc/simple-kv/simple-kv.conf")
+    finally:
+        for machine in machines:
+            machine.remove()

@@ -41,6 +41,13 @@ static void look(struct fixture *f, uint32_t node, uint64_t ms)
     view_take(&f->view, f->pair->nodes[node].node, &f->past, pair_now(f->pair, node));
 }
 
+static void restart(struct fixture *f, uint32_t node)
+{
+    pair_stop(f->pair, node);
+    pair_start(f->pair, node);
+    f->past = (struct view_past){0};
+}
+
 FIXTURE_TEST(view_sorts_the_nodes_by_name)
 {
     struct fixture *f = *state;
@@ -108,8 +115,7 @@ FIXTURE_TEST(view_hears_of_a_node_that_started_again_while_it_was_apart)
     look(f, 1, 15000);
     assert_ptr_equal(view_witness(&f->view, &nodes[2]), &nodes[0]);
     /* b itself starts again, and has never met c. */
-    pair_stop(f->pair, 1);
-    pair_start(f->pair, 1);
+    restart(f, 1);
     look(f, 1, 15000);
     assert_ptr_equal(view_witness(&f->view, &nodes[2]), &nodes[0]);
     pair_stop(f->pair, 2);
@@ -126,4 +132,20 @@ FIXTURE_TEST(view_never_takes_a_node_that_stops_for_one_that_is_apart)
         assert_false(view_is_linked(&f->view.nodes[2]));
         assert_null(view_witness(&f->view, &f->view.nodes[2]));
     }
+}
+
+FIXTURE_TEST(view_does_not_hear_a_node_that_has_died_just_before_a_restart)
+{
+    struct fixture *f = *state;
+    pair_stop(f->pair, 2);
+    restart(f, 1);
+    for (int i = 0; i < 120; i++) {
+        look(f, 1, 100);
+        for (uint32_t j = 0; j < f->view.count; j++) {
+            if (!view_is_linked(&f->view.nodes[j]))
+                assert_null(view_witness(&f->view, &f->view.nodes[j]));
+        }
+    }
+    assert_true(view_is_linked(&f->view.nodes[0]));
+    assert_string_equal(f->view.nodes[2].name, "c");
 }

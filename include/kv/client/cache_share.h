@@ -15,4 +15,7 @@ struct cache_share {
 
 struct cache_share cache_share_of(const struct replica *r);
 
+/* Returns how full the node is; 0 without a limit. A cache is meant to fill it, so only the other keys count. */
+uint64_t cache_share_percent(const struct replica *r, struct cache_share share);
+
 #endif

@@ -69,6 +69,7 @@ struct shard_node {
     uint64_t id; /* of its cluster, when it has last answered: see shard_loss.h */
     uint64_t followed_id; /* that it finds at the addresses of our shard; only if it answers */
     enum severity severity; /* its verdict on its own shard; only if it answers */
+    const struct problem *problem; /* its worst critical one, or NULL; only if it answers */
     /* For the server's probes. */
     uint64_t ring; /* the sum of the runs in its ring; only if it keeps the connection */
     char ip[SHARD_IP_BYTES]; /* at which it has last answered; "" = look the host up */

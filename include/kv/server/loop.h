@@ -75,6 +75,8 @@ struct loop {
     struct loop_aside aside;
     struct comparison comparison;
     enum severity severity; /* of its own shard, for the probes; description_tick() sets it */
+    const struct problem
+        *worst_problem; /* for the probes, too: this node's; NULL = none is critical */
     bool credentials_invalid; /* the files have changed, but cannot be used: credentials.h */
     bool members_file_works; /* the node keeps its members itself: members/present.h */
     bool admits_far_clients; /* the files protect the node, or open it on purpose */

@@ -24,6 +24,7 @@
 /* When one node was last behind another by VIEW_LATE_MS, but less than VIEW_BEHIND_MS. */
 struct view_past {
     uint64_t noted_mono_ms;
+    uint64_t linked_mono_ms; /* when this node was first seen with a linked peer; 0 = never */
     /* By reader and writer: 0 = this node, i + 1 = members.list[i]. 0 = never. */
     uint64_t late_mono_ms[VIEW_MEMBERS_MAX][VIEW_MEMBERS_MAX];
     /* By address.list: hash_key() of an IP address that the host name last had. 0 = none. */
@@ -66,6 +67,9 @@ static inline bool view_is_linked(const struct view_node *n)
 {
     return n->self || (n->links_to && n->links_from);
 }
+
+/* True if a node that is not linked runs, but still reads its data or completes its links. */
+bool view_is_starting(const struct view_node *n);
 
 /* Returns how much older the reader's news from the writer are than those that the writer has told
  * this node. Both must be linked. */

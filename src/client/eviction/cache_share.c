@@ -11,3 +11,9 @@ struct cache_share cache_share_of(const struct replica *r)
                                 .cache_bytes = cache,
                                 .other_bytes = counted > cache ? counted - cache : 1};
 }
+
+uint64_t cache_share_percent(const struct replica *r, struct cache_share share)
+{
+    const uint64_t limit = eviction_limit_bytes(r);
+    return limit == 0 ? 0 : (eviction_counted_bytes(r) - share.cache_bytes) * 100 / limit;
+}

@@ -51,17 +51,29 @@ struct bytes probe_answer(const struct loop *l, const struct session *s,
 {
     const struct shard_map *map = l->node->clients.shards;
     const struct shard_version *v = &l->node->clients.migration.committed;
+    char id[PROBLEM_ID_BYTES];
     if (map == NULL || map->node_count == 0)
         return bytes_text("local 0 0 0\n");
     (void)snprintf(text, PROBE_ANSWER_BYTES,
                    "%s %" PRIu64 " %" PRIu64 " %" PRIu64 "\n%" PRIu64 " %" PRIu64 " %" PRIu64
-                   " \n%u %" PRIu64 " %u %u \n",
+                   " \n%u %" PRIu64 " %u %u %s \n",
                    own_state(l, s), map->digest, hash_of_shard(map, map->own),
                    shard_run_of(l->node->replica.origin), v->epoch, v->token, v->slots,
                    (unsigned)migration_stance(&l->node->clients), map->version.slots,
-                   (unsigned)migration_past(&l->node->clients), (unsigned)l->severity);
+                   (unsigned)migration_past(&l->node->clients), (unsigned)l->severity,
+                   l->worst_problem != NULL ? problem_id_text(l->worst_problem, id) : "-");
     add_shard_ids(l, text);
     return bytes_text(text);
+}
+
+static const struct problem *find_probed_problem(struct bytes id)
+{
+    char text[PROBLEM_ID_BYTES];
+    for (size_t i = 0; i < PROBLEM_COUNT && id.size > 1; i++) {
+        if (bytes_equal(id, bytes_text(problem_id_text(&PROBLEM_TABLE[i], text))))
+            return &PROBLEM_TABLE[i];
+    }
+    return NULL;
 }
 
 static void take_stance(struct shard_node *n, struct bytes text)
@@ -76,6 +88,7 @@ static void take_stance(struct shard_node *n, struct bytes text)
     bool has_severity =
         bytes_parse_u64(bytes_take_until(&text, ' '), &severity) && severity <= SEVERITY_CRITICAL;
     n->severity = has_severity ? (enum severity)severity : SEVERITY_UNKNOWN;
+    n->problem = find_probed_problem(bytes_take_until(&text, ' '));
 }
 
 static void take_shard_ids(const struct shard_map *map, struct shard_node *n, struct bytes text)

@@ -3,15 +3,6 @@
 #include "kv/client/shard_map.h"
 #include "kv/server/description.h"
 
-#include <stdio.h>
-
-/* A problem in a member's report. */
-struct reported_problem {
-    struct bytes line;
-    size_t row; /* in PROBLEM_TABLE; PROBLEM_COUNT = unknown */
-    enum severity severity;
-};
-
 static void raise_severity(enum severity *worst, enum severity found)
 {
     *worst = found > *worst ? found : *worst;
@@ -30,6 +21,8 @@ static size_t row_of_same_fault(size_t row)
     case PROBLEM_PEER_CLOCK:
         return PROBLEM_CLOCK;
     case PROBLEM_PEER_REFUSES:
+    case PROBLEM_OTHER_DATA:
+    case PROBLEM_OUTSIDER:
         return PROBLEM_ALONE;
     case PROBLEM_ELECTION:
     case PROBLEM_STUCK:
@@ -37,6 +30,16 @@ static size_t row_of_same_fault(size_t row)
     default:
         return row;
     }
+}
+
+/* If a fault has several rows, each node finds all its cases by itself. */
+bool assessment_needs_names(size_t row)
+{
+    for (size_t other = 0; other < PROBLEM_COUNT; other++) {
+        if (other != row && row_of_same_fault(other) == row_of_same_fault(row))
+            return false;
+    }
+    return strchr(PROBLEM_TABLE[row].title, '{') == NULL;
 }
 
 void assessment_add_problem(struct assessment *a, const struct problem *p)
@@ -55,7 +58,7 @@ static bool is_reported_row(const struct problem *p, struct bytes id, struct byt
                        : bytes_equal(line, bytes_text(problem_line(p)));
 }
 
-static bool read_reported_problem(struct bytes member, unsigned index, struct reported_problem *r)
+bool assessment_read_problem(struct bytes member, unsigned index, struct reported_problem *r)
 {
     *r = (struct reported_problem){.line = description_item(member, "problem", index)};
     if (r->line.size == 0)
@@ -73,34 +76,15 @@ static bool read_reported_problem(struct bytes member, unsigned index, struct re
     return true;
 }
 
-/* A report lacks the details that fill the marks, so this leaves out the sentences that have some. */
-static void append_general_advice(const char *advice, char out[PROBLEM_TEXT_BYTES])
+const struct problem *assessment_worst_problem(struct bytes member)
 {
-    while (*advice != '\0') {
-        const char *stop = strstr(advice, ". ");
-        const size_t size = stop != NULL ? (size_t)(stop - advice) + 2 : strlen(advice);
-        const size_t used = strlen(out);
-        if (memchr(advice, '{', size) == NULL)
-            snprintf(out + used, PROBLEM_TEXT_BYTES - used, "%.*s", (int)size, advice);
-        advice += size;
+    size_t worst = PROBLEM_COUNT;
+    struct reported_problem r;
+    for (unsigned i = 0; assessment_read_problem(member, i, &r); i++) {
+        if (r.severity == SEVERITY_CRITICAL && r.row < worst)
+            worst = r.row;
     }
-}
-
-static void list_reported_problem(struct bytes member, const struct reported_problem *r,
-                                  problem_fn *list, void *user)
-{
-    char node[PROBLEM_TEXT_BYTES / 2], line[PROBLEM_TEXT_BYTES];
-    char advice[PROBLEM_TEXT_BYTES] = "";
-    const struct bytes name = fields_text(member, "member");
-    snprintf(node, sizeof node, "%.*s", (int)name.size, (const char *)name.data);
-    snprintf(line, sizeof line, "%.*s", (int)r->line.size, (const char *)r->line.data);
-    if (r->row < PROBLEM_COUNT)
-        append_general_advice(PROBLEM_TABLE[r->row].advice, advice);
-    const struct problem p = {.level = r->severity == SEVERITY_CRITICAL ? PROBLEM_LEVEL_ERRORS
-                                                                        : PROBLEM_LEVEL_WARNING,
-                              .title = "{node}: {detail}",
-                              .advice = advice};
-    list(user, &p, &(struct problem_details){.node = node, .detail = line});
+    return worst < PROBLEM_COUNT ? &PROBLEM_TABLE[worst] : NULL;
 }
 
 static enum severity severity_of_state(struct bytes member)
@@ -112,7 +96,8 @@ static enum severity severity_of_state(struct bytes member)
                : SEVERITY_CRITICAL;
 }
 
-void assessment_add_member(struct assessment *a, struct bytes member, problem_fn *list, void *user)
+void assessment_add_member(struct assessment *a, struct bytes member, reported_problem_fn *list,
+                           void *user)
 {
     const struct assessment before = *a; /* a member can have several cases of one problem */
     const bool has_report = !fields_is(member, "version", "");
@@ -120,12 +105,12 @@ void assessment_add_member(struct assessment *a, struct bytes member, problem_fn
     raise_severity(&a->severity, severity_of_state(member));
     if (fields_number(member, "peers_linked") < fields_number(member, "peers_expected"))
         raise_severity(&a->severity, SEVERITY_WARNING);
-    for (unsigned i = 0; has_report && read_reported_problem(member, i, &r); i++) {
+    for (unsigned i = 0; has_report && assessment_read_problem(member, i, &r); i++) {
         const size_t fault = row_of_same_fault(r.row);
         raise_severity(&a->severity, r.severity);
         raise_severity(&a->listed[fault], r.severity);
         if (list != NULL && r.severity > before.listed[fault])
-            list_reported_problem(member, &r, list, user);
+            list(user, member, &r);
     }
 }
 
@@ -147,4 +132,19 @@ enum severity assessment_of_shard(const struct shard_map *map, uint32_t shard)
         }
     }
     return said != SEVERITY_UNKNOWN ? said : seen;
+}
+
+/* All clients of the shard get the leader's errors. */
+const struct shard_node *assessment_worst_of_shard(const struct shard_map *map, uint32_t shard)
+{
+    const struct shard_node *first = &map->nodes[map->shards[shard].first_node], *worst = NULL;
+    for (const struct shard_node *n = first; n < first + map->shards[shard].node_count; n++) {
+        if (n->health <= SHARD_NODE_UNKNOWN || n->problem == NULL)
+            continue;
+        if (n->health == SHARD_NODE_LEADS)
+            return n;
+        if (worst == NULL || n->problem < worst->problem)
+            worst = n;
+    }
+    return worst;
 }

@@ -22,6 +22,7 @@
 static const char REPORTED[] =
     " state version cluster_id shard shard_is_closed cluster_is_lost region keys digest clients"
     " memory_bytes used_memory_cache used_memory_noncache maxmemory_effective commands_per_second"
+    " memory_percent evicted_keys"
     " request_p50_us request_p99_us peers_linked peers_expected lag_ms history_oldest_ms"
     " last_backup last_offsite_copy"
     " leader leader_port leader_port_published leader_port_ready leader_nodes_reached"
@@ -155,11 +156,9 @@ static void want_reports(const struct members *members)
 static const char *state_without_report(const struct view *v, const struct view_node *n)
 {
     const struct address *a = n->address;
-    const struct member *m = n->member;
     if (view_is_linked(n))
         return (n->refusals & REPLICA_DISK_FAILS) != 0 ? "readonly" : "up";
-    if ((a != NULL && a->refusal == REFUSED_LOADING) ||
-        (m != NULL && m->sender != NULL && m->receiver != NULL))
+    if (view_is_starting(n))
         return "joining";
     bool runs = n->links_to || n->links_from || view_witness(v, n) != NULL ||
                 (a != NULL && address_is_refused(a) && a->refusal != REFUSED_STRANGER);
@@ -302,8 +301,10 @@ void description_tick(struct loop *l, struct moment now, struct report_pace *pac
     }
     if (has_links && !buffer_failed(&report))
         send_news(mesh, now, pace, buffer_bytes(&report), is_awaited);
-    if (is_probed && !buffer_failed(&report))
+    if (is_probed && !buffer_failed(&report)) {
         l->severity = judge_own_shard(l, now, buffer_bytes(&report));
+        l->worst_problem = assessment_worst_problem(buffer_bytes(&report));
+    }
     buffer_close(&report);
 }
 

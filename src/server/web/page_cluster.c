@@ -84,7 +84,7 @@ static const char *kind_of(const struct page *p, const struct view_node *n)
 {
     const struct view_node *whom;
     if (!view_is_linked(n))
-        return view_witness(&p->view, n) != NULL ? "apart" : "down";
+        return view_is_starting(n) || view_witness(&p->view, n) != NULL ? "apart" : "down";
     bool is_late = n->lateness.late != LATE_NOT || n->lateness.rests != LATE_NOT ||
                    view_late(&p->view, n) != NULL ||
                    view_behind(&p->view, n, &whom) >= VIEW_BEHIND_MS;
@@ -108,19 +108,67 @@ static const char *mark_of(const char *kind)
     return strcmp(kind, "down") == 0 ? "M-6-6 6 6M6-6-6 6" : "M0-9V3M0 6v3";
 }
 
+/* Where a name begins to differ from each name of the picture. The first place is its beginning. */
+struct label {
+    char name[ADDRESS_TEXT_BYTES];
+    size_t places[1 + PICTURE_NODES_MAX], count;
+};
+
+static bool label_keeps(const struct label *l, size_t at, size_t reach)
+{
+    for (const size_t *place = l->places; place < l->places + l->count; place++) {
+        if (at + reach >= *place && at <= *place + reach)
+            return true;
+    }
+    return false;
+}
+
+/* An ellipsis stands for each run of characters that are left out. Returns the width; without `out`, prints nothing. */
+static size_t label_print(const struct label *l, size_t reach, struct buffer *out)
+{
+    size_t width = 0;
+    for (size_t at = 0; l->name[at] != '\0'; at++) {
+        const bool is_kept = label_keeps(l, at, reach);
+        if (!is_kept && !label_keeps(l, at - 1, reach))
+            continue;
+        width++;
+        if (out != NULL && is_kept)
+            html_bytes(out, bytes_of(l->name + at, 1));
+        else if (out != NULL)
+            buffer_append_text(out, "…");
+    }
+    return width;
+}
+
+/* A long name keeps the parts that tell it from the others, such as the number of a pod. */
+static void draw_label(struct page *p, const struct view_node *n)
+{
+    struct label l = {.count = 1};
+    char other[ADDRESS_TEXT_BYTES];
+    size_t reach = PICTURE_NAME_BYTES;
+    page_cluster_put_name(n, l.name);
+    for (const struct view_node *o = p->view.nodes; o < p->view.nodes + p->view.count; o++) {
+        size_t at = 0;
+        page_cluster_put_name(o, other);
+        while (l.name[at] != '\0' && l.name[at] == other[at])
+            at++;
+        if (o != n)
+            l.places[l.count++] = at;
+    }
+    while (reach > 0 && label_print(&l, reach, NULL) > PICTURE_NAME_BYTES)
+        reach--;
+    label_print(&l, reach, p->out);
+}
+
 static void draw_node(struct page *p, uint32_t i)
 {
     const struct view_node *n = &p->view.nodes[i];
     struct place at = place_of(p, i);
     const char *kind = kind_of(p, n);
-    char name[ADDRESS_TEXT_BYTES];
-    page_cluster_put_name(n, name);
-    if (strlen(name) > PICTURE_NAME_BYTES)
-        memcpy(name + PICTURE_NAME_BYTES - 2, "..", 3);
     buffer_printf(p->out, "<g class=\"%s\" transform=\"translate(%.0f %.0f)\">", kind, at.x, at.y);
     buffer_printf(p->out, "<circle r=\"17\"/><path d=\"%s\"/><text y=\"%d\">", mark_of(kind),
                   at.y < 0 ? -25 : 35);
-    html_text(p->out, name);
+    draw_label(p, n);
     buffer_append_text(p->out, "</text>");
     if (is_leader(p, n))
         buffer_append_text(p->out, "<circle class=\"leader\" r=\"21\"/>");
@@ -244,6 +292,12 @@ static void describe_lost(struct page *p, const struct view_node *n)
     bool all = true, runs = view_witness(&p->view, n) != NULL;
     /* A node that runs gets these writes through other nodes. */
     uint64_t missed = m == NULL || runs ? 0 : mesh_lag_records(&p->loop->node->mesh, m, &all);
+    if (view_is_starting(n)) {
+        buffer_append_text(p->out, m != NULL && m->sender != NULL
+                                       ? "running, and still connecting"
+                                       : "running, and loading its data");
+        return;
+    }
     if (n->links_to || n->links_from) {
         buffer_append_text(p->out, "connected in one direction only");
         return;

@@ -16,12 +16,16 @@ struct page {
     struct moment now;
     struct view view;
     const struct member *followed; /* the leader; NULL if there is none, or this node leads */
+    struct buffer description; /* of description_print() */
     struct buffer activity; /* of activity_print() */
     struct buffer gateways; /* of description_print_gateways() */
     struct buffer problems; /* HTML: list items */
     uint32_t problem_count;
     struct assessment assessment; /* over all nodes and shards */
 };
+
+/* Prints nothing, but sets `problems`, `problem_count` and `assessment`. */
+void page_judge(struct page *p);
 
 /* The picture of all nodes and the connections between them. Prints nothing for large clusters. */
 void page_picture(struct page *p);

@@ -2,6 +2,7 @@
 #include "page_internal.h"
 
 #include "kv/server/description.h"
+#include "problem_wording.h"
 
 static void print_text_cell(struct buffer *out, struct bytes text)
 {
@@ -26,8 +27,22 @@ static void print_member_lag(struct buffer *out, uint64_t ms)
         html_duration(out, ms * 1000);
 }
 
+/* Continues the cell of the memory. A node of 0.12.0 does not report its limit. */
+static void print_fullness(struct buffer *out, struct bytes member)
+{
+    const uint64_t limit = fields_number(member, "maxmemory_effective");
+    if (limit == 0)
+        return;
+    buffer_append_text(out, fields_is(member, "used_memory_cache", "") ? ", " : "<br>other keys: ");
+    html_number(out, fields_number(member, "memory_percent"));
+    buffer_append_text(out, " % of ");
+    html_size(out, limit);
+}
+
 static void print_member_row(struct buffer *out, struct bytes member)
 {
+    char text[PROBLEM_TEXT_BYTES];
+    struct reported_problem r;
     buffer_append_text(out, fields_is(member, "state", "up") ? "<tr>" : "<tr class=\"fault\">");
     print_text_cell(out, fields_text(member, "member"));
     print_text_cell(out, fields_text(member, "state"));
@@ -36,24 +51,20 @@ static void print_member_row(struct buffer *out, struct bytes member)
     print_figure_cell(out, member, "commands_per_second", html_number);
     print_figure_cell(out, member, "clients", html_number);
     print_figure_cell(out, member, "memory_bytes", html_size);
+    print_fullness(out, member);
     print_figure_cell(out, member, "lag_ms", print_member_lag);
     buffer_append_text(out, description_item(member, "problem", 0).size == 0
                                 ? PAGE_EMPTY_CELL
                                 : "<td class=\"text\">");
-    for (unsigned i = 0; description_item(member, "problem", i).size > 0; i++) {
+    for (unsigned i = 0; assessment_read_problem(member, i, &r); i++) {
         buffer_append_text(out, i > 0 ? "<br>" : "");
-        html_bytes(out, description_item(member, "problem", i));
+        html_text(out, wording_of_member(member, &r, false, text));
     }
 }
 
 void page_members(struct page *p)
 {
-    struct buffer description;
-    struct bytes member;
-    buffer_init(&description, p->out->allocator);
-    description_print(p->loop, &description);
-    struct bytes rest = buffer_bytes(&description);
-    while (!buffer_failed(&description) && description_take_member(&rest, &member))
+    struct bytes rest = buffer_bytes(&p->description), member;
+    while (description_take_member(&rest, &member))
         print_member_row(p->out, member);
-    buffer_close(&description);
 }

@@ -2,6 +2,7 @@
 #include "page_internal.h"
 
 #include "kv/client/shard_map.h"
+#include "problem_wording.h"
 
 #include <inttypes.h>
 
@@ -31,11 +32,16 @@ static void print_shard_faults(struct page *p, const struct shard_map *map, cons
     unsigned count = 0;
     for (const struct shard_node *n = nodes; n < nodes + s->node_count; n++) {
         const char *fault = fault_of_shard_node(map, n);
-        if (fault == NULL)
+        const bool has_problem = n->health > SHARD_NODE_UNKNOWN && n->problem != NULL;
+        char address[ADDRESS_TEXT_BYTES], text[PROBLEM_TEXT_BYTES];
+        if (fault == NULL && !has_problem)
             continue;
         buffer_append_text(p->out, count++ == 0 ? "<td class=\"text\">" : "<br>");
-        print_shard_node(p, n);
-        buffer_append_text(p->out, fault);
+        address_text(n->host, n->port, address);
+        if (has_problem && !shard_node_disagrees(map, n))
+            html_text(p->out, wording_of_probe(n->problem, address, text));
+        else
+            html_printf(p->out, "%s%s", address, fault);
     }
     if (count == 0 && severity > SEVERITY_OK)
         buffer_append_text(p->out, "<td class=\"text\">see <code>simple-kv status</code>");

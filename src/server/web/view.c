@@ -168,6 +168,8 @@ void view_note(struct view_past *past, const struct node *n, struct moment now)
         const struct view_node *reader = &v.nodes[i / v.count], *writer = &v.nodes[i % v.count];
         if (!view_is_linked(reader) || !view_is_linked(writer))
             continue;
+        if (reader != writer && past->linked_mono_ms == 0)
+            past->linked_mono_ms = now.mono_ms;
         uint64_t behind_ms = view_behind_ms(reader, writer);
         if (behind_ms >= VIEW_LATE_MS && behind_ms < VIEW_BEHIND_MS)
             past->late_mono_ms[reader->index][writer->index] = now.mono_ms;
@@ -193,15 +195,25 @@ const struct view_node *view_late(const struct view *v, const struct view_node *
 
 /* --- nodes that are not linked -------------------------------------------------------------- */
 
+bool view_is_starting(const struct view_node *n)
+{
+    const struct member *m = n->member;
+    return (n->address != NULL && n->address->refusal == REFUSED_LOADING) ||
+           (m != NULL && m->sender != NULL && m->receiver != NULL);
+}
+
 bool view_hears(const struct view *v, const struct view_node *n, const struct view_node *lost)
 {
     const struct member *m = lost->member;
-    if (m == NULL || lost->origin == 0)
+    if (m == NULL || lost->origin == 0 || (m->clock_ms == 0 && v->past->linked_mono_ms == 0))
         return false;
     /* Stamps are of the other node's clock. */
     uint64_t told_ms = clock_wall_ms(&v->node->replica.clock, vector_get(n->vector, lost->origin));
     uint64_t now_ms = v->now.wall_ms + (uint64_t)m->clock_difference_ms;
-    return told_ms > m->clock_ms + VIEW_LATE_MS && told_ms + 2 * LINK_SILENCE_MS > now_ms;
+    /* After a restart, this node has no last word of `lost`. News from before its first link may be those of a dead node. */
+    uint64_t silent_ms =
+        m->clock_ms != 0 ? m->clock_ms : now_ms - (v->now.mono_ms - v->past->linked_mono_ms);
+    return told_ms > silent_ms + VIEW_LATE_MS && told_ms + 2 * LINK_SILENCE_MS > now_ms;
 }
 
 const struct view_node *view_witness(const struct view *v, const struct view_node *lost)

@@ -5,6 +5,7 @@ import html
 import http.client
 import re
 import urllib.request
+from types import SimpleNamespace
 
 from kvtest import eventually
 
@@ -14,6 +15,10 @@ class Web:
 
     def __init__(self, node, host="127.0.0.1"):
         self.host, self.port = host, node.options["http_port"]
+
+    @classmethod
+    def at(cls, host, port):
+        return cls(SimpleNamespace(options={"http_port": port}), host)
 
     def ask(self, path, method="GET", login=None, source=None, **headers):
         """Returns the status and the text."""
@@ -47,6 +52,17 @@ def without_tags(source):
 def page_of(node):
     """Its text, without the tags."""
     return without_tags(source_of(node))
+
+
+def problems_in(source):
+    """The advice under each title, in the order of the page. Code is in backticks."""
+    verdict = re.sub("</?code>", "`", source.partition("</section>")[0])
+    return {html.unescape(title): " ".join(without_tags(advice).split())
+            for title, advice in re.findall("<h3>(.*?)</h3>(.*?)</li>", verdict, re.S)}
+
+
+def problems_of(node):
+    return problems_in(source_of(node))
 
 
 def rows_of(node, table):

@@ -11,7 +11,7 @@ from released import LAST, released_program
 from resp import Resp, encode
 from sentineltest import PATIENT
 from shardtest import Shards, leader_address
-from webtest import Web, source_of, without_tags
+from webtest import Web, page_of, problems_of, source_of, without_tags
 
 HEALTH = {"good": "ok", "warn": "warning", "bad": "critical"}
 
@@ -40,7 +40,7 @@ def start_nodes(kv: Lab, **options: object) -> list[Node]:
 
 def fill_memory(node: Node) -> None:
     for number in range(99):
-        if "memory is full" in node.cmd("SET", f"{{a}}{number}", "v" * 8000):
+        if "memory is full" in node.cmd("SET", f"{{b}}{number}", "v" * 8000):
             return
     raise AssertionError("the memory takes all")
 
@@ -64,7 +64,7 @@ def test_a_follower_is_not_green_while_the_leader_is_paused_full_or_busy(kv: Lab
         with ExitStack() as clients:
             for _ in range(10):
                 clients.enter_context(leader.connect())
-            judges(kv, follower, "critical", f"{leader.name}: This node refuses clients, because there are too many")
+            judges(kv, follower, "critical", f"{leader.name} refuses clients, because there are too many")
         judges(kv, follower, "ok")
         admin.send(encode(["EVAL", "while true do end", "0"]))
         judges(kv, follower, "critical", f"{leader.name}: a script runs for longer")
@@ -90,7 +90,7 @@ def test_a_page_counts_the_problems_of_a_peer_of_the_last_release(kv: Lab) -> No
     with ExitStack() as clients:
         for _ in range(10):
             clients.enter_context(old.connect())
-        judges(kv, new, "critical", "old: This node refuses clients")
+        judges(kv, new, "critical", "old refuses clients")
     judges(kv, new, "ok")
 
 
@@ -114,7 +114,14 @@ def test_a_page_is_not_green_while_another_shard_is_paused_lacks_a_node_or_is_fu
     judges(kv, a, "critical", f"{leader_address(b[0])} of shard b is not reachable")
     b[0].start()
     judges(kv, b[1], "ok", "All 3 nodes of shard b are connected")
-    judges(kv, b[1], "critical", "Shard a has a serious problem", lambda: fill_memory(a))
+    b[0].kill()
+
+    def names_both() -> bool:
+        fill_memory(b[1])
+        return bool(re.fullmatch(r"Shard b has a serious problem: [\d.:]+ refuses writes because its memory is full\n"
+                                 f"{leader_address(b[0])} of shard b is not reachable", "\n".join(problems_of(a))))
+    eventually(names_both, 60, "the full memory comes before the dead node")
+    assert "still serve" not in page_of(a)
 
 
 def test_the_status_says_which_of_two_nodes_of_one_name_has_the_problem(kv: Lab) -> None:

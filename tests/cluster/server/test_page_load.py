@@ -66,8 +66,8 @@ def test_the_tile_and_the_table_agree_on_the_memory(kv: Lab) -> None:
         for key in range(300):
             conn.cmd("SET", key, "v" * 1000)
     page = page_of(node)
-    tile = re.search(r"Memory +([\d.]+ KiB) +3\d % of 1 MiB", page)
-    assert tile and re.search(rf" {tile[1]} +0 ms", page), page
+    tile = re.search(r"Memory +([\d.]+ KiB) +(3\d % of 1 MiB)", page)
+    assert tile and re.search(rf" {tile[1]}, {tile[2]} +0 ms", page), page
 
 
 def test_each_shard_has_a_row(kv: Lab) -> None:
@@ -83,7 +83,8 @@ def test_each_shard_has_a_row(kv: Lab) -> None:
     shows(a, "Nodes of shard a")
     b.cmd("CONFIG", "SET", "maxmemory", 10240)
     eventually(lambda: "memory is full" in b.cmd("APPEND", "{a}", "v" * 8000), 30, "b refuses writes")
-    eventually(lambda: rows_of(a, "shards")[1][1::4] == ["critical", "see  simple-kv status"], 30, "b is critical")
+    full = ["critical", f"{leader_address(b)} refuses writes because its memory is full"]
+    eventually(lambda: rows_of(a, "shards")[1][1::4] == full, 30, "b is critical")
     b.kill()
     dead = ["b", "down", "6,384", "0 of 1", "–", f"{leader_address(b)} does not answer"]
     eventually(lambda: rows_of(a, "shards")[1] == dead, 30, "b is down")
