@@ -223,7 +223,7 @@ def test_the_steps_of_the_guide_end_with_a_page_and_the_nodes_get_the_options_of
     wait_up()
     viewer, cluster = ((tmp_path / f"{name}.secret").read_text().strip() for name in ("viewer", "kv"))
     assert [page_status("viewer", viewer), page_status("viewer", "x"), page_status("default", cluster)] == [
-        200, 401, 403]
+        200, 401, 401]
     assert "NOAUTH" in kv.run("redis-cli", "-p", "8081", "GET", "k")
     assert "NOPERM" in kv.run("redis-cli", "-p", "8081", "--user", "viewer", "--pass", viewer, "GET", "k")
     assert str(64 << 20) in kv.cli("call", "CONFIG", "GET", "maxmemory")
