@@ -11,6 +11,7 @@ static const char *const LINES[] = {
     "POST / HTTP/1.1\r\nHost: x\r\n\r\n",
     "WAIT 1 10\nWAIT x 1\nHELP get\nHELP\nINFO\nPEERS\nPING",
     "GET \"\\x4\nGET \"\\\nGET \"\nGET \"\\x\n",
+    "RPUSH 'a b' '' 'it\\'s' it's\nSADD s \"'a'\"\nSMEMBERS s\nGET 'a'b\nGET '\\\nSET k 'v'\n",
     "SET k v\nBACKUP\nGET k\n",
     "RESTORE\nSIMPLEKV",
     "INCR n\nINCRBY n 5\nAPPEND k x\nSTRLEN k\nSETRANGE k 4000 x\nMGET k k k n\nMSET a 1 b 2\n",

@@ -119,10 +119,9 @@ CLIENT_TEST(command_client_reply_leaves_out_the_errors_of_malformed_requests)
     struct pair *p = *state;
     pair_start(p, 0);
     assert_answer(p, "CLIENT REPLY SKIP\nGET \"a\nPING", "+PONG");
-    assert_answer(
-        p, "CLIENT REPLY OFF\nGET \"a\nCLIENT REPLY ON\nGET \"a",
-        "OK\nERROR malformed quoted string; it takes \\\" \\\\ \\xHH and ends with \" and a "
-        "space");
+    assert_answer(p, "CLIENT REPLY OFF\nGET \"a\nCLIENT REPLY ON\nGET \"a",
+                  "OK\nERROR malformed quoted string; end it with its quote and a space. \"...\" "
+                  "takes \\\" \\\\ \\xHH, and '...' takes \\'");
     assert_resp(p, "CLIENT REPLY OFF", "");
     assert_answer(p, "*x\r", "");
     assert_true(session_finished(&p->nodes[0].session));

@@ -19,8 +19,8 @@ CLIENT_TEST(keys_and_values_hold_any_bytes)
     struct pair *p = *state;
     pair_start(p, 0);
     assert_answer(p, "SET \"\\x00\\n",
-                  "ERROR malformed quoted string; it takes \\\" \\\\ \\xHH and "
-                  "ends with \" and a space");
+                  "ERROR malformed quoted string; end it with its quote and a space. \"...\" takes "
+                  "\\\" \\\\ \\xHH, and '...' takes \\'");
     assert_answer(p, "SET \"\\x00\\x0a\\xff\" v", "OK");
     assert_answer(p, "GET \"\\x00\\x0a\\xff\"", "v");
     assert_answer(p, "KEYS *", "1\n\"\\x00\\x0a\xff\"");
@@ -40,6 +40,27 @@ CLIENT_TEST(the_last_word_of_a_line_is_its_rest)
     assert_answer(p, "SETNX k x", "0");
     assert_answer(p, "SETNX other x y", "1");
     assert_answer(p, "MGET k other missing", "3\nc d\nx y\nNOT_FOUND");
+}
+
+CLIENT_TEST(words_in_single_quotes_are_stored_without_them)
+{
+    struct pair *p = *state;
+    pair_start(p, 0);
+    assert_answer(p, "RPUSH 'my jobs' 'send mail' it's", "2");
+    assert_answer(p, "LRANGE \"my jobs\" 0 -1", "2\nsend mail\nit's");
+    assert_answer(p, "SET 'greeting' hello", "OK");
+    assert_answer(p, "GET greeting", "hello");
+}
+
+CLIENT_TEST(an_open_quote_aborts_a_transaction)
+{
+    struct pair *p = *state;
+    pair_start(p, 0);
+    assert_answer(p, "MULTI", "OK");
+    assert_answer(p, "SET k v", "QUEUED");
+    assert_memory_equal(pair_command(p, 0, "RPUSH jobs 'send mail"), "ERROR malformed quoted", 22);
+    assert_memory_equal(pair_command(p, 0, "EXEC"), "ERROR", 5);
+    assert_answer(p, "EXISTS k jobs", "0");
 }
 
 /* --- as arrays ----------------------------------------------------------------------------- */

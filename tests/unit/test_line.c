@@ -119,11 +119,33 @@ FIXTURE_TEST(line_split_reads_quoted_strings)
     assert_bytes_are(words[4], "c\"d\"");
 }
 
+FIXTURE_TEST(line_split_reads_single_quotes_as_redis_does)
+{
+    assert_int_equal(split("DEL 'a b' '' 'it\\'s' '\"\\x41\\\\n' \"'a'\"", LINE_NO_REST), 6);
+    assert_bytes_are(words[1], "a b");
+    assert_int_equal(words[2].size, 0);
+    assert_bytes_are(words[3], "it's");
+    assert_bytes_are(words[4], "\"\\x41\\\\n");
+    assert_bytes_are(words[5], "'a'");
+}
+
+FIXTURE_TEST(line_split_keeps_an_apostrophe)
+{
+    assert_int_equal(split("DEL it's dogs' rock'n'roll", LINE_NO_REST), 4);
+    assert_bytes_are(words[1], "it's");
+    assert_bytes_are(words[2], "dogs'");
+    assert_bytes_are(words[3], "rock'n'roll");
+    assert_int_equal(split("SET 'k' 'tis so", 2), 3);
+    assert_bytes_are(words[1], "k");
+    assert_bytes_are(words[2], "'tis so");
+}
+
 FIXTURE_TEST(line_split_refuses_malformed_quoted_strings)
 {
     static const char *const BAD[] = {"GET \"",      "GET \"a",     "GET \"a\\\"",  "GET \"\\",
                                       "GET \"\\n\"", "GET \"\\x\"", "GET \"\\x1\"", "GET \"\\x1g\"",
-                                      "GET \"a\"b",  "\"GET\"x a"};
+                                      "GET \"a\"b",  "\"GET\"x a",  "GET '",        "GET 'tis",
+                                      "GET 'a\\'",   "GET '\\",     "GET 'it's'",   "GET 'a\""};
     for (size_t i = 0; i < sizeof BAD / sizeof BAD[0]; i++) {
         size_t size = strlen(BAD[i]);
         uint8_t *copy = malloc(size);
@@ -159,7 +181,7 @@ FIXTURE_TEST(line_split_counts_words_up_to_its_limit)
 
 FIXTURE_TEST(line_split_survives_a_line_cut_anywhere)
 {
-    static const char LINE[] = "SETEX \"k\\x41\\\"\\\\ \" 100  some \"value\" ";
+    static const char LINE[] = "SETEX \"k\\x41\\\"\\\\ \" '1\\'0'  some \"value\" ";
     for (size_t rest = 0; rest < 5; rest++) {
         for (size_t size = 0; size < sizeof LINE; size++) {
             uint8_t *copy = malloc(size + 1);
@@ -175,17 +197,12 @@ FIXTURE_TEST(line_split_survives_a_line_cut_anywhere)
 
 FIXTURE_TEST(line_append_key_quotes_only_what_needs_it)
 {
-    static const char *const KEYS[][2] = {{"plain", "plain"},
-                                          {"user:10", "user:10"},
-                                          {"a\"b", "a\"b"},
-                                          {"a\\b", "a\\b"},
-                                          {"\"a", "\"\\\"a\""},
-                                          {"a b", "\"a b\""},
-                                          {"\n", "\"\\x0a\""},
-                                          {"\x7f", "\"\\x7f\""},
-                                          {"a \\", "\"a \\\\\""},
-                                          {"\xc3\xa4", "\xc3\xa4"},
-                                          {"", "\"\""}};
+    static const char *const KEYS[][2] = {
+        {"plain", "plain"},    {"user:10", "user:10"}, {"a\"b", "a\"b"},
+        {"a\\b", "a\\b"},      {"\"a", "\"\\\"a\""},   {"'a'", "\"'a'\""},
+        {"it's", "it's"},      {"a b", "\"a b\""},     {"\n", "\"\\x0a\""},
+        {"\x7f", "\"\\x7f\""}, {"a \\", "\"a \\\\\""}, {"\xc3\xa4", "\xc3\xa4"},
+        {"", "\"\""}};
     for (size_t i = 0; i < sizeof KEYS / sizeof KEYS[0]; i++) {
         buffer_truncate(&scratch, 0);
         line_append_key(&scratch, bytes_text(KEYS[i][0]));
@@ -205,7 +222,7 @@ FIXTURE_TEST(line_append_key_writes_what_line_split_reads_back)
         for (size_t i = 0; i < typed.size; i++)
             key[i] = random_below(&random, 3) == 0
                          ? (uint8_t)random_next(&random)
-                         : (uint8_t) " \"\\x\na"[random_below(&random, 6)];
+                         : (uint8_t) " \"'\\x\na"[random_below(&random, 7)];
         buffer_truncate(&line, 0);
         buffer_append_text(&line, "GET ");
         line_append_key(&line, typed);

@@ -150,10 +150,10 @@ TEST(session_refuses_behind_a_hold_in_order)
     feed(p, "SET k v\nGET \"k\nHost: x\n");
     assert_string_equal(pair_replies(p, 0), "");
     pair_settle(p);
-    assert_string_equal(
-        pair_replies(p, 0),
-        "OK\nERROR malformed quoted string; it takes \\\" \\\\ \\xHH and ends with \" and a space\n"
-        "ERROR this is not an HTTP server; the connection ends here");
+    assert_string_equal(pair_replies(p, 0),
+                        "OK\nERROR malformed quoted string; end it with its quote and a space. "
+                        "\"...\" takes \\\" \\\\ \\xHH, and '...' takes \\'\n"
+                        "ERROR this is not an HTTP server; the connection ends here");
     close_three(p);
 }
 

@@ -94,11 +94,10 @@ PAIR_TEST(1, session_answers_errors_and_goes_on)
     struct pair *p = *state;
     pair_start(p, 0);
     feed(p, "FROB x\nGET\nGET \"a\nPING\n");
-    assert_output(p,
-                  "ERROR unknown command 'FROB'; HELP lists the commands\n"
-                  "ERROR wrong number of words for GET; usage: GET key\n"
-                  "ERROR malformed quoted string; it takes \\\" \\\\ \\xHH and ends with \" and a "
-                  "space\n+PONG\n");
+    assert_output(p, "ERROR unknown command 'FROB'; HELP lists the commands\n"
+                     "ERROR wrong number of words for GET; usage: GET key\n"
+                     "ERROR malformed quoted string; end it with its quote and a space. \"...\" "
+                     "takes \\\" \\\\ \\xHH, and '...' takes \\'\n+PONG\n");
 }
 
 PAIR_TEST(1, session_refuses_too_many_words_and_goes_on)

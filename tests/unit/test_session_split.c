@@ -24,9 +24,12 @@ static const struct transcript TRANSCRIPTS[] = {
           "v\n")},
     {TEXT("\r\n\n \t \nPING\nPING  a b \nping \"x\nget \"x\nGET \"x\"y\nGET \"\\xg0\"\nGET a b\n"),
      TEXT("+PONG\n a b \n\"x\n"
-          "ERROR malformed quoted string; it takes \\\" \\\\ \\xHH and ends with \" and a space\n"
-          "ERROR malformed quoted string; it takes \\\" \\\\ \\xHH and ends with \" and a space\n"
-          "ERROR malformed quoted string; it takes \\\" \\\\ \\xHH and ends with \" and a space\n"
+          "ERROR malformed quoted string; end it with its quote and a space. \"...\" takes \\\" "
+          "\\\\ \\xHH, and '...' takes \\'\n"
+          "ERROR malformed quoted string; end it with its quote and a space. \"...\" takes \\\" "
+          "\\\\ \\xHH, and '...' takes \\'\n"
+          "ERROR malformed quoted string; end it with its quote and a space. \"...\" takes \\\" "
+          "\\\\ \\xHH, and '...' takes \\'\n"
           "ERROR wrong number of words for GET; usage: GET key\n")},
     {TEXT("SET b \x00\x01\xff\r\xfe\nGET b\n\x00\xff\nEXPIRE b x\nEXPIRE b -1\nTTL b\n"),
      TEXT("OK\n\x00\x01\xff\r\xfe\nERROR unknown command '"

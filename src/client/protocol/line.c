@@ -90,6 +90,19 @@ static size_t line_read_escape(struct bytes line, size_t at, uint8_t *byte)
     return 4;
 }
 
+/* As in Redis, \' is the only escape within single quotes. Returns the size of the byte or escape at `at`. */
+static size_t line_read_literal(struct bytes line, size_t at, uint8_t *byte)
+{
+    const bool is_escape = line.data[at] == '\\' && at + 1 < line.size && line.data[at + 1] == '\'';
+    *byte = line.data[at + is_escape];
+    return is_escape ? 2 : 1;
+}
+
+static bool line_is_quote(uint8_t c)
+{
+    return c == '"' || c == '\'';
+}
+
 /* Copies the quoted string that begins at `at` to scratch, which must have enough room. Returns the
  * index after the closing quote, or 0 if the string is malformed. */
 static size_t line_read_quoted(struct bytes line, size_t at, struct buffer *scratch,
@@ -97,11 +110,13 @@ static size_t line_read_quoted(struct bytes line, size_t at, struct buffer *scra
 {
     uint8_t *out = scratch->data + scratch->end;
     size_t size = 0;
-    at++;
-    while (at < line.size && line.data[at] != '"') {
+    const uint8_t quote = line.data[at++];
+    while (at < line.size && line.data[at] != quote) {
         size_t taken = 1;
         out[size] = line.data[at];
-        if (line.data[at] == '\\')
+        if (quote == '\'')
+            taken = line_read_literal(line, at, &out[size]);
+        else if (line.data[at] == '\\')
             taken = line_read_escape(line, at, &out[size]);
         if (taken == 0)
             return 0;
@@ -130,7 +145,7 @@ int line_split(struct bytes line, size_t rest_index, struct bytes *words, struct
             return (int)count;
         if (count == LINE_WORDS_MAX)
             return -E2BIG;
-        if (line.data[at] == '"') {
+        if (line_is_quote(line.data[at])) {
             /* Reserve room for the whole line: if scratch grew later, earlier words would move. */
             if (buffer_reserve(scratch, line.size - at) == NULL)
                 return -ENOMEM;
@@ -147,7 +162,7 @@ int line_split(struct bytes line, size_t rest_index, struct bytes *words, struct
 
 static bool needs_quotes(struct bytes key)
 {
-    if (key.size == 0 || key.data[0] == '"')
+    if (key.size == 0 || line_is_quote(key.data[0]))
         return true;
     for (size_t i = 0; i < key.size; i++) {
         if (key.data[i] <= ' ' || key.data[i] == 0x7f)

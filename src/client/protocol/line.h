@@ -28,7 +28,8 @@ size_t line_second_words(struct bytes from, struct bytes *words, size_t max);
 
 /* Splits a line into words at spaces and tabs.
  *
- * A word that begins with " is a quoted string, with the escapes \" \\ \xHH. The word at rest_index
+ * A word that begins with " is a quoted string, with the escapes \" \\ \xHH. So is one that begins
+ * with ', whose only escape is \'. Elsewhere in a word, a quote is an ordinary byte. The word at rest_index
  * (if not LINE_NO_REST) is everything after the single space that follows the previous word. It is
  * taken literally and may be empty.
  *
