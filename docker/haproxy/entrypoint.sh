@@ -11,8 +11,8 @@ own_networks() {
 
 case ${KV_PUBLISH:-} in
 127.* | ::1)
-    # The host of Docker Desktop connects from the last network.
-    [ -n "${KV_PASSWORD_FILE:-}" ] || OWN_NETWORKS="$(own_networks)192.168.65.0/24"
+    # The hosts of Docker Desktop and Podman Desktop connect from the last two.
+    [ -n "${KV_PASSWORD_FILE:-}" ] || OWN_NETWORKS="$(own_networks)192.168.65.0/24 192.168.127.1"
     export OWN_NETWORKS
     ;;
 esac

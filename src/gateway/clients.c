@@ -1,6 +1,8 @@
 /* The gateway's clients: gives each a passage, and takes it to the leader, or tells the client that there is none. */
 #include "gateway_internal.h"
 
+#include <stdio.h>
+
 /* The same as SESSION_ASKS_FOR_LINES. */
 #define CLIENT_ASKS_FOR_LINES "\t \t \t"
 
@@ -158,11 +160,13 @@ static void client_refuse_tls(struct gateway_client *c, struct moment now)
 
 static void client_refuse_far(struct gateway_client *c, struct moment now)
 {
-    static const char reason[] =
-        "the nodes have no password, so this gateway serves only its host and its own Docker "
-        "networks. Give them a password; or open the gateway to everyone, with "
-        "KV_PASSWORD_FILE=none";
-    notice_warn_once(&c->gateway->notices, now.mono_ms, "far client", "refused %s: %s", c->theirs,
+    char reason[NOTICE_TEXT_BYTES];
+    snprintf(reason, sizeof reason,
+             "the nodes have no password, so this gateway serves only its host and its own Docker "
+             "networks, and not %s. Give them a password; or open the gateway to everyone, with "
+             "KV_PASSWORD_FILE=none",
+             c->theirs);
+    notice_warn_once(&c->gateway->notices, now.mono_ms, "far client", "refused a client: %s",
                      reason);
     buffer_printf(&c->out, client_speaks_resp(c) ? "-DENIED %s\r\n" : "ERROR %s\n", reason);
     client_end(c);

@@ -8,7 +8,7 @@ import pytest
 import compose_cluster as kv
 
 NAME = "simple-kv-tests-strangers"
-ROUTED, PUBLIC, DESKTOP = "192.168.213.9", "203.0.113.9", "192.168.65.1"
+ROUTED, PUBLIC, DESKTOPS = "192.168.213.9", "203.0.113.9", ("192.168.65.1", "192.168.127.1")
 SUBNET = "10.213.49.0/24"  # Docker could choose that of Compose
 
 
@@ -92,7 +92,8 @@ def test_routed_clients_are_refused(neighbour: None) -> None:
 
 def test_the_balancer_lets_no_routed_client_through(neighbour: None) -> None:
     for port in 6379, 8080:
-        assert ask_from(DESKTOP, kv.container("balancer"), port) == ":1"
+        for desktop in DESKTOPS:
+            assert ask_from(desktop, kv.container("balancer"), port) == ":1"
         assert ask_from(ROUTED, kv.container("balancer"), port) == ""
 
 

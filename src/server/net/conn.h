@@ -40,7 +40,7 @@ struct conn {
 
 void conn_accept(struct loop *l, struct listener *from);
 
-#define CONN_REASON_BYTES 192u
+#define CONN_REASON_BYTES 256u
 
 /* True if the node has no password, and so must not serve this IP address. Then sets the reason. */
 bool conn_is_too_far(const struct loop *l, const char *ip, char reason[CONN_REASON_BYTES]);

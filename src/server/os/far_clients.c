@@ -27,8 +27,10 @@ static const struct far_network FAR_PRIVATE[] = {
     {"10.0.0.0", 8}, {"172.16.0.0", 12}, {"192.168.0.0", 16}, {"169.254.0.0", 16}, {"fc00::", 7},
     {"fe80::", 10},  {"100.64.0.0", 10}, {"198.18.0.0", 15},  {"240.0.0.0", 4},    {NULL, 0}};
 
-/* Docker Desktop runs containers in a virtual machine, and its host connects from here. */
-static const struct far_network FAR_DESKTOP[] = {{"192.168.65.0", 24}, {NULL, 0}};
+/* Docker Desktop and Podman Desktop run containers in a virtual machine, and its host connects from here.
+ * docker/haproxy/entrypoint.sh has a copy. */
+static const struct far_network FAR_DESKTOP[] = {
+    {"192.168.65.0", 24}, {"192.168.127.1", 32}, {NULL, 0}};
 
 static void far_map_ipv4(const void *ipv4, uint8_t ip[FAR_IP_BYTES])
 {

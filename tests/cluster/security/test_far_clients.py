@@ -16,6 +16,7 @@ from netns import Network, why_not
 from resp import encode
 
 CONTAINER, HOST, ROUTED, PUBLIC = "10.213.7.2", "10.213.7.1", "192.168.1.9", "203.0.113.9"
+DESKTOPS = "192.168.65.1", "192.168.127.1"  # the hosts of Docker Desktop and Podman Desktop
 REDIS_IMAGE = {"SIMPLE_KV_REDIS_IMAGE": "yes", "KV_LEADER_PORT": "auto"}
 PUBLISHED = {"KV_PUBLISH": "127.0.0.1", "KV_HTTP_PORT": "8090", "KV_HTTP_BIND": "0.0.0.0"}
 PASSWORD = "a-made-up-cluster-password"
@@ -62,7 +63,8 @@ class Scene:
 
     def served(self, port: int, *sources: str) -> list[str]:
         replies = {source: self.ask(source, port) for source in sources}
-        assert all(reply.startswith((":0", "-DENIED")) for reply in replies.values()), replies
+        for source, reply in replies.items():
+            assert reply == ":0" or (reply.startswith("-DENIED") and source in reply), replies
         return [source for source in sources if replies[source] == ":0"]
 
     def http_status(self, source: str, path: str) -> int:
@@ -94,7 +96,7 @@ def test_the_redis_image_serves_only_private_addresses(scene: Scene, bind: str) 
     assert scene.served(6379, *private, *public) == private
     assert scene.ask("::1", 6379, name="box") == ":0"
     assert "--protected-mode no" in scene.ask(PUBLIC, 6379)
-    eventually(lambda: f"{PUBLIC}: this node has no password" in scene.log.read_text(), 30, "the log names the client")
+    eventually(lambda: f"{PUBLIC}. Set a password" in scene.log.read_text(), 30, "the log names the client")
     assert scene.ask(HOST, 6379, "CONFIG SET protected-mode no").startswith("-ERR")
     assert scene.ask(HOST, 6379, "CONFIG SET requirepass tiger") == "+OK"
     assert scene.ask(PUBLIC, 6379, "AUTH tiger") == "+OK"
@@ -123,7 +125,7 @@ def test_the_redis_image_serves_everyone_after_a_choice(scene: Scene, words: str
 def test_a_node_that_is_published_locally_refuses_routed_clients(scene: Scene) -> None:
     scene.start(8080, "--leader-port", "6379", **PUBLISHED, KV_PASSWORD_FILE="/dev/null")
     for port in 8080, 6379:
-        assert scene.served(port, HOST, "192.168.65.1", ROUTED, PUBLIC) == [HOST, "192.168.65.1"]
+        assert scene.served(port, HOST, *DESKTOPS, "192.168.127.2", ROUTED, PUBLIC) == [HOST, *DESKTOPS]
     assert 'the password "none"' in scene.ask(ROUTED, 8080)
     assert [scene.http_status(ROUTED, path) for path in ("/", "/metrics", "/livez")] == [403, 403, 200]
     assert scene.http_status(HOST, "/metrics") == 200
@@ -144,7 +146,7 @@ def test_a_gateway_refuses_routed_clients_of_nodes_without_a_password(scene: Sce
     scene.start(6379, "--leader-port", "6379", KV_BIND="127.0.0.1")
     scene.start(7000, "--gateway", "127.0.0.1:6379", "--port", "7000", KV_PUBLISH="127.0.0.1")
     scene.start(7001, "--gateway", "127.0.0.1:6379", "--port", "7001", KV_PUBLISH="127.0.0.1", KV_PASSWORD_FILE="none")
-    assert scene.served(7000, HOST, ROUTED, PUBLIC) == [HOST]
+    assert scene.served(7000, HOST, *DESKTOPS, ROUTED, PUBLIC) == [HOST, *DESKTOPS]
     assert "KV_PASSWORD_FILE=none" in scene.ask(ROUTED, 7000)
     assert scene.served(7001, HOST, ROUTED, PUBLIC) == [HOST, ROUTED, PUBLIC]
 
