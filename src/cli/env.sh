@@ -3,7 +3,7 @@
 #
 # Sourced by kv-cli.sh, which reads NO_PASSWORD. Its installed form does not have this file: there is no
 # docker-compose.yml.
-# shellcheck disable=SC2034
+# shellcheck disable=SC2034,SC2154
 
 # What the script takes from the file.
 readonly SETTINGS=(KV_NODES KV_PASSWORD_FILE KV_USER KV_CA KV_CERT KV_CERT_KEY KV_TIMEOUT KV_BINARY KV_RUN_DIR
@@ -14,21 +14,34 @@ NO_PASSWORD=    # a variable in it that looks like a password, but is none
 # docker-compose reads this file by itself, and the script needs the same password in every terminal. If
 # KV_NODES is set, it may name another cluster, which must not get this password.
 read_env_file() { # sets the SETTINGS that are not set
-    local file=$ROOT/.env name line wanted=' '
+    local file=$ROOT/.env name wanted=' '
+    local -A faults=()
     [[ -z ${KV_NODES-} && -f $file && -r $file ]] || return 0
     for name in "${SETTINGS[@]}"; do
         [[ -v $name ]] || wanted+="$name "
     done
-    while IFS= read -r line || [[ -n $line ]]; do
-        line=${line#$'\xef\xbb\xbf'} # editors on Windows begin a file with these bytes
-        [[ $line =~ ^[[:space:]]*(export[[:space:]]+)?(KV_[A-Z_]+)[[:space:]]*=[[:space:]]*(.*)$ ]] || continue
-        name=${BASH_REMATCH[2]}
-        read_env_value "${BASH_REMATCH[3]}"
-        [[ -z $VALUE ]] || ! is_no_password "$name" || NO_PASSWORD=$name
-        [[ $wanted == *" $name "* ]] || continue
-        export "$name=$VALUE"
-        FROM_FILE+=("$name")
-    done <"$file"
+    part dotenv.sh
+    read_dotenv "$file" take_setting
+    for name in "${!faults[@]}"; do
+        [[ -z ${faults[$name]} ]] || misused "$name in $file: ${faults[$name]}"
+    done
+}
+
+take_setting() { # NAME, for read_dotenv
+    [[ $1 == KV_* ]] || return 0
+    [[ -z $VALUE ]] || ! is_no_password "$1" || NO_PASSWORD=$1
+    [[ $wanted == *" $1 "* ]] || return 0
+    faults[$1]=$ENV_FAULT
+    export "$1=$VALUE"
+    FROM_FILE+=("$1")
+}
+
+from_environment() { # NAME, for read_dotenv
+    local entry
+    for entry in "${ENVIRONMENT[@]}"; do
+        [[ $entry != "$1="* ]] || { FOUND=${entry#*=} && return; }
+    done
+    return 1
 }
 
 is_no_password() { # NAME: somebody has probably meant KV_PASSWORD_FILE; the nodes refuse these names, too
@@ -40,21 +53,4 @@ is_no_password() { # NAME: somebody has probably meant KV_PASSWORD_FILE; the nod
         ((DISTANCE > 2)) || return 0
     done
     return 1
-}
-
-read_env_value() { # TEXT after the =: sets VALUE to what docker-compose takes from it
-    local rest name PWD=$ROOT
-    VALUE=''
-    case $1 in
-        \'*\'*) rest=${1#\'} rest=${rest%%\'*} ;;
-        \"*\"*) rest=${1#\"} rest=${rest%%\"*} ;;
-        *) rest=${1%%[[:space:]]#*} rest=${rest%"${rest##*[^[:space:]]}"} ;; # without blanks at its end
-    esac
-    while [[ $rest =~ ^([^$]*)\$\{?([A-Za-z_][A-Za-z0-9_]*)\}?(.*)$ ]]; do
-        name=${BASH_REMATCH[2]} rest=${BASH_REMATCH[3]}
-        VALUE+=${BASH_REMATCH[1]}${!name-}
-    done
-    VALUE+=$rest
-    [[ $VALUE != .* ]] || VALUE=$ROOT/$VALUE
-    [[ $VALUE != \~/* ]] || VALUE=$HOME${VALUE:1}
 }

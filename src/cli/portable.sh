@@ -59,9 +59,27 @@ answer_here() { # ends the script if the command needs no container, or cannot w
     esac
 }
 
-setting() { # NAME: prints the variable, or else its value in the file .env
-    printenv "$1" ||
-        sed -n "s/^[[:space:]]*\(export \)*$1 *= *[\"']*\([^\"'[:cntrl:]]*\).*/\2/p" "$ROOT/.env" 2>/dev/null | tail -n 1
+# shellcheck disable=SC2034
+from_environment() { FOUND=$(printenv "$1"); } # NAME, for read_dotenv
+
+# The container lacks the variables to which the file .env may refer. So the script reads the file here.
+take_setting() { # NAME, for read_dotenv
+    case $WANTED in *" $1 "*) ;; *) return ;; esac
+    [ -z "$ENV_FAULT" ] || die 2 "$1 in $ROOT/.env: $ENV_FAULT"
+    eval "FILE_$1=\$VALUE"
+}
+
+read_settings() { # exports those that the environment lacks
+    WANTED=' '
+    for name in KV_NODES KV_CA KV_PASSWORD_FILE KV_USER KV_TIMEOUT; do
+        from_environment $name || WANTED="$WANTED$name "
+    done
+    # shellcheck source=/dev/null
+    . "$ROOT/src/cli/dotenv.sh"
+    [ ! -f "$ROOT/.env" ] || [ ! -r "$ROOT/.env" ] || read_dotenv "$ROOT/.env" take_setting
+    for name in $WANTED; do
+        eval "[ -z \"\${FILE_$name+set}\" ] || export $name=\"\$FILE_$name\""
+    done
 }
 
 # The container has another localhost. So ROUTES tells talk() where each published port leads. The port of a node
@@ -90,7 +108,7 @@ run_in_container() { # ARGUMENT…
     # Docker would replace bytes that are not UTF-8.
     words=$(printf '%s\0' "$@" | base64)
     set -- -v "$ROOT:$ROOT:ro"
-    password=$(setting KV_PASSWORD_FILE)
+    password=${KV_PASSWORD_FILE-}
     case ${KV_PASSWORD_FILE:-none} in
         none | /*) ;;
         *) password=$PWD/$password ;;
@@ -102,7 +120,7 @@ run_in_container() { # ARGUMENT…
     # As root, because the files may be private. Without a log driver, Docker keeps no copy of the data.
     # shellcheck disable=SC2016
     exec docker run --rm --init --user 0 --no-healthcheck --log-driver none --network "$NETWORK" ${INPUT:+"$INPUT"} "$@" \
-        -e KV_USER -e KV_TIMEOUT -e TERM -e NO_COLOR -e "SIMPLE_KV_ROUTES=$ROUTES" -e "SIMPLE_KV_NODES=$NODES" \
+        -e KV_NODES -e KV_CA -e KV_USER -e KV_TIMEOUT -e TERM -e NO_COLOR -e "SIMPLE_KV_ROUTES=$ROUTES" -e "SIMPLE_KV_NODES=$NODES" \
         -e "SIMPLE_KV_START=$COMPOSE up -d" \
         --entrypoint bash "$IMAGE" -c 'mapfile -d "" words < <(base64 -d <<<"$1") && exec bash "$0" "${words[@]}"' \
         "$SCRIPT" "$words"
@@ -110,8 +128,9 @@ run_in_container() { # ARGUMENT…
 
 read_arguments "$@"
 answer_here
+read_settings
 for name in KV_NODES KV_CA; do
-    [ -z "$(setting $name)" ] || die 1 "$name $NEEDS; without them, this script reaches only the nodes of docker-compose.yml"
+    [ -z "$(printenv $name)" ] || die 1 "$name $NEEDS; without them, this script reaches only the nodes of docker-compose.yml"
 done
 find_routes
 run_in_container "$@"

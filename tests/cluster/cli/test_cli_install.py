@@ -15,7 +15,8 @@ def test_an_installation_outside_of_usr_writes_nowhere_else(tmp_path):
     assert done.returncode == 0, done.stderr
     installed = (build / "install_manifest.txt").read_text().splitlines()
     assert installed and all(home in Path(path).parents for path in installed), installed
-    parts = {part.name for part in (REPOSITORY / "src/cli").iterdir()} - {"README.md", "env.sh", "portable.sh"}
+    only_in_tree = {"README.md", "env.sh", "dotenv.sh", "portable.sh"}
+    parts = {part.name for part in (REPOSITORY / "src/cli").iterdir()} - only_in_tree
     assert parts <= {Path(path).name for path in installed}
     for program in "simple-kv", "kv-cli":
         shown = subprocess.run([home / "bin" / program, "--version"], capture_output=True, check=True, text=True)
