@@ -111,13 +111,10 @@ keep_value() { # COMMAND…: keeps what it prints; ends the script unless that i
 
 ends_with() { [[ $(tail -c 1 "$WORK/value" | od -An -tx1) == " $1" ]]; }
 
-fits_into_a_line() { # the value: it holds no newline, nor what would be taken for a part of one
+# The leader may not know who has asked for the line protocol, and would refuse what looks like quotes or options.
+fits_into_a_line() { # the value: it is one short word
     local text
-    if IFS= read -rd '' -n 4096 text <"$WORK/value"; then # it is long, or holds NUL
-        (($(tr -cd '\n' <"$WORK/value" | head -c 1 | wc -c) == 0)) && ! ends_with 0d
-    else
-        [[ $text != *$'\n'* && $text != *$'\r' ]]
-    fi
+    ! IFS= read -rd '' -n 4096 text <"$WORK/value" && [[ $text != *[[:space:][:cntrl:]\"\']* ]]
 }
 
 cmd_get() {

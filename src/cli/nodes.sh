@@ -125,14 +125,14 @@ write_rows() { # FUNCTION: runs it for each node of SELECTED; its output goes to
     wait "${queries[@]}"
 }
 
-node_info() { # NODE: sets INFO to the fields of its INFO reply; false if it gives none
+node_info() { # NODE [LINE]: sets INFO to the fields of its INFO reply; false if it gives none. ANSWER has both replies
     local line
     declare -gA INFO=()
-    ask "$1" INFO || { explain_refusal; return 1; }
+    ask "$1" INFO "${@:2}" || { explain_refusal; return 1; }
     REASON=${ANSWER[0]-}
     [[ $REASON != ERROR* ]] || { explain_refusal; return 1; }
     for line in "${ANSWER[@]}"; do
-        [[ $line != *:* ]] || INFO[${line%%:*}]=${line#*:}
+        [[ $line != *:* || ${line%%:*} == *' '* ]] || INFO[${line%%:*}]=${line#*:}
     done
     if [[ -z ${INFO[peers_linked]-} || -z ${INFO[state]-} ]]; then
         REASON="what answers there is not simple-kv"

@@ -143,7 +143,7 @@ exchange() { # NODE REPLY-FILE; the request, which must end with QUIT, on stdin
     status=$?
     ((status == 0)) && cut_last_reply "$reply" && return
     REASON=$(head -c 1000 "$reply" | tr -d '\0' | head -n 1)
-    [[ -z ${RESP-} ]] || take_reason "$REASON"
+    [[ -z ${RESP-} && $REASON != '-DENIED '* ]] || take_reason "$REASON"
     [[ $REASON == ERROR* ]] && return "$EXIT_SERVER"
     can_grow "$reply" || cannot_copy "the answer of $node"
     find_fault "$reply.err"
@@ -164,7 +164,7 @@ ask() { # NODE LINE…: sets ANSWER to the lines of the reply
 }
 
 # A node that has just started serves clients when it has what its peers have.
-await_joined() {
+await_joined() { # sets WAITED if it had to; false if NODE still refuses them
     local told='' begin=$SECONDS
     # PING needs no login.
     while KV_PASSWORD_FILE='' ask "$NODE" PING && [[ ${ANSWER[0]} == "ERROR LOADING "* ]] &&
@@ -174,8 +174,10 @@ await_joined() {
             say "Waiting for $NODE: ${ANSWER[0]#ERROR LOADING }"
             told=yes
         fi
+        WAITED=yes
         sleep 0.1
     done
+    [[ ${ANSWER[0]-} != "ERROR LOADING "* ]]
 }
 
 explain_refusal() { # adds to REASON what to do about a missing or refused login, or an unknown command
@@ -214,7 +216,6 @@ complain() { # NODE STATUS: ends the script with what exchange left in REASON
         *'handshake failure'*) help='it has no certificate? Without KV_CA, nothing uses TLS' ;;
         *refused*)
             help="no node runs there; $START starts the nodes of this machine"
-            [[ -n $NODE_NAMED || ${#NAMES[@]} == 1 ]] || help+='; -n NODE asks another node'
             ;;
         *'not known'* | *unreachable* | *'No route'* | "$NO_CONNECTION"*)
             help="KV_NODES says where the nodes are, now ${KV_NODES:-$NODES_DEFAULT}"
@@ -235,7 +236,7 @@ request() { # LINE…: to the chosen node; ends the script unless every answer i
 
 wire_word() { # WORD: a key or another word, as the protocol wants to see it
     local word=$1 out='' char i
-    [[ -z $word || $word == *[[:space:][:cntrl:]\"]* ]] || { printf '%s' "$word"; return; }
+    [[ -z $word || $word == *[[:space:][:cntrl:]\"]* || $word == \'* ]] || { printf '%s' "$word"; return; }
     for ((i = 0; i < ${#word}; i++)); do
         char=${word:i:1}
         case $char in

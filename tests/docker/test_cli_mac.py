@@ -46,7 +46,7 @@ def test_the_password_reaches_the_container(mac, tmp_path, monkeypatch):
     with monkeypatch.context() as patch:
         patch.setenv("KV_PASSWORD_FILE", str(secret))
         kv.cli("up", "--docker", timeout_s=kv.BUILD_TIMEOUT_S)
-        assert mac(f"{script} set mykey secret") == "OK\n"
+        assert mac(f"{script} set mykey secret").endswith("OK\n")  # a note comes first if the election is slow
     assert "log in first" in mac(f"{script} get mykey", expect=4)
     shutil.copy(secret, tree)
     for path in secret, "./kv.secret":

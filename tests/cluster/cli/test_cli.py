@@ -67,7 +67,7 @@ def test_n_chooses_the_node_in_every_spelling(kv):
     cluster[0].stop()
     for option in ["-n", "node2"], ["-nnode2"], ["--node", "node2"], ["--node=node2"]:
         assert cli.out(*option, "get", "mykey") == b"myvalue\n"
-    assert cli("get", "mykey").returncode == CONNECT
+    assert cli("-n", "node1", "get", "mykey").returncode == CONNECT
 
 
 def test_options_may_stand_anywhere_and_other_words_are_the_value(kv):
@@ -213,7 +213,7 @@ def test_words_are_joined_and_spaces_inside_a_word_kept(cli):
 @pytest.mark.parametrize("key", [
     "with spaces", ' "quoted" ', '"', "back\\slash", 'both \\" of them',
     "tab\tand\nnewline\x01\x7f", "caf\u00e9 \u65e5\u672c", b"\xff\x80 bytes",
-    "$(exit 9)`;*", "-n", "--ttl=5", "--", "%s%n"])
+    "'quoted'", "'tis", "$(exit 9)`;*", "-n", "--ttl=5", "--", "%s%n"])
 def test_any_key_works(cli, key):
     cli.out("set", "--", key, "value")
     assert cli.out("get", "--", key) == b"value\n"

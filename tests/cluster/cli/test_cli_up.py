@@ -258,7 +258,7 @@ def test_several_nodes_restart_one_at_a_time(tree):
 
 def test_a_restart_does_not_wait_if_the_cluster_always_needs_the_node(tree):
     up(tree, "node1")
-    assert tree.out("set", "served", "at once") == b"OK\n"
+    assert tree("set", "served", "at once").stdout == b"OK\n"
     up(tree, "node2", "node3", env={"KV_LEADER_PORT": "0"})
     done = tree("restart", "node1")
     assert done.returncode == 0 and b"pauses until node1 is back: no other node has a leader port" in done.stderr
@@ -326,7 +326,7 @@ def test_no_node_loses_its_password_by_accident(tree):
     assert tree.pids() == {}
     up(tree, "node1", env={"KV_PASSWORD_FILE": "none"})
     assert tree("restart", "node1").returncode == 0
-    assert tree.out("set", "a", "b") == b"OK\n"
+    assert tree.out("-n", "node1", "keys") == b""
 
 
 def test_a_restart_takes_users_and_tls_away_only_on_purpose_and_names_other_settings(tree):
@@ -378,11 +378,12 @@ def test_data_stays_through_down_and_up(tree):
     tree.out("set", "mykey", "myvalue")
     tree.out("set", "gone", "soon")
     tree.out("del", "gone")
+    eventually(lambda: tree.out("-n", "node1", "keys") == b"mykey\n", 30, "node1 has the writes")
     assert tree("down").returncode == 0
     assert data_of(tree) == ["node1.data", "node2.data", "node3.data"]
     up(tree, "node1")  # whose data nobody else can bring back
-    assert tree.out("get", "mykey") == b"myvalue\n"
-    fails(tree("get", "gone"), MISSING, "not found")
+    assert tree.out("-n", "node1", "get", "mykey") == b"myvalue\n"
+    fails(tree("-n", "node1", "get", "gone"), MISSING, "not found")
 
 
 @pytest.mark.parametrize("flag", ["-v", "--volumes"])
