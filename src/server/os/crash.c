@@ -256,10 +256,6 @@ void crash_watch(const struct command *const *running)
 
 void crash_guard_thread(void)
 {
-    static thread_local bool was_called; /* spares each sync a system call */
-    if (was_called)
-        return;
-    was_called = true;
     stack_t stack;
     if (sigaltstack(NULL, &stack) != 0 || (stack.ss_flags & SS_DISABLE) == 0)
         return;
