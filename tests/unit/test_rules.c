@@ -218,6 +218,10 @@ CLIENT_TEST(rules_allow_and_refuse_calls)
         /* From here on, Redis is less strict, or lacks the commands. */
         {"+@all ~a*", "KEYS *,", "FLUSHALL,RANDOMKEY,MONITOR,RESTORE,", ACCESS_REFUSES_KEY},
         {"+@all %R~*", "RANDOMKEY,", "FLUSHALL,", ACCESS_REFUSES_KEY},
+        {"+@all %R~*", "BACKUP,SYNC,TRANSFER CONFIRM,TRANSFER STATUS,TRANSFER USERS,",
+         "RESTORE,RESHARD,TRANSFER FENCE a b,TRANSFER FILL a b,TRANSFER OPEN,TRANSFER USERS 0 a,",
+         ACCESS_REFUSES_KEY},
+        {"+@all %W~* %R~a*", "", "BACKUP,SYNC,TRANSFER STATUS,", ACCESS_REFUSES_KEY},
         {"~* +@all -@admin", "SENTINEL MASTERS,", "SENTINEL FAILOVER a,BACKUP,RESTORE,FORGET a,",
          ACCESS_REFUSES_COMMAND},
         {"~* +backup +restore", "RESTORE,PING,SENTINEL GET-MASTER-ADDR-BY-NAME a,", "COUNT,PEERS,",

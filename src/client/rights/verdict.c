@@ -52,6 +52,16 @@ static size_t refused_key(const struct selector *s, const struct request *r)
     return 0;
 }
 
+/* A backup job needs no right to write a key, although its commands are for admins. */
+static bool only_reads_keys(const struct request *r)
+{
+    const struct command *row = r->row;
+    if (row->parent != nullptr && row_is(row->parent, "TRANSFER"))
+        return row_is(row, "CONFIRM") || row_is(row, "STATUS") ||
+               (row_is(row, "USERS") && r->count == 2);
+    return (row->flags & COMMAND_READONLY) != 0 || row_is(row, "BACKUP") || row_is(row, "SYNC");
+}
+
 static bool lacks_all_keys(const struct selector *s, const struct request *r)
 {
     /* Rules can forbid ACL by name. The users file cannot, so there prefixes do. */
@@ -59,8 +69,7 @@ static bool lacks_all_keys(const struct selector *s, const struct request *r)
         r->user->source != USER_OF_USERS_FILE)
         return false;
     return (r->row->flags & COMMAND_ALL_KEYS) != 0 &&
-           !patterns_match_all(&s->keys,
-                               (r->row->flags & COMMAND_READONLY) != 0 ? KEY_READ : KEY_READ_WRITE);
+           !patterns_match_all(&s->keys, only_reads_keys(r) ? KEY_READ : KEY_READ_WRITE);
 }
 
 bool user_has_key(const struct user *u, struct bytes key, unsigned rights)

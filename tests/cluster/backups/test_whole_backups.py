@@ -17,7 +17,7 @@ from released import LAST, released_program
 from setuptest import Machine, Site, begin, site_fixture  # noqa: F401
 from shardbackuptest import HALVES, KEYS, OF_A, Installation
 
-JOB = "~* +backup +dbsize +info +transfer|status +transfer|confirm"
+JOB = "+backup +dbsize +info +transfer|status +transfer|confirm"
 SHOP = "ACL", "SETUSER", "shop", "on", ">apples", "~*", "+get"
 SETTINGS = {"appendfsync": "no", "maxmemory-policy": "allkeys-lru", "notify-keyspace-events": "AKE"}
 FOR_MACHINES = {"maxmemory": "68719476736", "maxclients": "77"}
@@ -34,10 +34,10 @@ def setting(node: Node, name: str) -> str:
     return str(ask(node, "CONFIG", "GET", name)[1].decode())
 
 
-def job_login(tmp_path: Path) -> tuple[Path, dict[str, Any]]:
+def job_login(tmp_path: Path, keys: str = "%R~*") -> tuple[Path, dict[str, Any]]:
     (tmp_path / "secret").write_text("secret")
     digest = sha256(b"secret").hexdigest()
-    (tmp_path / "acl").write_text(f"user default on nopass ~* &* +@all\nuser job on #{digest} {JOB}\n")
+    (tmp_path / "acl").write_text(f"user default on nopass ~* &* +@all\nuser job on #{digest} {keys} {JOB}\n")
     return tmp_path / "acl", {"KV_USER": "job", "KV_PASSWORD_FILE": tmp_path / "secret"}
 
 
@@ -45,7 +45,7 @@ def job_login(tmp_path: Path) -> tuple[Path, dict[str, Any]]:
 
 @pytest.mark.parametrize("version", ["this", LAST])
 def test_the_job_saves_and_dates_all_shards(kv: Lab, tmp_path: Path, version: str) -> None:
-    acl, login = job_login(tmp_path)
+    acl, login = job_login(tmp_path, "%R~*" if version == "this" else "~*")
     shards = Installation(kv, HALVES, acl_file=acl, binary=BINARY if version == "this" else released_program(version))
     shards.fill("v")
     assert shards.run("b", *SHOP) == b"OK"
