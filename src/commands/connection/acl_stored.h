@@ -16,10 +16,12 @@ bool acl_stored_set_password(struct command_call *call, struct bytes password);
 bool acl_stored_is_obsolete(const struct command_call *call, const struct stored_line *line);
 
 /* For other commands that use the table (client/stored_users.h). All return false after replying with an error.
- * acl_stored_read() initializes `table`, which the caller must close in any case. */
+ * acl_stored_read() initializes `table`, which the caller must close in any case.
+ * added_since_ms: as in client/added_users.h; 0 = the table may lack a user that the cluster has had. */
 bool acl_stored_read(struct command_call *call, struct buffer *table);
 bool acl_stored_may_change(struct command_call *call);
-bool acl_stored_write(struct command_call *call, const struct buffer *table, uint64_t version);
+bool acl_stored_write(struct command_call *call, const struct buffer *table, uint64_t version,
+                      uint64_t added_since_ms);
 
 /* For our own commands that do the job of a subcommand of ACL. Rules written for Redis, such as "+@all -acl|list", do not
  * name them. Returns false after replying with an error. */

@@ -142,7 +142,12 @@ static void replace_stored_users(struct command_call *call, struct bytes old)
     const struct author author = author_of(call);
     struct record rec = acl_record_get(call->replica->store);
     uint64_t expected, version = acl_record_next_version(call->replica, call->now, true);
+    uint64_t added_since_ms = 0;
     struct buffer table;
+    if (call->word_count == 5 && !bytes_parse_u64(call->words[4], &added_since_ms)) {
+        reply_error_syntax(call->reply);
+        return;
+    }
     if (!bytes_parse_u64(call->words[2], &expected) || expected != record_since(&rec)) {
         reply_error(call->reply, "another client has changed the stored users meanwhile");
         return;
@@ -151,7 +156,7 @@ static void replace_stored_users(struct command_call *call, struct bytes old)
     if (build_table(call, call->words[3], old, version, &table)) {
         if (!buffer_failed(&table) && bytes_equal(buffer_bytes(&table), old)) {
             reply_number(call->reply, (int64_t)expected);
-        } else if (acl_stored_write(call, &table, version)) {
+        } else if (acl_stored_write(call, &table, version, added_since_ms)) {
             author_note(author, DEED_USERS, "changed the stored users with a tool");
             reply_number(call->reply, (int64_t)version);
         }
@@ -167,7 +172,7 @@ static void transfer_users_with(struct command_call *call, struct bytes table)
     } else if (call->word_count == 3 && command_word_is(call, 2, "TOKENS")) {
         if (acl_stored_may_run(call, "LIST"))
             reply_value(call->reply, token_roll_get(call->replica->store));
-    } else if (call->word_count != 4) {
+    } else if (call->word_count != 4 && call->word_count != 5) {
         reply_error_syntax(call->reply);
     } else if (acl_stored_may_run(call, "SETUSER") && acl_stored_may_run(call, "DELUSER") &&
                acl_stored_may_change(call)) {
@@ -175,7 +180,7 @@ static void transfer_users_with(struct command_call *call, struct bytes table)
     }
 }
 
-/* TRANSFER USERS [TOKENS | version list] */
+/* TRANSFER USERS [TOKENS | version list [added_since_ms]] */
 void cmd_transfer_users(struct command_call *call)
 {
     struct buffer table;

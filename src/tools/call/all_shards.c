@@ -79,7 +79,7 @@ static void copy_first_users(struct remote *from, struct remote *to)
     struct node_users users;
     node_users_read(&users, from);
     if (from->status == 0 && buffer_size(&users.stored) > 0)
-        node_users_replace(to, 0, buffer_bytes(&users.stored));
+        node_users_copy(from, to, 0, buffer_bytes(&users.stored));
     node_users_close(&users);
 }
 

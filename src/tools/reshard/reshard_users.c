@@ -54,7 +54,7 @@ void reshard_share_users(struct remote *from, struct remote *to, uint64_t *copie
     struct bytes list = buffer_bytes(&source.stored);
     if (from->status == 0 && node_users_differ(list, buffer_bytes(&target.stored), names)) {
         if (target.version == *copied_version)
-            *copied_version = node_users_replace(to, target.version, list);
+            *copied_version = node_users_copy(from, to, target.version, list);
         else
             remote_fail(to, STATUS_FAILED, USERS_DIFFER, from->name, to->name, names);
     }

@@ -14,19 +14,26 @@ static struct bytes ask_for_roll(struct remote *node, uint64_t version)
     return counts ? a.text : bytes_text("");
 }
 
-void first_users_read(struct first_users *f, struct remote *node, struct bytes saved)
+bool first_users_succeed(struct remote *node, uint64_t made_ms)
+{
+    return made_ms != 0 && node_users_added_since_ms(node) > made_ms;
+}
+
+void first_users_read(struct first_users *f, struct remote *node, struct bytes saved,
+                      uint64_t made_ms)
 {
     node_users_read(&f->now, node);
+    const bool succeeds = first_users_succeed(node, made_ms);
     struct bytes roll = f->now.version != 0 ? ask_for_roll(node, f->now.version) : bytes_text("");
     struct bytes present = buffer_bytes(&f->now.stored);
-    f->is_fresh = f->now.version == 0 || roll.size > 0;
+    f->is_fresh = succeeds || f->now.version == 0 || roll.size > 0;
     buffer_init(&f->merged, node->info.allocator);
     while (f->is_fresh && saved.size > 0) {
         struct stored_line line = stored_lines_take(&saved);
         struct bytes before = present;
-        (void)stored_lines_seek(&present, line.name);
+        const bool exists = stored_lines_seek(&present, line.name).whole.size > 0;
         buffer_append(&f->merged, bytes_of(before.data, before.size - present.size));
-        if (!token_roll_has(roll, line.name))
+        if (!exists && !token_roll_has(roll, line.name))
             buffer_append(&f->merged, line.whole);
     }
     buffer_append(&f->merged, present);
@@ -46,10 +53,10 @@ const char *first_users_refusal(const struct first_users *f)
                        : "it has had stored users, and may have deleted these";
 }
 
-void first_users_store(struct remote *leader, struct bytes saved)
+void first_users_store(struct remote *leader, struct bytes saved, uint64_t made_ms)
 {
     struct first_users f;
-    first_users_read(&f, leader, saved);
+    first_users_read(&f, leader, saved, made_ms);
     if (!f.is_fresh)
         remote_fail(leader, STATUS_SERVER, "%s", first_users_refusal(&f));
     node_users_replace(leader, f.now.version, buffer_bytes(&f.merged));

@@ -1,5 +1,9 @@
-/* Adds saved users to a cluster or shard that is *fresh*: it has never had stored users, except the logins of gateway tokens.
- * Those stay as they are, and so do the deleted ones. All lists are sorted, and have the form of node_users.h. */
+/* Adds saved users to a cluster or shard that is *fresh*, which means that it cannot have deleted one unnoticed:
+ *
+ * - It *succeeds* the backup: it was born later, and has only added users since (kv/client/added_users.h).
+ * - Or it has never had stored users, except the logins of gateway tokens. It knows which of those it has deleted.
+ *
+ * Present users stay as they are. All lists are sorted, and have the form of node_users.h. */
 #ifndef KV_TOOLS_RESTORE_FIRST_USERS_H
 #define KV_TOOLS_RESTORE_FIRST_USERS_H
 
@@ -11,8 +15,12 @@ struct first_users {
     struct buffer merged; /* the present users, and the saved ones that may return */
 };
 
+/* made_ms: the Unix time of the backup, here and below; 0 = unknown. */
+bool first_users_succeed(struct remote *node, uint64_t made_ms);
+
 /* The caller closes `f`, also after a failure. */
-void first_users_read(struct first_users *f, struct remote *node, struct bytes saved);
+void first_users_read(struct first_users *f, struct remote *node, struct bytes saved,
+                      uint64_t made_ms);
 void first_users_close(struct first_users *f);
 
 /* Returns why `merged` lacks a saved user. */
@@ -20,6 +28,6 @@ const char *first_users_refusal(const struct first_users *f);
 
 /* Fails unless the cluster is still fresh. With an empty list, it changes nothing, and only proves the tool's rights.
  * leader: a connection of the leader port. */
-void first_users_store(struct remote *leader, struct bytes saved);
+void first_users_store(struct remote *leader, struct bytes saved, uint64_t made_ms);
 
 #endif

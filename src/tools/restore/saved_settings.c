@@ -3,6 +3,7 @@
 #include "../shards/user_tables.h"
 #include "../shared/leader_port.h"
 #include "../shared/waiting.h"
+#include "first_users.h"
 
 #include "kv/base/fields.h"
 #include "kv/data/settings_table.h"
@@ -127,33 +128,31 @@ void saved_settings_plan(struct saved_users *u, const struct visit *v)
     const struct user_tables *from;
     struct bytes setup = user_tables_choose_setup(u->backups, u->backup_count, v, &from);
     struct saved_setting s;
-    struct buffer list, for_machines;
+    struct buffer list, for_machines, staying;
     if (!take_saved_setting(&(struct bytes){setup.data, setup.size}, &s))
         return;
-    const bool is_fresh = has_no_own_settings(v->node, setup);
+    const bool is_fresh =
+        first_users_succeed(v->node, from->created_ms) || has_no_own_settings(v->node, setup);
     const bool come_back = is_fresh && (u->takes_foreign || user_tables_are_of(from, v->node));
     buffer_init(&list, &u->tool->allocator);
     buffer_init(&for_machines, &u->tool->allocator);
+    buffer_init(&staying, &u->tool->allocator);
     while (take_saved_setting(&setup, &s)) {
-        if (is_fresh && depends_on_machines(&s)) {
-            if (!is_in_force(v->node, &s))
-                list_setting(&for_machines, &s);
-        } else if (come_back ? !is_written(v->node, &s) : !is_in_force(v->node, &s)) {
-            list_setting(&list, &s);
-        }
+        struct buffer *fate = depends_on_machines(&s) ? &for_machines : &list;
+        if (!is_fresh || stores_setting(v->node, s.name))
+            fate = &staying;
+        if ((come_back && fate == &list) || !is_in_force(v->node, &s))
+            list_setting(fate, &s);
     }
-    if (!is_fresh)
-        tell_settings(
-            v, "differ in the backup, and stay as they are", &list,
-            "\n  This cluster may have changed them on purpose. CONFIG SET changes them.");
-    else
-        tell_settings(v, come_back ? "come back, and stay after an undo" : "are left out", &list,
-                      "");
+    tell_settings(v, come_back ? "come back, and stay after an undo" : "are left out", &list, "");
+    tell_settings(v, "differ in the backup, and stay as they are", &staying,
+                  "\n  This cluster may have changed them on purpose. CONFIG SET changes them.");
     tell_settings(v, "depend on the machines, and do not come back", &for_machines,
                   "\n  If they suit this cluster, set them with CONFIG SET afterwards.");
     u->gets_settings[v->shard] = come_back && buffer_size(&list) > 0;
     u->come_back |= u->gets_settings[v->shard];
-    u->has_left_out |= is_fresh && !come_back && buffer_size(&list) > 0;
+    u->has_left_out |= !come_back && buffer_size(&list) > 0;
+    buffer_close(&staying);
     buffer_close(&for_machines);
     buffer_close(&list);
 }
@@ -166,6 +165,16 @@ static struct bytes planned_setup(const struct saved_users *u, const struct visi
     return u->gets_settings[v->shard]
                ? user_tables_choose_setup(u->backups, u->backup_count, v, &from)
                : bytes_text("");
+}
+
+/* The value is empty unless the setting comes back. */
+static struct saved_setting planned_setting(const struct saved_users *u, const struct visit *v,
+                                            const char *name)
+{
+    struct saved_setting s = find_saved_setting(planned_setup(u, v), name);
+    if (s.value.size > 0 && stores_setting(v->node, s.name))
+        s.value.size = 0;
+    return s;
 }
 
 /* Returns false if the node has not taken it. */
@@ -195,11 +204,13 @@ static bool has_cache_keys(struct remote *node)
 void saved_settings_write(struct saved_users *u, const struct visit *v)
 {
     struct bytes setup = planned_setup(u, v);
-    struct saved_setting s, cache = find_saved_setting(setup, CACHE_KEYS);
+    struct saved_setting s, cache = planned_setting(u, v, CACHE_KEYS);
     bool clears_cache_keys = false;
     if (cache.value.size > 0)
         write_setting(u, v->node, &cache);
     while (take_saved_setting(&setup, &s)) {
+        if (stores_setting(v->node, s.name))
+            continue;
         if (setting_find(s.name) == SETTING_CACHE_KEYS)
             clears_cache_keys = s.value.size == 0;
         else if (s.needs_cache_keys && !has_cache_keys(v->node))
@@ -262,7 +273,7 @@ static bool has_memory_limit(struct remote *node)
 static void admit_cache_of(void *admission, const struct visit *v)
 {
     struct cache_admission *a = admission;
-    const struct saved_setting cache = find_saved_setting(planned_setup(a->users, v), CACHE_KEYS);
+    const struct saved_setting cache = planned_setting(a->users, v, CACHE_KEYS);
     if (cache.value.size == 0 || !has_memory_limit(v->node) || is_in_force(v->node, &cache) ||
         bytes_equal(present_setting(v->node, cache.name), bytes_text("?")))
         return;
@@ -338,7 +349,7 @@ static bool refuses_values(struct admission *a, struct remote *node, struct byte
 static void admit_values_of(void *admission, const struct visit *v)
 {
     struct admission *a = admission;
-    const struct saved_setting limit = find_saved_setting(planned_setup(a->users, v), VALUE_LIMIT);
+    const struct saved_setting limit = planned_setting(a->users, v, VALUE_LIMIT);
     if (!refuses_values(a, v->node, limit.value))
         return;
     a->is_needed = true;

@@ -1,4 +1,5 @@
-/* The settings' part of saved_users.h. They return only into a cluster or shard that has never had a CONFIG SET. */
+/* The settings' part of saved_users.h. They return only into a cluster or shard that succeeds the backup (first_users.h), or has
+ * never had a CONFIG SET. None replaces a setting that CONFIG SET has stored there. */
 #ifndef KV_TOOLS_RESTORE_SAVED_SETTINGS_H
 #define KV_TOOLS_RESTORE_SAVED_SETTINGS_H
 

@@ -1,4 +1,4 @@
-"""`backup` saves the stored users, and `restore --with-users` brings them into a cluster that has never had any."""
+"""`backup` saves the stored users, and `restore --with-users` adds them unless the cluster may have deleted them."""
 
 from hashlib import sha256
 from pathlib import Path
@@ -10,11 +10,12 @@ from clitest import Cli, fails
 from kvtest import BINARY, Cluster, Lab, Node, eventually
 from leadertest import ask, followers, prepare_nodes, start_cluster
 from olddata import backup_of
-from shardbackuptest import HALVES, Installation
+from shardbackuptest import HALVES, ONLY_A, Installation
 
 RULES = ("on", ">example", "~*", "+@all")
 HASH = sha256(b"example").hexdigest()
 REFUSED = 4
+POLICY, EVENTS = "maxmemory-policy", "notify-keyspace-events"
 
 
 def run(node: Node, *words: object, **env: object) -> str:
@@ -62,6 +63,57 @@ def test_users_come_back_only_once(kv: Lab, saved: Path) -> None:
     assert not logs_in(node)
 
 
+@pytest.mark.parametrize("way", ["restore", "rewind"])
+def test_a_later_cluster_takes_what_it_lacks_and_keeps_what_it_has(kv: Lab, tmp_path: Path, way: str) -> None:
+    old, earlier = kv.node("old", data_dir=tmp_path / "old"), kv.node("earlier")
+    for command in (("CONFIG", "SET", POLICY, "allkeys-lru", EVENTS, "gE"), ("ACL", "SETUSER", "app", *RULES),
+                    ("ACL", "SETUSER", "both", *RULES), ("SET", "key", "value")):
+        assert old.cmd(*command) == "OK"
+    run(old, "backup", backup := tmp_path / "all.backup")
+    old.stop()
+    words: list[object] = ["restore", "--yes", backup]
+    if way == "rewind":
+        words = ["rewind", "--yes", "latest", "--from", tmp_path / "old", "--save", tmp_path / "undo"]
+    later = kv.node("later")
+    for node in earlier, later:
+        for command in ("ACL", "SETUSER", "both"), ("ACL", "SETUSER", "both", "on"), ("CONFIG", "SET", EVENTS, "xE"):
+            assert node.cmd(*command) == "OK"
+    both = later.lines("ACL", "STORED")
+
+    def settings(node: Node) -> list[str]:
+        return [node.lines("CONFIG", "GET", name)[1] for name in (POLICY, EVENTS)]
+
+    assert "left out: app\n" in run(later, *words, "--try")
+    said = run(later, *words, "--with-users")
+    for part in "after an undo: app\n", f"after an undo: {POLICY} allkeys-lru\n", f"are: {EVENTS} gE\n", "are: both\n":
+        assert part in said
+    assert logs_in(later) and settings(later) == ["allkeys-lru", "xE"] and later.lines("ACL", "STORED")[1:] == both
+
+    (tmp_path / "undo").unlink(missing_ok=True)
+    assert "do not come back: app\n" in run(earlier, *words, "--with-users")
+    assert not logs_in(earlier) and settings(earlier) == ["noeviction", "xE"]
+
+
+def test_an_older_backup_adds_no_user_after_a_restore(kv: Lab, old: Node, saved: Path, tmp_path: Path) -> None:
+    assert old.cmd("ACL", "SETUSER", "web") == "OK" and old.cmd("ACL", "DELUSER", "app") == "1"
+    run(old, "backup", tmp_path / "newer")
+    new = kv.node("new")
+    assert new.cmd("ACL", "SETUSER", "metrics") == "OK"
+    assert "after an undo: web\n" in run(new, "restore", "--with-users", "--yes", tmp_path / "newer")
+    assert "do not come back: app\n" in run(new, "restore", "--with-users", "--yes", saved)
+    assert not logs_in(new)
+
+
+def test_a_copy_of_the_users_does_not_keep_the_saved_ones_out_of_a_new_shard(kv: Lab, saved: Path) -> None:
+    shards = Installation(kv, ONLY_A)
+    shards.must("call", "ACL", "SETUSER", "metrics")
+    shards.reshard(HALVES)
+    since = [shards.run(shard, "TRANSFER", "STATUS").split(b"users_added_since_ms:")[1].split()[0] for shard in "ab"]
+    assert since[0] == since[1] != b"0"
+    shards.must("restore", "--with-users", "--yes", saved)
+    assert all(map(logs_in, shards.nodes))
+
+
 def test_a_rewind_of_all_keys_brings_users(kv: Lab, saved: Path, tmp_path: Path) -> None:
     new = kv.node()
     run(new, "rewind", saved, "--with-users", "--yes", "--match", "k*", "--save", tmp_path / "first")
@@ -77,7 +129,7 @@ def test_many_users_pass_a_pipe_and_a_small_max_value(kv: Lab, old: Node) -> Non
     new = kv.node(max_value="1KiB")
     data = Cli([old], script=BINARY).out("backup", "-")
     done = Cli([new], script=BINARY)("restore", "--with-users", "--yes", "-", stdin=data)
-    assert done.returncode == 0 and b" ...\n" in done.stderr, done
+    assert done.returncode == 0 and all(b" user%d" % i in done.stderr for i in range(1000)), done
     assert new.lines("ACL", "LIST") == old.lines("ACL", "LIST")
 
 
