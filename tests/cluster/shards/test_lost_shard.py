@@ -123,9 +123,40 @@ def test_no_advice_harms_its_recovery_or_the_other_shards(kv: Lab) -> None:
     assert b"restore FILE" in status and b"CONFIG SET" not in status
     fails(shards.cli("restore", "--yes", "--empty", "--shard", "a"), REFUSED, "but not shard a")
     assert b"1970" not in shards.must("restore", "--try", "--empty").stderr
-    assert b"If you repeat this restore, add --shard b," in shards.must("restore", "--yes", backup).stderr
+    assert b"--with-users" in shards.must("restore", "--yes", backup).stderr
+    fails(shards.cli("restore", "--yes", "--with-users", backup), REFUSED, "shard b has been recovered", "--shard NAME")
+    assert shards.run("b", "CONFIG", "SET", "maxmemory-policy", "noeviction") == b"OK"
     again = shards.must("restore", "--yes", "--with-users", "--shard", "b", backup)
     assert b"Run that command only for shard b" in again.stderr
+    assert shards.run("b", "CONFIG", "GET", "notify-keyspace-events")[1] == b"AKE"
+
+
+def test_a_repeated_recovery_spares_the_other_shard_unless_that_is_named(kv: Lab) -> None:
+    shards = Installation(kv, HALVES)
+    shards.fill("old")
+    backup, (of_a, _) = shards.back_up("all.backup"), shards.back_up_each("one")
+    copies = []
+    for node in shards.nodes:
+        copies += ["--from", shutil.copytree(node.stop().options["data_dir"], kv.directory / f"{node.name}.copy")]
+        node.start().wait_ready()
+    shards.wait_ready()
+    eventually(lambda: {shards.run("a", "SET", key, "new") for key in OF_A} == {b"OK"}, 30, "shard a takes writes")
+    lose(shards, "b")
+    shards.must("rewind", "--yes", "latest", *copies)
+    for words in ("rewind", "latest", *copies), ("rewind", "--force", backup), ("restore", backup):
+        fails(shards.cli(*words, "--yes"), REFUSED, "undo the newer writes of shard a; nothing was written")
+    assert b"warning: shard b has been recovered" in shards.must("restore", "--try", backup).stderr
+    for words in ("--partial", of_a, "--try"), ("--shard", "b", backup), (shards.back_up("later.backup"),):
+        assert b"recovered" not in shards.must("restore", "--yes", *words).stderr
+    assert (shards.values(OF_A), shards.values(OF_B)) == ({b"new"}, {b"old"})
+
+    lose(shards, "b")  # the last restore of shard a is now older than the loss
+    shards.must("restore", "--yes", backup)
+    fails(shards.cli("restore", "--yes", backup), REFUSED, "shard b has been recovered")
+    shards.must("rewind", "--yes", "--match", OF_A[0], backup)
+    assert shards.values(OF_A[:1]) == {b"old"} and shards.values(OF_A[1:]) == {b"new"}
+    shards.must("restore", "--yes", "--shard", "a", "--shard", "b", backup)
+    assert shards.values() == {b"old"}
 
 
 def test_a_later_restore_does_not_close_it_again(kv: Lab) -> None:
