@@ -144,6 +144,7 @@ def test_the_page_says_why_writes_fail(kv):
     keys = (f"key{i}" for i in range(9))
     while "memory is full" not in node.cmd("SET", next(keys), "v" * 8000):
         pass
+    node.cmd("SET", next(keys), "v" * 8000)  # one refusal may be an oversized value
     shows(node, "This node refuses writes because its memory is full")
     node.wait_log("refused a write: the memory is full at 10240 bytes")
     assert "the memory is full" in node.info()["state_reason"]

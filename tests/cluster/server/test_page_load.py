@@ -83,6 +83,7 @@ def test_each_shard_has_a_row(kv: Lab) -> None:
     shows(a, "Nodes of shard a")
     b.cmd("CONFIG", "SET", "maxmemory", 10240)
     eventually(lambda: "memory is full" in b.cmd("APPEND", "{a}", "v" * 8000), 30, "b refuses writes")
+    b.cmd("APPEND", "{a}", "v" * 8000)  # one refusal may be an oversized value
     full = ["critical", f"{leader_address(b)} refuses writes because its memory is full"]
     eventually(lambda: rows_of(a, "shards")[1][1::4] == full, 30, "b is critical")
     b.kill()
