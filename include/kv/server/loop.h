@@ -2,6 +2,7 @@
 #ifndef KV_SERVER_LOOP_H
 #define KV_SERVER_LOOP_H
 
+#include "kv/client/delays.h"
 #include "kv/node.h"
 #include "kv/options/options.h"
 #include "kv/server/comparison.h"
@@ -70,6 +71,7 @@ struct loop {
     struct io io;
     struct watchdog watchdog;
     struct history history; /* for INFO and the status page */
+    struct delays delays;
     struct view_past past; /* for the status page */
     const struct timeline *timeline; /* borrowed; for the status page */
     struct loop_aside aside;

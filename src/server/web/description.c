@@ -10,6 +10,7 @@
 #include "kv/server/assessment.h"
 #include "kv/server/loop.h"
 #include "kv/server/view.h"
+#include "waiting.h"
 
 #include <inttypes.h>
 
@@ -296,6 +297,7 @@ void description_tick(struct loop *l, struct moment now, struct report_pace *pac
     if (is_awaited)
         pace->activity_mono_ms = 0;
     if (has_links) {
+        waiting_print(l, now, &report);
         gateway_list_print_expected(&l->node->clients, &report);
         report_activity(l->node, now, pace, &report);
     }
