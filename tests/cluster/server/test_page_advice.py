@@ -65,6 +65,8 @@ def test_nodes_of_different_clusters_are_listed_once_and_the_network_is_not_blam
 def test_the_page_advises_to_wait_for_a_node_that_loads_its_data(kv: Lab) -> None:
     with Peer() as loading:
         node = kv.prepare(http_port=free_ports(1)[0], peers=loading.address).start()
+        early = problems_of(node)
+        assert "no answer yet. " not in str(early), early  # an open dial is no reason to call the peer missing
 
         def refuse_and_look() -> dict[str, str]:
             with suppress(OSError), Link(loading.listener.accept()[0]) as link:
