@@ -26,6 +26,7 @@ SYMBOLS_OF = {  # … but for these files
     "client/rights/access": {"strrchr"}, "client/rights/user": {"CRYPTO_memcmp"},
     "client/rights/rules": {"SHA256"}, "client/rights/users": {"SHA256"},
     "data/replica/acl_pages": {"qsort"},
+    "peer/link/cluster_verdict": {"strstr"},
     "peer/sync/compare": {"qsort"}, "disk/files": {"qsort", "strrchr"}, "disk/rewind_files": {"qsort"},
     "client/leader_port/refused_gateways": {"strrchr"}, "client/session/gateway_ports": {"strrchr"},
     "gateway/clients": {"strrchr"},
