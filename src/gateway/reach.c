@@ -64,8 +64,11 @@ static void reach_put_report(struct gateway *g, const struct greeting *news, con
         frame_put_u16(out, version[i]);
     if (has_version && g->config.says_goodbye)
         frame_put_u16(out, g->has_said_goodbye ? GREETING_GOODBYE : GREETING_STAYS);
-    if (has_version && g->config.says_goodbye && !g->has_said_goodbye)
+    if (has_version && g->config.says_goodbye && !g->has_said_goodbye) {
         frame_put_u64(out, g->heard_mono_ms - g->config.started_mono_ms);
+        if (g->config.ca_mark != NULL)
+            frame_put_u32(out, *g->config.ca_mark);
+    }
     frame_end(out, begun, FRAME_HEARTBEAT);
 }
 

@@ -21,6 +21,9 @@ struct gateway_totals {
 /* Returns the gateways that are connected to this node. */
 uint32_t gateway_list_count(const struct clients *clients);
 
+/* Returns those that trust these CAs: see kv/data/rotation.h. ip: TUNNEL_ADDRESS_BYTES; gets that of the first. */
+uint32_t gateway_list_count_trusting(const struct clients *clients, uint64_t ca_mark, char *ip);
+
 /* True if the gateway would be lost if this connection ended now. */
 bool gateway_list_expects(const struct carrier *c);
 

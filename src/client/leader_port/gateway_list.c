@@ -36,6 +36,17 @@ uint32_t gateway_list_count(const struct clients *clients)
     return count;
 }
 
+uint32_t gateway_list_count_trusting(const struct clients *clients, uint64_t ca_mark, char *ip)
+{
+    uint32_t count = 0;
+    list_for_each (item, &clients->carriers) {
+        const struct carrier *c = carrier_of_item(item);
+        if (is_listed(c) && c->ca_mark == ca_mark && count++ == 0)
+            gateway_ip_of(c->theirs, ip);
+    }
+    return count;
+}
+
 /* Gateways also leave a former leader and a removed shard, and an operator can revoke their login. */
 bool gateway_list_expects(const struct carrier *c)
 {
@@ -218,6 +229,8 @@ static void list_gateway(const struct carrier *c, uint32_t index, struct moment 
         if (m != NULL && unreached_has(c, m, now))
             buffer_printf(out, "%s%s", named++ > 0 ? " " : "", m->name);
     }
+    if (c->ca_mark != 0)
+        buffer_printf(out, ",ca=%" PRIu32, c->ca_mark);
     if (c->job.session->clients->shards != NULL)
         list_ports(c, c->job.session->clients->shards, out);
     buffer_append_text(out, "\n");

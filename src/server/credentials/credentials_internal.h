@@ -60,6 +60,12 @@ bool credentials_have_unknown_password(const struct credentials *c);
 /* Sets clients.installation_id, if the file has a valid one. The node must exist. */
 void credentials_read_installation(const struct loop *l);
 
+/* Sets c->rotation. Call it before reading the other files, which `init --rotate` writes first. */
+void credentials_read_rotation(struct credentials *c);
+
+/* Lets the node show c->rotation, if the passwords and the certificate are in effect. */
+void credentials_show_rotation(const struct credentials *c);
+
 /* --- credentials_keys.c --- */
 
 /* Starts the thread. The new keys take effect when it has finished. */

@@ -25,7 +25,7 @@ static const char REPORTED[] =
     " memory_bytes used_memory_cache used_memory_noncache maxmemory_effective commands_per_second"
     " memory_percent evicted_keys"
     " request_p50_us request_p99_us peers_linked peers_expected lag_ms history_oldest_ms"
-    " last_backup last_offsite_copy"
+    " last_backup last_offsite_copy rotation_number rotation_step rotation_id"
     " leader leader_port leader_port_published leader_port_ready leader_nodes_reached"
     " leader_nodes_needed voters voters_state voters_count voters_may_fail is_voter safe_to_stop"
     " late rests ignored_settings problem diagnosis link gateways gateway_connections "

@@ -3,12 +3,11 @@
 
 #include <unistd.h>
 
-#define CA_KEY_FILE      "cluster-ca.key"
 #define SHARED_KEY_FILE  "cluster.key"
-#define MACHINE_FILE     "machine.crt" /* ends with the CA, where the tools beside the node find it */
 #define MACHINE_KEY_FILE "machine.key"
 
-#define CA_KEY_RULE CA_KEY_FILE " must be the key of the first certificate in " SETUP_TRUSTED_FILE
+#define CA_KEY_RULE                                                                                \
+    SETUP_CA_KEY_FILE " must be the key of the first certificate in " SETUP_TRUSTED_FILE
 
 static bool node_uses(struct setup *s, const char *file)
 {
@@ -17,7 +16,7 @@ static bool node_uses(struct setup *s, const char *file)
 
 bool setup_has_own_certificate(struct setup *s)
 {
-    return s->old.tls_cert[0] != '\0' && !node_uses(s, MACHINE_FILE) &&
+    return s->old.tls_cert[0] != '\0' && !node_uses(s, SETUP_MACHINE_FILE) &&
            !node_uses(s, SETUP_TRUSTED_FILE);
 }
 
@@ -69,8 +68,8 @@ int setup_choose_authority(struct setup *s)
     if (!gets_tls || setup_has_own_certificate(s))
         return 0;
     if (setup_read_file(s, setup_path(s, SETUP_TRUSTED_FILE), &trusted) != 0 ||
-        setup_read_file(s, setup_path(s, MACHINE_FILE), &own) != 0 ||
-        setup_read_file(s, setup_path(s, CA_KEY_FILE), &ca_key) != 0 ||
+        setup_read_file(s, setup_path(s, SETUP_MACHINE_FILE), &own) != 0 ||
+        setup_read_file(s, setup_path(s, SETUP_CA_KEY_FILE), &ca_key) != 0 ||
         setup_read_file(s, setup_path(s, SHARED_KEY_FILE), &shared_key) != 0)
         return STATUS_FAILED;
     if (has_tls && !is_shared && check_authority_of_token(s, own, trusted, ca_key) != 0)
@@ -86,7 +85,7 @@ int setup_choose_authority(struct setup *s)
     if (has_tls)
         return tool_fail(s->tool, STATUS_FAILED,
                          "%s lacks " SETUP_TRUSTED_FILE " or %s; copy both from another member",
-                         s->home, is_shared ? SHARED_KEY_FILE : CA_KEY_FILE);
+                         s->home, is_shared ? SHARED_KEY_FILE : SETUP_CA_KEY_FILE);
     fields[JOIN_KEY] = "";
     return make_authority(s);
 }
@@ -104,7 +103,8 @@ static bool is_good_certificate(const struct setup *s, const char *certificate)
  * writes keeps its old pair, and tries again after the second one. */
 static int plan_machine_certificate(struct setup *s, bool is_renewal)
 {
-    const char *path = setup_path(s, MACHINE_FILE), *key_path = setup_path(s, MACHINE_KEY_FILE);
+    const char *path = setup_path(s, SETUP_MACHINE_FILE),
+               *key_path = setup_path(s, MACHINE_KEY_FILE);
     const char *certificate, *key;
     if (setup_read_file(s, path, &certificate) != 0 || setup_read_file(s, key_path, &key) != 0)
         return STATUS_FAILED;
@@ -126,7 +126,7 @@ int setup_plan_lost_certificate(struct setup *s)
 {
     const char *trusted,
         *path = access(s->old.tls_key, F_OK) != 0 ? s->old.tls_key : s->old.tls_cert;
-    if (!node_uses(s, MACHINE_FILE) || access(path, F_OK) == 0)
+    if (!node_uses(s, SETUP_MACHINE_FILE) || access(path, F_OK) == 0)
         return 0;
     if (setup_read_file(s, setup_path(s, SETUP_TRUSTED_FILE), &trusted) != 0)
         return STATUS_FAILED;
@@ -147,7 +147,7 @@ static int plan_token_files(struct setup *s)
 {
     const char **fields = s->token.fields, *host = s->self->address.host;
     const bool is_shared = join_token_has(&s->token, JOIN_KEY);
-    config_set(s, "tls-cert", setup_path(s, is_shared ? SETUP_TRUSTED_FILE : MACHINE_FILE));
+    config_set(s, "tls-cert", setup_path(s, is_shared ? SETUP_TRUSTED_FILE : SETUP_MACHINE_FILE));
     config_set(s, "tls-key", setup_path(s, is_shared ? SHARED_KEY_FILE : MACHINE_KEY_FILE));
     if (setup_plan_new_file(s, setup_path(s, SETUP_TRUSTED_FILE), fields[JOIN_CERTIFICATE], 0644) !=
         0)
@@ -158,18 +158,18 @@ static int plan_token_files(struct setup *s)
     if (is_shared)
         return setup_plan_new_file(s, setup_path(s, SHARED_KEY_FILE), fields[JOIN_KEY], 0640);
     const int status =
-        setup_plan_new_file(s, setup_path(s, CA_KEY_FILE), fields[JOIN_CA_KEY], 0600);
+        setup_plan_new_file(s, setup_path(s, SETUP_CA_KEY_FILE), fields[JOIN_CA_KEY], 0600);
     return status != 0 ? status : plan_machine_certificate(s, false);
 }
 
 /* A certificate without its CA's key would be in the way of a later step to TLS. The operator's own one stays. */
 static int plan_tls_removal(struct setup *s)
 {
-    static const char *const files[] = {CA_KEY_FILE, SETUP_TRUSTED_FILE, MACHINE_FILE,
+    static const char *const files[] = {SETUP_CA_KEY_FILE, SETUP_TRUSTED_FILE, SETUP_MACHINE_FILE,
                                         MACHINE_KEY_FILE};
     const char *trusted, *own;
     if (setup_read_file(s, setup_path(s, SETUP_TRUSTED_FILE), &trusted) != 0 ||
-        setup_read_file(s, setup_path(s, MACHINE_FILE), &own) != 0)
+        setup_read_file(s, setup_path(s, SETUP_MACHINE_FILE), &own) != 0)
         return STATUS_FAILED;
     const bool is_generated = s->request.wants_no_tls && x509_is_signed_by(own, trusted);
     for (size_t i = 0; i < (is_generated ? sizeof files / sizeof files[0] : 1); i++) {
@@ -182,15 +182,15 @@ static int plan_tls_removal(struct setup *s)
 int setup_plan_tls(struct setup *s)
 {
     const bool has_tls = s->old.tls_cert[0] != '\0';
-    const bool is_replaced =
-        s->role == SETUP_DRAFT && (node_uses(s, MACHINE_FILE) || node_uses(s, SETUP_TRUSTED_FILE));
+    const bool is_replaced = s->role == SETUP_DRAFT &&
+                             (node_uses(s, SETUP_MACHINE_FILE) || node_uses(s, SETUP_TRUSTED_FILE));
     if (s->task == SETUP_RENEW && x509_is_not_yet_valid(s->token.fields[JOIN_CERTIFICATE]))
         return tool_fail(s->tool, STATUS_FAILED,
                          "%s is not valid yet. If this machine's clock is right, make a new "
                          "CA: " SETUP_WAY_TO_CA,
                          setup_path(s, SETUP_TRUSTED_FILE));
     if (has_tls && !is_replaced)
-        return node_uses(s, MACHINE_FILE) && join_token_has(&s->token, JOIN_CA_KEY)
+        return node_uses(s, SETUP_MACHINE_FILE) && join_token_has(&s->token, JOIN_CA_KEY)
                    ? plan_machine_certificate(s, true)
                    : 0;
     if (join_token_has(&s->token, JOIN_CERTIFICATE))

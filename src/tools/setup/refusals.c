@@ -86,8 +86,9 @@ int setup_refuse(const struct setup *s, enum setup_refusal refusal)
         return 0;
     case REFUSE_INIT_FORM:
         return tool_misused(
-            s->tool, "init takes either the addresses of all machines, as in `init 10.0.0.1 "
-                     "10.0.0.2 10.0.0.3`, or on a member one of --token, --update and --tls");
+            s->tool,
+            "init takes either the addresses of all machines, as in `init 10.0.0.1 "
+            "10.0.0.2 10.0.0.3`, or on a member one of --token, --update, --tls and --rotate");
     case REFUSE_GATEWAY_WITHOUT_TOKEN:
         return tool_misused(s->tool, "--gateway needs --token");
     case REFUSE_SHARD_FORM:

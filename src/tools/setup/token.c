@@ -36,16 +36,21 @@ static void put_token_text(struct buffer *plain, const char *text)
     buffer_append(plain, bytes_of(text, strlen(text) + 1));
 }
 
-static bool print_token_lines(struct bytes rest)
+static bool print_token_lines(FILE *out, struct bytes rest)
 {
-    fputs(JOIN_BEGIN, stdout);
+    fputs(JOIN_BEGIN, out);
     for (; rest.size > JOIN_LINE_BYTES; rest = bytes_after(rest, JOIN_LINE_BYTES))
-        printf("%.*s\n", (int)JOIN_LINE_BYTES, rest.data);
-    printf("%.*s" JOIN_END "\n", (int)rest.size, rest.data);
-    return fflush(stdout) == 0 && !ferror(stdout);
+        fprintf(out, "%.*s\n", (int)JOIN_LINE_BYTES, rest.data);
+    fprintf(out, "%.*s" JOIN_END "\n", (int)rest.size, rest.data);
+    return fflush(out) == 0 && !ferror(out);
 }
 
 int join_token_print(struct tool *t, const struct join_token *token)
+{
+    return join_token_print_to(stdout, t, token);
+}
+
+int join_token_print_to(FILE *out, struct tool *t, const struct join_token *token)
 {
     uint8_t hash[SHA256_DIGEST_LENGTH];
     struct buffer plain, text;
@@ -61,8 +66,8 @@ int join_token_print(struct tool *t, const struct join_token *token)
     SHA256(plain.data, buffer_size(&plain), hash);
     buffer_append(&plain, bytes_of(hash, JOIN_CHECK_BYTES));
     base64_encode(buffer_bytes(&plain), &text);
-    const bool is_printed =
-        !buffer_failed(&plain) && !buffer_failed(&text) && print_token_lines(buffer_bytes(&text));
+    const bool is_printed = !buffer_failed(&plain) && !buffer_failed(&text) &&
+                            print_token_lines(out, buffer_bytes(&text));
     buffer_close(&plain);
     buffer_close(&text);
     return is_printed ? 0
@@ -127,8 +132,10 @@ static bool take_token(struct setup *s, struct bytes plain)
         setting->content = take_token_text(s, &plain);
         is_valid &= is_one_line(setting->value);
     }
+    const bool has_password = join_token_has(token, JOIN_PASSWORD);
     return is_valid && plain.size == 0 &&
-           join_token_has(token, JOIN_PASSWORD) != join_token_has(token, JOIN_LOGIN);
+           (has_password != join_token_has(token, JOIN_LOGIN) ||
+            (!has_password && join_token_setting(token, JOIN_ROTATION) != NULL));
 }
 
 static int refuse_token(const struct tool *t, const char *reason)

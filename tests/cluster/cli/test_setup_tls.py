@@ -7,8 +7,6 @@ import ssl
 import subprocess
 from pathlib import Path
 
-import redis
-
 from kvtest import BINARY, FAKETIME, REPOSITORY, eventually
 from olddata import DATA
 from setuptest import Machine, Site, address, begin, environment, site_fixture  # noqa: F401
@@ -62,10 +60,9 @@ def reload(machine: Machine) -> None:
     eventually(lambda: machine.log.read_text().count("using the new ") > before, 30, "it has read the files")
 
 
-def test_a_valid_certificate_and_then_the_ca_are_replaced_as_the_manual_says(site: Site) -> None:
-    first, second = members = site.machines(2)
-    app = site.machine(9)
-    leaked = begin(members, "--tls")
+def test_a_valid_certificate_is_replaced_without_a_restart(site: Site) -> None:
+    first, _ = members = site.machines(2)
+    begin(members, "--tls")
     before = first.files()
     assert "Restart" not in first.run("init", "--tls").stderr
     assert {name for name, text in first.files().items() if text != before[name]} == {"machine.crt", "machine.key"}
@@ -74,39 +71,11 @@ def test_a_valid_certificate_and_then_the_ca_are_replaced_as_the_manual_says(sit
     (old := site.directory / "old.crt").write_text(before["cluster.crt"])
     assert first.is_trusted_by(old)
 
-    gateway_token = first.token("--gateway")
-    url = app.run("join", token=gateway_token).stdout.strip()
-    app.start()
-
-    def let_gateway_trust(name: str) -> None:
-        shutil.copy(site.directory / name, app.home / "cluster.crt")
-        reload(app)
-        eventually(lambda: redis.from_url(url).set("name", name), 30, "the gateway serves a new client")
-
-    make, sign, finish = steps_of("Replace the CA")
-    follow(site, first, make)
-    let_gateway_trust("both.crt")
-    for member in members:
-        follow(site, member, sign)
-        reload(member)
-        assert redis.from_url(url).incr("steps")
-    let_gateway_trust("ca.crt")
-    for member in members:
-        follow(site, member, finish)
-        assert member.is_trusted_by(site.directory / "ca.crt") and not member.is_trusted_by(old)
-        assert before["cluster.crt"] not in "".join(member.files().values())
-    further, new_app = site.machine(3), site.machine(8)
-    assert "rejects this token" in further.refusal("join", "--add", token=leaked)
-    further.join(second.token(), "--add")
-    assert further.files()["cluster-ca.key"] == (site.directory / "ca.key").read_text()
-    again = first.run("init", "--token", "--gateway", "--again", "--yes", token=gateway_token).stdout
-    assert new_app.run("join", token=again).stdout.partition("@")[0] == url.partition("@")[0]
-
 
 def test_a_half_replaced_ca_makes_no_token_that_would_fail_in_a_recovery(site: Site) -> None:
     member = site.machine(1)
     begin([member], "--tls")
-    follow(site, member, steps_of("Replace the CA")[0])
+    follow(site, member, steps_of("From one certificate to a CA")[0])
     shutil.copy(site.directory / "ca.key", member.home / "cluster-ca.key")
     assert "must be the key of the first certificate" in member.refusal("init", "--token")
     shutil.copy(site.directory / "both.crt", member.home / "cluster.crt")
@@ -192,9 +161,11 @@ def test_a_cluster_of_0_8_0_replaces_a_machine_and_gets_a_ca_as_the_reference_sa
         member.run("init", "--update")
     assert f"leaves out {new.host}" in first.run("init", "--token", "--gateway").stderr
 
-    follow(site, first, steps_of("Replace the CA")[0])
+    assert "from-one-certificate-to-a-ca" in first.refusal("init", "--rotate")
+    make, install = steps_of("From one certificate to a CA")
+    follow(site, first, make)
     for machine in first, second, new:
-        follow(site, machine, steps_of("From one certificate to a CA")[0])
+        follow(site, machine, install)
         machine.process.send_signal(signal.SIGTERM)
         machine.process.wait()
         machine.start()
