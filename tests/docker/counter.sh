@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# An application that counts over one connection, and ends at the first wrong reply. Its argument is the URL of `join`.
+# An application that counts over one connection, and ends at the first wrong reply. Its arguments are the URL of
+# `join`, and the key.
 set -eu
 [[ $1 =~ ^redis://(.*):(.*)@(.*):(.*)$ ]]
 exec 3<>"/dev/tcp/${BASH_REMATCH[3]}/${BASH_REMATCH[4]}"
@@ -14,7 +15,7 @@ expect() { # REPLY WORDS...
 
 expect +OK AUTH "${BASH_REMATCH[1]}" "${BASH_REMATCH[2]}"
 for ((count = 1; ; count++)); do
-    expect ":$count" INCR count
+    expect ":$count" INCR "$2"
     echo "$count"
     if read -r -t 0.02 <&3; then echo "a reply without a request: $REPLY" && exit 1; fi
 done
