@@ -1,4 +1,4 @@
-/* Reads and writes the cluster record "added-users". */
+/* Reads and writes the cluster records of added_users.h. */
 #include "kv/client/added_users.h"
 
 #include "kv/client/clients.h"
@@ -7,7 +7,8 @@
 #include "kv/data/replica.h"
 #include "kv/peer/mesh.h"
 
-#define ADDED_USERS_RECORD "added-users"
+#define ADDED_USERS_RECORD     "added-users"
+#define RESTORED_BACKUP_RECORD "restored-backup"
 
 uint64_t added_users_since_ms(const struct clients *clients)
 {
@@ -33,4 +34,20 @@ void added_users_write(struct replica *r, struct moment now, uint64_t version, u
     text[size++] = ' ';
     size += bytes_print_u64(since_ms, text + size);
     (void)cluster_records_write(r, now, ADDED_USERS_RECORD, bytes_of(text, size));
+}
+
+uint64_t added_users_backup_ms(const struct replica *r)
+{
+    uint64_t made_ms = 0;
+    const struct bytes text = cluster_records_get(r->store, RESTORED_BACKUP_RECORD);
+    return bytes_parse_u64(text, &made_ms) ? made_ms : 0;
+}
+
+int added_users_note_backup(struct replica *r, struct moment now, uint64_t made_ms)
+{
+    uint8_t text[BYTES_DIGITS_MAX];
+    if (made_ms <= added_users_backup_ms(r))
+        return 0;
+    return cluster_records_write(r, now, RESTORED_BACKUP_RECORD,
+                                 bytes_of(text, bytes_print_u64(made_ms, text)));
 }

@@ -6,7 +6,10 @@
  *     VERSION SINCE_MS      the table's version, and the birth of the cluster id that has begun the table
  *
  * The record counts only for that version. So it lapses for good if a table is written without it: by ACL DELUSER, by a
- * restore or a move, or by a node up to 0.12.0. A new shard gets SINCE_MS with its copy of the users. */
+ * restore or a move, or by a node up to 0.12.0. A new shard gets SINCE_MS with its copy of the users.
+ *
+ * A backup also proves the deletion of the users that it lacks, even if its restore writes no table. So the record
+ * "restored-backup" has the time of the newest such backup, and older ones add no user. */
 #ifndef KV_CLIENT_ADDED_USERS_H
 #define KV_CLIENT_ADDED_USERS_H
 
@@ -21,5 +24,11 @@ uint64_t added_users_since_ms(const struct clients *clients);
 
 /* Call it in the request that has written this version of the table. If it fails, the record lapses. */
 void added_users_write(struct replica *r, struct moment now, uint64_t version, uint64_t since_ms);
+
+/* Returns the Unix time of the newest restored backup; 0 = none was noted. */
+uint64_t added_users_backup_ms(const struct replica *r);
+
+/* Keeps the later time. Returns as replica_write(). */
+int added_users_note_backup(struct replica *r, struct moment now, uint64_t made_ms);
 
 #endif

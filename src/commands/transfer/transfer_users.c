@@ -5,6 +5,7 @@
 
 #include "../connection/acl_stored.h"
 
+#include "kv/client/added_users.h"
 #include "kv/client/authors.h"
 #include "kv/client/clients.h"
 #include "kv/client/route.h"
@@ -164,6 +165,20 @@ static void replace_stored_users(struct command_call *call, struct bytes old)
     buffer_close(&table);
 }
 
+static void note_restored_backup(struct command_call *call)
+{
+    uint64_t made_ms = 0;
+    if (!bytes_parse_u64(call->words[3], &made_ms)) {
+        reply_error_syntax(call->reply);
+        return;
+    }
+    const int error = added_users_note_backup(call->replica, call->now, made_ms);
+    if (error != 0)
+        reply_error(call->reply, "%s", replica_error_text(error));
+    else
+        reply_ok(call->reply);
+}
+
 static void transfer_users_with(struct command_call *call, struct bytes table)
 {
     if (call->word_count == 2) {
@@ -172,6 +187,9 @@ static void transfer_users_with(struct command_call *call, struct bytes table)
     } else if (call->word_count == 3 && command_word_is(call, 2, "TOKENS")) {
         if (acl_stored_may_run(call, "LIST"))
             reply_value(call->reply, token_roll_get(call->replica->store));
+    } else if (call->word_count == 4 && command_word_is(call, 2, "RESTORED")) {
+        if (acl_stored_may_run(call, "SETUSER") && acl_stored_may_change(call))
+            note_restored_backup(call);
     } else if (call->word_count != 4 && call->word_count != 5) {
         reply_error_syntax(call->reply);
     } else if (acl_stored_may_run(call, "SETUSER") && acl_stored_may_run(call, "DELUSER") &&
@@ -180,7 +198,7 @@ static void transfer_users_with(struct command_call *call, struct bytes table)
     }
 }
 
-/* TRANSFER USERS [TOKENS | version list [added_since_ms]] */
+/* TRANSFER USERS [TOKENS | RESTORED made_ms | version list [added_since_ms]] */
 void cmd_transfer_users(struct command_call *call)
 {
     struct buffer table;

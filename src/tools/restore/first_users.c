@@ -3,6 +3,8 @@
 #include "kv/client/stored_lines.h"
 #include "kv/client/token_logins.h"
 
+#include <inttypes.h>
+
 /* Returns the roll for this version of the users, borrowed until the next request; else nothing. */
 static struct bytes ask_for_roll(struct remote *node, uint64_t version)
 {
@@ -16,7 +18,13 @@ static struct bytes ask_for_roll(struct remote *node, uint64_t version)
 
 bool first_users_succeed(struct remote *node, uint64_t made_ms)
 {
-    return made_ms != 0 && node_users_added_since_ms(node) > made_ms;
+    return made_ms != 0 && node_users_added_since_ms(node) > made_ms &&
+           node_users_backup_ms(node) <= made_ms;
+}
+
+void first_users_note_backup(struct remote *leader, uint64_t made_ms)
+{
+    (void)remote_try(leader, "TRANSFER USERS RESTORED %" PRIu64, made_ms);
 }
 
 void first_users_read(struct first_users *f, struct remote *node, struct bytes saved,

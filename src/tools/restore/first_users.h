@@ -1,6 +1,7 @@
 /* Adds saved users to a cluster or shard that is *fresh*, which means that it cannot have deleted one unnoticed:
  *
- * - It *succeeds* the backup: it was born later, and has only added users since (kv/client/added_users.h).
+ * - It *succeeds* the backup: it was born later, has only added users since, and has got no newer backup
+ *   (kv/client/added_users.h).
  * - Or it has never had stored users, except the logins of gateway tokens. It knows which of those it has deleted.
  *
  * Present users stay as they are. All lists are sorted, and have the form of node_users.h. */
@@ -17,6 +18,9 @@ struct first_users {
 
 /* made_ms: the Unix time of the backup, here and below; 0 = unknown. */
 bool first_users_succeed(struct remote *node, uint64_t made_ms);
+
+/* From now on, the cluster succeeds no older backup. Ignores a refusal, because the keys need no right to change users. */
+void first_users_note_backup(struct remote *leader, uint64_t made_ms);
 
 /* The caller closes `f`, also after a failure. */
 void first_users_read(struct first_users *f, struct remote *node, struct bytes saved,

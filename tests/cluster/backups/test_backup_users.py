@@ -104,6 +104,24 @@ def test_an_older_backup_adds_no_user_after_a_restore(kv: Lab, old: Node, saved:
     assert not logs_in(new)
 
 
+def test_a_backup_without_users_keeps_those_of_an_older_one_out(kv: Lab, old: Node, saved: Path) -> None:
+    assert old.cmd("ACL", "DELUSER", "app") == "1"
+    run(old, "backup", newer := saved.with_name("newer"))
+    new = kv.node("new")
+    run(new, "restore", "--yes", newer)
+    assert new.cmd("ACL", "SETUSER", "metrics") == "OK"
+    assert "do not come back: app\n" in run(new, "restore", "--with-users", "--yes", saved)
+    assert not logs_in(new)
+
+
+def test_a_repeated_restore_brings_the_users_that_the_first_has_not(kv: Lab, saved: Path) -> None:
+    new = kv.node("new")
+    assert new.cmd("ACL", "SETUSER", "metrics") == "OK"
+    assert "left out: app\n" in run(new, "restore", "--yes", saved)
+    run(new, "restore", "--with-users", "--yes", saved)
+    assert logs_in(new)
+
+
 def test_a_copy_of_the_users_does_not_keep_the_saved_ones_out_of_a_new_shard(kv: Lab, saved: Path) -> None:
     shards = Installation(kv, ONLY_A)
     shards.must("call", "ACL", "SETUSER", "metrics")
