@@ -6,7 +6,8 @@
  *     VERSION SINCE_MS      the table's version, and the birth of the cluster id that has begun the table
  *
  * The record counts only for that version. So it lapses for good if a table is written without it: by ACL DELUSER, by a
- * restore or a move, or by a node up to 0.12.0. A new shard gets SINCE_MS with its copy of the users.
+ * move, or by a node up to 0.12.0. A new shard gets SINCE_MS with its copy of the users. A restore that brings users sets it
+ * to a time before all backups, so that the record still proves that this cluster has deleted no user.
  *
  * A backup also proves the deletion of the users that it lacks, even if its restore writes no table. So the record
  * "restored-backup" has the time of the newest such backup, and older ones add no user. */

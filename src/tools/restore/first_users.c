@@ -67,6 +67,6 @@ void first_users_store(struct remote *leader, struct bytes saved, uint64_t made_
     first_users_read(&f, leader, saved, made_ms);
     if (!f.is_fresh)
         remote_fail(leader, STATUS_SERVER, "%s", first_users_refusal(&f));
-    node_users_replace(leader, f.now.version, buffer_bytes(&f.merged));
+    node_users_restore(leader, f.now.version, buffer_bytes(&f.merged));
     first_users_close(&f);
 }

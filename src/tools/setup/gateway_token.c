@@ -157,6 +157,7 @@ static int ask_to_store(struct setup *s)
 struct login_store {
     struct machine *entrance; /* its remote is connected to a leader port */
     struct token_login gateway, app;
+    bool may_have_deleted; /* a missing login, without a trace */
 };
 
 /* A new password for the application revokes nothing. Without the roll, a deletion still shows if one login is left: an
@@ -183,7 +184,10 @@ static int check_old_token(struct setup *s, struct login_store *store, bool *mus
     const bool is_new = users.version == 0;
     const bool is_valid = look_up_token(s, buffer_bytes(&users.stored), roll, store);
     const bool knows_revoked = roll.size > 0;
+    const bool is_complete = gateway->is_stored && app->is_stored;
     node_users_close(&users);
+    store->may_have_deleted =
+        !is_complete && !is_new && !knows_revoked && node_users_added_since_ms(r) == 0;
     remote_query(r, "INFO everything");
     if (r->status != 0)
         return 0;
@@ -192,7 +196,13 @@ static int check_old_token(struct setup *s, struct login_store *store, bool *mus
                          "this cluster has revoked the token of %s; nothing was changed. Without "
                          "--again, you get a new token",
                          app->name);
-    if (*must_ask || (gateway->is_stored && app->is_stored))
+    if (store->may_have_deleted && !s->request.is_forced)
+        return tool_fail(s->tool, STATUS_FAILED,
+                         "this cluster may have revoked the token of %s; nothing was changed. "
+                         "Without --again, you get a new token. If you know that this one was "
+                         "never revoked, add --force",
+                         app->name);
+    if (*must_ask || is_complete)
         return 0;
     const bool is_empty = remote_number(r, "keys") == 0;
     if (!is_new)
@@ -281,7 +291,7 @@ static int write_logins(struct setup *s, struct login_store *store, bool has_app
     return 0;
 }
 
-/* A token that one shard has revoked changes no other. A password that one has replaced reaches no other, and leaves the token. */
+/* A token that one shard has revoked changes no other. A password that one may have replaced reaches no other, and leaves the token. */
 static int store_in_all_shards(struct setup *s, const struct shard_map *map,
                                struct join_token *token, struct token_login gateway,
                                struct token_login app)
@@ -294,7 +304,8 @@ static int store_in_all_shards(struct setup *s, const struct shard_map *map,
         stores[i].gateway = gateway;
         stores[i].app = app;
         status = s->request.is_again ? check_old_token(s, &stores[i], &must_ask) : 0;
-        if (stores[i].app.has_other_password)
+        if (stores[i].app.has_other_password ||
+            (stores[i].may_have_deleted && !stores[i].app.is_stored))
             token->fields[JOIN_APP_PASSWORD] = "";
     }
     status = status != 0 || !must_ask ? status : ask_to_store(s);
@@ -316,9 +327,8 @@ static int store_logins(struct setup *s, struct join_token *token, const struct 
     if (status != 0)
         return status;
     if (!join_token_has(token, JOIN_APP_PASSWORD))
-        tool_say(
-            "The application's password was replaced, so the printed token has none. Store it in "
-            "place of a token that has the old one.");
+        tool_say("The application's password may have been replaced, so the printed token has "
+                 "none. Store it in place of a token that has the old one.");
     if (s->request.is_trial)
         tool_say("Would create %s users, and print a token for %s.",
                  s->request.is_again ? "the missing" : "two", token->fields[JOIN_PEERS]);

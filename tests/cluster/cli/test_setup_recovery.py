@@ -151,8 +151,8 @@ def test_machines_get_their_old_names_after_one_has_moved(site: Site) -> None:
 def answer_again(member: Machine, token: str, answer: bytes) -> int:
     ours, theirs = pty.openpty()
     with open(ours, "wb", 0) as keyboard, open(theirs) as terminal:
-        tool = subprocess.Popen([BINARY, *AGAIN, "--dir", member.home], stdin=terminal, stderr=subprocess.PIPE,
-                                env=environment())
+        tool = subprocess.Popen([BINARY, *AGAIN, "--force", "--dir", member.home], stdin=terminal,
+                                stderr=subprocess.PIPE, env=environment())
         keyboard.write(token.encode())
         assert any(b"cannot know" in line for line in tool.stderr)
         keyboard.write(answer + b"\n")
@@ -177,11 +177,28 @@ def test_a_revoked_token_is_refused_or_needs_consent(site: Site) -> None:
         assert ("has revoked" in said) == bool(status) and admin.acl_list() == before
 
     admin.execute_command("ACL", "SETUSER", "metrics")
-    assert "cannot know" in member.refusal(*AGAIN, token=token, status=2)
-    assert member.run(*AGAIN, "--try", token=token).stdout == ""
+    assert "may have revoked" in member.refusal(*AGAIN, "--yes", token=token)
+    assert "cannot know" in member.refusal(*AGAIN, "--force", token=token, status=2)
+    assert member.run(*AGAIN, "--force", "--try", token=token).stdout == ""
     assert answer_again(member, token, b"n") == 1 and admin.acl_deluser(app, gateway) == 0
     assert answer_again(member, token, b"y") == 0 and admin.acl_deluser(app, gateway) == 2
-    assert member.run(*AGAIN, "--yes", token=token).stdout == token and admin.acl_deluser(app, gateway) == 2
+    assert member.run(*AGAIN, "--force", "--yes", token=token).stdout != token
+    assert admin.acl_getuser(gateway)["passwords"] and not admin.acl_getuser(app)["passwords"]
+
+
+def test_a_token_that_is_newer_than_the_backup_returns(site: Site, tmp_path: Path) -> None:
+    members_token = begin_alone(lost := site.machine(1), "--no-tls")
+    eventually(lambda: answers(lost.client()), 30, "the member leads")
+    lost.client().execute_command("ACL", "SETUSER", "metrics")
+    lost.client().set("key", "value")
+    lost.tool("backup", backup := f"{tmp_path}/all.backup")
+    token = lost.token("--gateway")
+    lost.kill()
+    (new := site.machine(1)).join(members_token)
+    new.start()
+    eventually(lambda: answers(new.client()), 30, "the new member leads")
+    assert "undo: metrics" in new.tool("restore", "--yes", backup)
+    assert new.run(*AGAIN, "--yes", token=token).stdout == token and len(new.client().acl_users()) == 4
 
 
 def test_a_token_outlives_the_password_of_its_application(site: Site) -> None:
@@ -205,7 +222,7 @@ def test_a_token_outlives_the_password_of_its_application(site: Site) -> None:
     assert "has revoked" in member.refusal(*AGAIN, "--yes", token=token)
     assert "no member accepts" in app.refusal("join", token=renewed)
     admin.acl_deluser(user)
-    assert f"ACL SETUSER {user} '>PASSWORD'" in member.run(*AGAIN, "--yes", token=renewed).stderr
+    assert f"ACL SETUSER {user} '>PASSWORD'" in member.run(*AGAIN, "--force", "--yes", token=renewed).stderr
     [line] = [line for line in admin.acl_list() if user in line]
     assert "#" not in line and "nopass" not in line
     admin.acl_deluser(user)
