@@ -49,12 +49,25 @@ TEST(lost_gateway_is_not_replaced_by_the_restart_of_another)
     assert_int_equal(all.rows[1].state, LOST_GATEWAY_REPLACED);
 }
 
+TEST(lost_gateway_is_not_replaced_by_a_clean_restart_at_its_address)
+{
+    struct lost_gateways all = {};
+    lose(&all, "10.0.0.1:1", 1, 2, 50000);
+    tick_lost_at(&all, 60000);
+    lost_gateways_note_goodbye(&all, "10.0.0.1:2");
+    lost_gateways_offer(&all, (struct gateway_heir){"10.0.0.1:3", 3, 65000}, 1);
+    assert_int_equal(all.rows[0].state, LOST_GATEWAY_MISSING);
+    lost_gateways_offer(&all, (struct gateway_heir){"10.0.0.1:4", 4, 70000}, 2);
+    assert_int_equal(all.rows[0].state, LOST_GATEWAY_REPLACED);
+}
+
 TEST(lost_gateway_returns_or_restarts_although_others_have_left)
 {
     struct lost_gateways all = {};
     lose(&all, "10.0.0.1:1", 1, 9, 50000);
     lose(&all, "10.0.0.2:1", 2, 8, 50000);
     tick_lost_at(&all, 60000);
+    lost_gateways_note_goodbye(&all, "10.0.0.3:1");
     lost_gateways_note_return(&all, 2);
     assert_int_equal(all.rows[0].state, LOST_GATEWAY_MISSING);
     assert_int_equal(all.rows[1].state, LOST_GATEWAY_REPLACED);

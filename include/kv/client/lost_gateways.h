@@ -26,6 +26,8 @@ struct lost_gateway {
     uint64_t doubt_ms; /* it may have vanished so long before `ended` */
     uint64_t run; /* the checksum of its secret */
     uint64_t successor; /* the run that has taken its place; 0 = none */
+    bool
+        has_stopped_neighbour; /* since the loss, another gateway at this IP address has stopped cleanly */
 };
 
 /* Begins zeroed. */
@@ -53,11 +55,15 @@ void lost_gateways_note_end(struct lost_gateways *all, const char *address,
 
 void lost_gateways_note_return(struct lost_gateways *all, uint64_t run);
 
+/* Notes that the gateway at "IP:port" stops cleanly. */
+void lost_gateways_note_goodbye(struct lost_gateways *all, const char *address);
+
 /* Returns the earliest Unix time at which a gateway can have started that takes a place. MOMENT_NEVER = no place is open. */
 uint64_t lost_gateways_open_since(const struct lost_gateways *all);
 
 /* Gives the gateway the place of one that was lost before it started, best at the same IP address. It gets at most one.
- * Another address also needs as many `connected` gateways as before the loss: it may only have restarted after a clean stop. */
+ * If it may only have restarted after a clean stop, as many gateways as before the loss must be `connected`. That applies at
+ * another address, and at the same one if a gateway has stopped there. */
 void lost_gateways_offer(struct lost_gateways *all, struct gateway_heir heir, uint32_t connected);
 
 void lost_gateways_tick(struct lost_gateways *all, struct moment now, bool leads);

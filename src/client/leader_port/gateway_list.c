@@ -187,9 +187,10 @@ static void list_lost(const struct lost_gateways *all, struct buffer *out)
         if (lost_gateway_is_certain(row))
             buffer_printf(out,
                           "lost_gateway%" PRIu32 ":ip=%s,lost_ms=%" PRIu64 ",connected=%" PRIu32
-                          ",replaced=%d,run=%" PRIu64 ",successor=%" PRIu64 "\n",
+                          ",replaced=%d,run=%" PRIu64 ",successor=%" PRIu64 ",stopped=%d\n",
                           count++, row->ip, row->ended.wall_ms, row->connected,
-                          row->state == LOST_GATEWAY_REPLACED, row->run, row->successor);
+                          row->state == LOST_GATEWAY_REPLACED, row->run, row->successor,
+                          row->has_stopped_neighbour);
     }
 }
 
@@ -303,8 +304,9 @@ static void list_expected(const struct lost_gateway *row, uint32_t index, struct
 {
     buffer_printf(out,
                   "expected_gateway%" PRIu32 ":ip=%s,run=%" PRIu64 ",connected=%" PRIu32
-                  ",successor=%" PRIu64 "\n",
-                  index, row->ip, row->run, row->connected, row->successor);
+                  ",successor=%" PRIu64 ",stopped=%d\n",
+                  index, row->ip, row->run, row->connected, row->successor,
+                  row->has_stopped_neighbour);
 }
 
 void gateway_list_print_expected(const struct clients *clients, struct buffer *out)

@@ -18,6 +18,7 @@ static struct lost_gateway copy_gateway_row(struct bytes pairs, enum lost_gatewa
                                .ended.wall_ms = wall_ms,
                                .run = description_pair_number(pairs, "run"),
                                .successor = description_pair_number(pairs, "successor")};
+    row.has_stopped_neighbour = description_pair_number(pairs, "stopped") != 0;
     snprintf(row.ip, sizeof row.ip, "%.*s", (int)ip.size, (const char *)ip.data);
     return row;
 }
