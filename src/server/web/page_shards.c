@@ -38,7 +38,8 @@ static void print_shard_faults(struct page *p, const struct shard_map *map, cons
             continue;
         buffer_append_text(p->out, count++ == 0 ? "<td class=\"text\">" : "<br>");
         address_text(n->host, n->port, address);
-        if (has_problem && !shard_node_disagrees(map, n))
+        if (has_problem &&
+            (n->problem == &PROBLEM_TABLE[PROBLEM_SHARD_FILE] || !shard_node_disagrees(map, n)))
             html_text(p->out, wording_of_probe(n->problem, address, text));
         else
             html_printf(p->out, "%s%s", address, fault);

@@ -88,7 +88,12 @@ const char *wording_of_probe(const struct problem *p, const char *address,
         clause, bytes_of(text, strchr(text, '{') != nullptr ? strcspn(text, ",") : strlen(text)));
     if (has_this_node(clause))
         return wording_with_subject(clause, address, address, out);
-    if (strchr(clause, '{') != nullptr)
+    if (p == &PROBLEM_TABLE[PROBLEM_SHARD_FILE])
+        (void)snprintf(out, PROBLEM_TEXT_BYTES,
+                       "%s has lost its data, or cannot confirm its slots. If the data is lost, "
+                       "run simple-kv restore FILE",
+                       address);
+    else if (strchr(clause, '{') != nullptr)
         (void)snprintf(out, PROBLEM_TEXT_BYTES, "%s reports a serious problem", address);
     else
         (void)snprintf(out, PROBLEM_TEXT_BYTES, "%s reports that %c%.500s", address,

@@ -8,11 +8,12 @@ import pytest
 
 from clitest import fails
 from gateway import prepare_gateway, start_gateway
-from kvtest import BINARY, Lab, Node, eventually
+from kvtest import BINARY, Lab, Node, eventually, free_ports
 from leadertest import wait_leader
 from released import LAST, released_program
 from shardbackuptest import HALVES, OF_A, OF_B, ONLY_A, REFUSED, UNEVEN, Installation
 from shardtest import give_map
+from webtest import page_of
 
 LOST = b"-TRYAGAIN this shard has lost its data"
 REPLACED = b"-TRYAGAIN other machines have replaced this shard"
@@ -111,6 +112,22 @@ def test_the_restore_says_that_it_leaves_another_empty_shard_alone(kv: Lab) -> N
     assert b"no keys either" not in shards.must("restore", "--try", backup).stderr
     shards.run("a", "FLUSHALL")
     assert b"no keys either" in shards.must("restore", "--yes", backup).stderr
+
+
+def test_the_other_shard_names_the_loss_and_blames_no_map(kv: Lab) -> None:
+    def names_only_the_loss() -> bool:
+        page, status = page_of(a), shards.cli("status").stdout
+        return ("has lost its data" in page and "restore FILE" in page and "another map" not in page
+                and b"restore FILE" in status and b"do not agree" not in status)
+
+    shards = Installation(kv, HALVES)
+    (a,), (b,) = shards["a"], shards["b"]
+    a.stop().options["http_port"] = free_ports(1)[0]
+    a.start().wait_ready()
+    shutil.rmtree(b.kill().options["data_dir"])
+    b.options["shards"].write_text(shards.text(ONLY_A))  # as after init --shard, which leaves the slots to reshard
+    b.start().wait_ready()
+    eventually(names_only_the_loss, 30, "the page and the status name the cause")
 
 
 def test_no_advice_harms_its_recovery_or_the_other_shards(kv: Lab) -> None:
