@@ -736,6 +736,27 @@ STAGE_TEST(gateway_shards_rule_6_a_plan_waits_until_the_gateway_reaches_the_targ
     assert_string_equal(ask_step(g, tool, "PLAN", HALVES, 2), "+OK\r\n");
 }
 
+/* Returns the gateways that are reported to miss shard b after so many more seconds. */
+static uint32_t missing_b_after(struct stage *g, uint64_t seconds)
+{
+    char ip[TUNNEL_ADDRESS_BYTES];
+    g->s.pair->now.mono_ms += seconds * 1000;
+    return unreached_count_of_shard(g->clients, "b", g->s.pair->now, true, ip);
+}
+
+STAGE_TEST(gateway_shards_other_news_does_not_delay_the_warning_about_a_shard)
+{
+    migration_use_file(g->clients, map_of(g, ALL_AT_A), g->s.pair->now);
+    struct visitor *gateway = accepted_gateway(g);
+    tell_port(gateway, true);
+    assert_int_equal(missing_b_after(g, 1), 0);
+    tell_port(gateway, false);
+    assert_int_equal(missing_b_after(g, 1), 0);
+    tell_port(gateway, false);
+    assert_int_equal(missing_b_after(g, 8), 0);
+    assert_int_equal(missing_b_after(g, 1), 1);
+}
+
 STAGE_TEST(carrier_ends_at_ports_without_a_map_or_beyond_their_limit)
 {
     static const uint8_t zeros[GREETING_PORTS_BYTES_MAX + 1];
