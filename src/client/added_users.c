@@ -9,6 +9,7 @@
 
 #define ADDED_USERS_RECORD     "added-users"
 #define RESTORED_BACKUP_RECORD "restored-backup"
+#define CHANGED_TOKEN_RECORD   "changed-token"
 
 uint64_t added_users_since_ms(const struct clients *clients)
 {
@@ -50,4 +51,16 @@ int added_users_note_backup(struct replica *r, struct moment now, uint64_t made_
         return 0;
     return cluster_records_write(r, now, RESTORED_BACKUP_RECORD,
                                  bytes_of(text, bytes_print_u64(made_ms, text)));
+}
+
+bool added_users_has_changed_token(const struct replica *r)
+{
+    return cluster_records_get(r->store, CHANGED_TOKEN_RECORD).size > 0;
+}
+
+int added_users_note_changed_token(struct replica *r, struct moment now)
+{
+    return added_users_has_changed_token(r)
+               ? 0
+               : cluster_records_write(r, now, CHANGED_TOKEN_RECORD, bytes_text("1"));
 }

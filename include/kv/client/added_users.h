@@ -10,7 +10,10 @@
  * to a time before all backups, so that the record still proves that this cluster has deleted no user.
  *
  * A backup also proves the deletion of the users that it lacks, even if its restore writes no table. So the record
- * "restored-backup" has the time of the newest such backup, and older ones add no user. */
+ * "restored-backup" has the time of the newest such backup, and older ones add no user.
+ *
+ * The record "changed-token" exists once ACL SETUSER has changed a login of a gateway token. Until then, these logins are as
+ * in their tokens, so a backup has the same or a newer state. */
 #ifndef KV_CLIENT_ADDED_USERS_H
 #define KV_CLIENT_ADDED_USERS_H
 
@@ -31,5 +34,10 @@ uint64_t added_users_backup_ms(const struct replica *r);
 
 /* Keeps the later time. Returns as replica_write(). */
 int added_users_note_backup(struct replica *r, struct moment now, uint64_t made_ms);
+
+bool added_users_has_changed_token(const struct replica *r);
+
+/* Call it before the change. Returns as replica_write(). */
+int added_users_note_changed_token(struct replica *r, struct moment now);
 
 #endif

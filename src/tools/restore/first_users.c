@@ -27,13 +27,37 @@ void first_users_note_backup(struct remote *leader, uint64_t made_ms)
     (void)remote_try(leader, "TRANSFER USERS RESTORED %" PRIu64, made_ms);
 }
 
+/* --again stores both logins. It stores no password that is known to be replaced, and the backup may still have that one. */
+static bool is_as_in_token(const struct stored_line *line, struct bytes present)
+{
+    char gateway[sizeof TOKEN_LOGIN_PREFIX + TOKEN_ID_DIGITS + sizeof TOKEN_GATEWAY_SUFFIX];
+    if (!token_is_login(line->name) || memchr(line->whole.data, '#', line->whole.size) == nullptr)
+        return false;
+    (void)snprintf(gateway, sizeof gateway, "%.*s" TOKEN_GATEWAY_SUFFIX,
+                   (int)(strlen(TOKEN_LOGIN_PREFIX) + TOKEN_ID_DIGITS), line->name.data);
+    return stored_lines_find(present, bytes_text(gateway)).whole.size > 0;
+}
+
+static void list_staying_users(struct first_users *f, struct bytes replacing)
+{
+    const struct bytes present = buffer_bytes(&f->now.stored);
+    for (struct bytes rest = present; rest.size > 0;) {
+        const struct stored_line line = stored_lines_take(&rest);
+        const struct bytes saved = stored_lines_seek(&replacing, line.name).whole;
+        if (saved.size == 0 || bytes_equal(saved, line.whole) || !is_as_in_token(&line, present))
+            buffer_append(&f->staying, line.whole);
+    }
+}
+
 void first_users_read(struct first_users *f, struct remote *node, struct bytes saved,
                       uint64_t made_ms)
 {
     node_users_read(&f->now, node);
     const bool succeeds = first_users_succeed(node, made_ms);
+    buffer_init(&f->staying, node->info.allocator);
+    list_staying_users(f, succeeds && !node_users_changed_token(node) ? saved : bytes_text(""));
     struct bytes roll = f->now.version != 0 ? ask_for_roll(node, f->now.version) : bytes_text("");
-    struct bytes present = buffer_bytes(&f->now.stored);
+    struct bytes present = buffer_bytes(&f->staying);
     f->is_fresh = succeeds || f->now.version == 0 || roll.size > 0;
     buffer_init(&f->merged, node->info.allocator);
     while (f->is_fresh && saved.size > 0) {
@@ -41,17 +65,18 @@ void first_users_read(struct first_users *f, struct remote *node, struct bytes s
         struct bytes before = present;
         const bool exists = stored_lines_seek(&present, line.name).whole.size > 0;
         buffer_append(&f->merged, bytes_of(before.data, before.size - present.size));
-        if (!exists && !token_roll_has(roll, line.name))
+        if (!exists && (succeeds || !token_roll_has(roll, line.name)))
             buffer_append(&f->merged, line.whole);
     }
     buffer_append(&f->merged, present);
-    if (buffer_failed(&f->merged))
+    if (buffer_failed(&f->staying) || buffer_failed(&f->merged))
         remote_fail(node, STATUS_FAILED, "this program is out of memory");
 }
 
 void first_users_close(struct first_users *f)
 {
     node_users_close(&f->now);
+    buffer_close(&f->staying);
     buffer_close(&f->merged);
 }
 

@@ -4,7 +4,8 @@
  *   (kv/client/added_users.h).
  * - Or it has never had stored users, except the logins of gateway tokens. It knows which of those it has deleted.
  *
- * Present users stay as they are. All lists are sorted, and have the form of node_users.h. */
+ * Present users stay as they are, except the logins that `init --again` has stored in a successor: their token is older than
+ * the backup, and may have a replaced password. All lists are sorted, and have the form of node_users.h. */
 #ifndef KV_TOOLS_RESTORE_FIRST_USERS_H
 #define KV_TOOLS_RESTORE_FIRST_USERS_H
 
@@ -13,7 +14,8 @@
 struct first_users {
     struct node_users now;
     bool is_fresh;
-    struct buffer merged; /* the present users, and the saved ones that may return */
+    struct buffer staying; /* the present users that no saved one replaces */
+    struct buffer merged; /* those, and the saved ones that may return */
 };
 
 /* made_ms: the Unix time of the backup, here and below; 0 = unknown. */

@@ -198,6 +198,22 @@ def test_saved_users_join_the_tokens_of_a_new_cluster(kv: Lab, way: str) -> None
 
 
 @both_ways
+def test_a_saved_login_replaces_that_of_the_token_but_no_changed_one(kv: Lab, way: str) -> None:
+    lost, app = single(kv, "lost"), min(logins(1))
+    add_tokens(lost, 1)
+    assert ask(lost, "ACL", "SETUSER", app, "resetpass", ">second") == b"OK"
+    saved = Saved(lost, way, kv.directory)
+    untouched, changed = single(kv, "untouched"), single(kv, "changed")
+    for node in untouched, changed:
+        add_tokens(node, 1)
+    assert ask(changed, "ACL", "SETUSER", app, "resetpass", ">third") == b"OK"
+    before = ask(changed, "ACL", "LIST")
+    assert f"after an undo: {app}\n" in saved.bring_to(untouched)
+    assert ask(untouched, "ACL", "STORED") == ask(lost, "ACL", "STORED")
+    assert "stay as they are" in saved.bring_to(changed) and ask(changed, "ACL", "LIST") == before
+
+
+@both_ways
 def test_a_revoked_token_does_not_return(kv: Lab, way: str) -> None:
     node = single(kv, "node")
     add_tokens(node, 1, 2)
