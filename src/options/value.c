@@ -56,8 +56,10 @@ int value_parse_time(const char *text, uint64_t *ms)
     size_t digits = strspn(text, "0123456789");
     if (text[digits] == '\0')
         return scaled(bytes_of(text, digits), 1, ms);
+    if (strcmp(text + digits, "M") == 0) /* it can mean months */
+        return -EINVAL;
     for (size_t i = 0; i < COUNT_OF(TIMES); i++) {
-        if (strcmp(text + digits, TIMES[i].name) == 0)
+        if (bytes_equal_ignoring_case(bytes_text(text + digits), bytes_text(TIMES[i].name)))
             return scaled(bytes_of(text, digits), TIMES[i].factor, ms);
     }
     return -EINVAL;

@@ -20,6 +20,7 @@ FIXTURE_TEST(options_parse_ignores_case_only_in_option_names_and_fixed_words)
     const char *path =
         write_file(f, "[Simple-KV]\nNAME = \"Shop\"\nData-Dir = /Srv\ncluster = 'Eu'\n"
                       "log-level = WARN\nmax-memory-policy = AllKeys-LRU\n"
+                      "ack-timeout = 1H\nmax-memory = 1GIB\ncache-keys = DB1,DB2*\n"
                       "keys-limit = NONE\nleader-port = Auto\npassword-file = NONE");
     assert_accepted(f, ARGUMENTS("--config", path), NULL);
     assert_string_equal(f->o.name, "Shop");
@@ -27,6 +28,8 @@ FIXTURE_TEST(options_parse_ignores_case_only_in_option_names_and_fixed_words)
     assert_string_equal(f->o.cluster, "Eu");
     assert_int_equal(f->o.log_level, LOG_LEVEL_WARN);
     assert_string_equal(f->o.max_memory_policy, "allkeys-lru");
+    assert_int_equal(f->o.ack_timeout_ms, 3600000);
+    assert_string_equal(f->o.cache_keys, "db1,DB2*");
     assert_true(f->o.keys_limit == OPTIONS_NO_NUMBER && f->o.leader_port_is_auto);
     assert_false(options_are_open(&f->o)); /* it may be a file */
 }

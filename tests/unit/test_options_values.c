@@ -232,7 +232,7 @@ static const struct {
     {"ack-timeout", "1e3", "from 1ms to 1d"},
     {"ack-timeout", "1.5s", "from 1ms to 1d"},
     {"ack-timeout", "5 s", "from 1ms to 1d"},
-    {"ack-timeout", "5S", "from 1ms to 1d"},
+    {"ack-timeout", "5M", "from 1ms to 1d"},
     {"ack-timeout", "s", "from 1ms to 1d"},
     {"ack-timeout", "25h", "from 1ms to 1d"},
     {"ack-timeout", "2d", "from 1ms to 1d"},

@@ -24,7 +24,7 @@ without shards. */}}
 {{- define "simple-kv.amount" -}}
 {{- $sizes := dict "b" 1 "k" 1e3 "m" 1e6 "g" 1e9 "kb" 1024 "kib" 1024 "mb" 1048576 "mib" 1048576 "gb" 1073741824 "gib" 1073741824 -}}
 {{- $units := dict "size" $sizes "time" (dict "ms" 1 "s" 1e3 "m" 6e4 "h" 36e5 "d" 864e5) -}}
-{{- $text := eq (first .) "size" | ternary (lower (last .)) (last .) -}}
+{{- $text := and (eq (first .) "time") (hasSuffix "M" (last .)) | ternary (last .) (lower (last .)) -}}
 {{- $digits := regexFind "^[0-9]{1,20}" $text -}}
 {{- $factor := eq $digits $text | ternary 1 (dig (first .) (trimPrefix $digits $text) 0 $units) -}}
 {{- if and $digits $factor }}{{ mulf (float64 $digits) $factor }}{{ else }}-1{{ end -}}

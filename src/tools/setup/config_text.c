@@ -2,6 +2,7 @@
 #include "setup.h"
 
 #include "kv/options/traits.h"
+#include "kv/options/value.h"
 
 #include <ctype.h>
 
@@ -48,8 +49,10 @@ static const char *spell_plainly(struct setup *s, const char *name, struct bytes
     if (value.size >= 2 && strchr("\"'", text[0]) != NULL && text[value.size - 1] == text[0] &&
         strcspn(text + 1, "\"'#; \t") == value.size - 2)
         value = bytes_of(value.data + 1, value.size - 2);
-    if (value.size == 0 || !isalpha(value.data[0]) || !options_take_fixed_words(name))
-        return setup_copy(s, value);
+    text = setup_copy(s, value);
+    if (!options_take_fixed_words(name) ||
+        (!isalpha((unsigned char)text[0]) && value_parse_time(text, &(uint64_t){0}) != 0))
+        return text;
     bytes_lower(value, lower);
     return lower;
 }

@@ -174,7 +174,7 @@ def test_options_take_the_words_that_yaml_reads_as_booleans(words):
 
 
 def test_all_values_with_which_no_node_would_start_are_named():
-    options = {"max-query": "1Gi", "max-reply": "1.5GiB", "leader-timeout": 499, "ack-timeout": "5S", "databases": 257,
+    options = {"max-query": "1Gi", "max-reply": "1.5GiB", "leader-timeout": 499, "ack-timeout": "5M", "databases": 257,
                "max-clients": "10k", "io-threads": -1, "max-output": "auto", "max-value": "513MiB",
                "replication-backlog": "1GiB",
                "backup-dir": "/backups", "client-password-file": "/run/secrets/simple-kv/clients"}
