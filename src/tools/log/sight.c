@@ -167,7 +167,8 @@ static size_t sight_rest_of_character(struct bytes text)
     return count;
 }
 
-void sight_describe_difference(struct bytes before, struct bytes after, struct buffer *out)
+void sight_describe_difference(const char *lead, struct bytes before, struct bytes after,
+                               struct buffer *out)
 {
     const size_t shorter = before.size < after.size ? before.size : after.size;
     size_t head = 0, tail = 0; /* the equal bytes that are left out */
@@ -182,7 +183,7 @@ void sight_describe_difference(struct bytes before, struct bytes after, struct b
     head += head > 0 ? sight_rest_of_character(bytes_after(after, head)) : 0;
     tail = tail > SIGHT_CONTEXT_BYTES ? tail - SIGHT_CONTEXT_BYTES : 0;
     tail -= sight_rest_of_character(bytes_after(after, after.size - tail));
-    buffer_printf(out, ", where at byte %zu ", head);
+    buffer_printf(out, "%s at byte %zu ", lead, head);
     sight_quote(out, bytes_of(before.data + head, before.size - head - tail));
     buffer_append_text(out, " became ");
     sight_quote(out, bytes_of(after.data + head, after.size - head - tail));

@@ -41,7 +41,8 @@ void sight_of_part(const struct viewer *v, const struct record *of, struct part_
 void sight_copy_text(const struct viewer *v, const struct record *of, struct buffer *out);
 
 /* Where two such texts differ, if they look alike once they are cut. */
-void sight_describe_difference(struct bytes before, struct bytes after, struct buffer *out);
+void sight_describe_difference(const char *lead, struct bytes before, struct bytes after,
+                               struct buffer *out);
 
 void sight_quote(struct buffer *out, struct bytes text);
 

@@ -88,8 +88,25 @@ static void story_tell_difference(struct story *s, const struct record *of, stru
     buffer_init(&text, s->allocator);
     sight_copy_text(&s->viewer, of, &text);
     if (!buffer_failed(&text))
-        sight_describe_difference(buffer_bytes(&s->replaced), buffer_bytes(&text), line);
+        sight_describe_difference(", where", buffer_bytes(&s->replaced), buffer_bytes(&text), line);
     buffer_close(&text);
+}
+
+/* An item that comes or goes replaces nothing, so it is compared with the one shown before it. */
+static void story_tell_item(struct story *s, const struct record *of, bool is_gone,
+                            struct buffer *line)
+{
+    struct buffer text;
+    buffer_init(&text, s->allocator);
+    if (is_gone)
+        buffer_append(&text, buffer_bytes(&s->replaced));
+    else
+        sight_copy_text(&s->viewer, of, &text);
+    if (!buffer_failed(&text) && !buffer_failed(&s->item))
+        sight_describe_difference(", like the one before, but", buffer_bytes(&s->item),
+                                  buffer_bytes(&text), line);
+    buffer_close(&s->item);
+    s->item = text;
 }
 
 static void story_tell_whole(struct story *s, struct buffer *line)
@@ -155,7 +172,10 @@ static bool story_tell_part(struct story *s, const struct record *rec, const str
         sight_describe_piece(rec, old, &new, line);
     } else if (line != NULL) {
         sight_describe_part(rec, new.exists ? &new : old, !new.exists, line);
-        story_tell_difference(s, rec, line);
+        if (rec->kind == RECORD_ITEM && old->exists != new.exists)
+            story_tell_item(s, rec, !new.exists, line);
+        else
+            story_tell_difference(s, rec, line);
     }
     return true;
 }
@@ -216,8 +236,9 @@ static void story_take_write(struct story *s, const struct record *rec)
     const struct key_sight old = s->seen;
     if (names_part)
         sight_of_part(&s->viewer, rec, &part);
-    if (!rec->tombstone && (rec->kind == RECORD_PIECE ? old.size < STORY_SHORT_BYTES
-                                                      : names_part || rec->kind == RECORD_KEY))
+    const bool has_text = rec->kind == RECORD_PIECE ? old.size < STORY_SHORT_BYTES
+                                                    : names_part || rec->kind == RECORD_KEY;
+    if (has_text && (!rec->tombstone || rec->kind == RECORD_ITEM))
         sight_copy_text(&s->viewer, rec, &s->replaced);
     story_merge(s, rec);
     s->seen = sight_of_key(&s->viewer);
@@ -365,12 +386,14 @@ void story_init(struct story *s, struct allocator *allocator, struct bytes key, 
     s->present_ms = present_ms;
     log_lines_init(&s->lines, allocator);
     buffer_init(&s->replaced, allocator);
+    buffer_init(&s->item, allocator);
     buffer_init(&s->tombstones, allocator);
 }
 
 void story_close(struct story *s)
 {
     log_lines_close(&s->lines);
+    buffer_close(&s->item);
     buffer_close(&s->tombstones);
     if (s->viewer.store != NULL)
         store_free(s->viewer.store);

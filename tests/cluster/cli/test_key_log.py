@@ -102,11 +102,14 @@ def test_it_shows_where_long_values_differ(client, cli):
     old, new = ("x" * 3000 + "€" * 9 + f'"discount":{number},' + "€" * 500 for number in ("0.1", "12.5"))
     send(client, ("SET", "text", old), ("SET", "text", new), ("SET", "text", "y" + new), ("HSET", "hash", "f", old),
          ("HSET", "hash", "f", new), ("RPUSH", "list", old), ("LSET", "list", "0", new),
+         ("RPUSH", "jobs", old), ("RPUSH", "jobs", new), ("RPUSH", "jobs", old), "LPOP jobs", "LPOP jobs",
          ("SET", "short", "x" * 150), "SETRANGE short 149 y", "SET last v")
     cli.wait_line("last", 'value "v"')
     difference = r', where at byte 3024 "€\"discount\":0.1,€€€€€" became "€\"discount\":12.5,€€€€€"'
     assert [line.endswith(difference) for line in cli.story("text")] == [False, True, False]
     assert difference + "; the" in cli.story("hash")[1] and difference + "; the" in cli.story("list")[1]
+    added, _, removed = "\n".join(cli.story("jobs")).partition("removed")
+    assert all(difference.replace("where", "like the one before, but") in lines for lines in (added, removed))
     assert cli.story("short")[1].endswith(f'at byte 133 "{"x" * 17}" became "{"x" * 16}y"')
 
 
