@@ -27,10 +27,15 @@ static int await_step(struct setup *s, const struct setup_rotation *r)
         if (shown.id == r->state.id && shown.step == r->state.step)
             return 0;
         waiting_sleep(&waiting, ROTATE_ASK_MS, "the node", "it has yet to read the new files");
-        if (s->self->answer == MACHINE_READY && node->status == 0)
-            remote_query(node, "INFO everything");
-        else
+        if (s->self->answer != MACHINE_READY || node->status != 0) {
             setup_ask(s, s->self);
+            continue;
+        }
+        remote_query(node, "INFO everything");
+        if (node->status == 0 && remote_field(node, "rotation_step").size == 0)
+            return tool_fail(s->tool, STATUS_FAILED,
+                             "the files are written, but the node runs a version that cannot "
+                             "rotate; restart it with this version, and repeat this command");
     }
     return tool_fail(s->tool, STATUS_FAILED,
                      "the files are written, but the node does not use them; read its log, and "

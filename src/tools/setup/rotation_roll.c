@@ -62,6 +62,10 @@ static void call_member(struct roll_call *c, struct bytes member)
     } else if (is_first) {
         if (rotation_is_unfinished(&theirs))
             add_missing(c, name, "has not finished the last rotation");
+    } else if (theirs.id != c->own->id && theirs.number == c->own->number) {
+        add_missing(c, name,
+                    "has the secrets of another `init --rotate`: choose one of the tokens, and run "
+                    "`simple-kv join` with it on all members");
     } else if (theirs.id != c->own->id) {
         add_missing(c, name, "has not taken step 1: run `simple-kv join` there");
     } else if (theirs.step + 1 < c->step) {

@@ -13,6 +13,7 @@ import pytest
 import redis
 
 from kvtest import BINARY, eventually, free_ports
+from released import WITHOUT_IDS, released_program
 from setuptest import (Machine, Site, add_first_shard, begin, environment, join_shard, site_fixture,  # noqa: F401
                        wait_shards_green)
 
@@ -223,6 +224,20 @@ def test_two_shards_without_tls_rotate_twice_and_ignore_the_token_of_another_clu
     further.start()
     further.wait_whole(2)
     assert "rotation" not in a.tool("status")
+
+
+def test_a_node_that_cannot_rotate_and_two_beginnings_are_named(site: Site) -> None:
+    first, second = members = site.machines(2)
+    second.node_program = released_program(WITHOUT_IDS)
+    begin(members)
+    with reloading(first, second):
+        token = step(first, "--force").stdout
+        assert "restart it with this version" in second.run("join", token=token, status=1).stderr
+    second.kill()
+    second.node_program = BINARY
+    (second.home / "rotation.state").write_text("1 1 1 0\n")  # as if it had begun at the same time
+    second.start()
+    assert_too_early(first, "2", f"{second.host}:8080 has the secrets of another `init --rotate`")
 
 
 @pytest.mark.parametrize("words, message", [
