@@ -1,5 +1,6 @@
 """Which node and which port kv-cli.sh chooses for a command on data."""
 
+import socket
 from pathlib import Path
 
 from clitest import CONNECT, SERVER, Cli, answering, fails
@@ -67,6 +68,17 @@ def test_it_passes_dead_nodes_and_uses_the_local_port_without_a_leader(kv: Lab) 
 
     last.kill()
     fails(cli("get", "key"), CONNECT, f"cannot reach {first.name}")
+
+
+def test_a_busy_leader_does_not_lead_to_the_local_port(kv: Lab) -> None:
+    nodes = start_cluster(kv, 2, script_timeout="100ms", leader_timeout="10s")
+    leader, (follower,) = wait_leader(nodes), followers(nodes)
+    with socket.create_connection((leader.host, leader_port(leader))) as looping:
+        looping.sendall(b"*3\r\n$4\r\nEVAL\r\n$17\r\nwhile true do end\r\n$1\r\n0\r\n")
+        eventually(lambda: b"a script runs" in Cli([leader])("get", "id").stderr, 30, "the leader is busy")
+        fails(Cli([follower])("incr", "id"), SERVER, "a script runs", "was not sent")
+        assert follower.cmd("EXISTS", "id") == "0"
+        assert Cli([leader]).out("call", "SCRIPT", "KILL") == b"OK\n"
 
 
 def test_a_lone_node_behind_a_forwarded_port_needs_no_leader_port(kv: Lab) -> None:

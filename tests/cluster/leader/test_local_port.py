@@ -2,9 +2,9 @@
 
 from contextlib import closing
 
-from clitest import MISSING, SERVER, Cli, fails, overhearing
+from clitest import CONNECT, MISSING, SERVER, Cli, fails, overhearing
 from kvtest import Cluster, Lab, eventually
-from leadertest import ask, leader_port, prepare_nodes, start_cluster, wait_voters
+from leadertest import ask, followers, leader_port, prepare_nodes, start_cluster, wait_voters
 from relay import Relay
 from resp import Resp
 from securitytest import PASSWORD, SafeLab
@@ -72,7 +72,7 @@ def test_kv_cli_uses_the_published_port_only_if_the_own_leader_answers_there(kv:
         wait_voters(nodes, 60)
         ask(nodes[0], "RPUSH", "jobs", "own")
         with Relay(nodes[0].port) as wrong, Relay(nodes[1].port) as right:
-            fails(Cli(wrong.address)("lpop", "jobs"), SERVER, "LEADERPORT", "does not lead this node", "set KV_NODES")
+            fails(Cli(wrong.address)("incr", "id"), CONNECT, "does not lead this node", "set KV_NODES")
             assert Cli(right.address).out("lpop", "jobs") == b"own\n"
         assert ask(other, "LLEN", "jobs") == 1
 
@@ -84,21 +84,24 @@ def test_kv_cli_sends_no_password_to_another_program_at_the_published_port(tmp_p
         wait_voters([node.start() for node in nodes], 60)
         with Relay(nodes[0].port) as local:
             cli = Cli(local.address, KV_PASSWORD_FILE=str(nodes[0].password_path))
-            fails(cli("lpop", "jobs"), SERVER, "LEADERPORT", f"cannot use {address}", "set KV_NODES")
+            fails(cli("lpop", "jobs"), CONNECT, f"cannot use {address}", "set KV_NODES")
         assert b"INFO" in heard and PASSWORD.encode() not in heard
         assert Cli(nodes, KV_PASSWORD_FILE=str(nodes[0].password_path))("lpop", "jobs").returncode == MISSING
 
 
-def test_kv_cli_tells_a_user_without_info_how_to_pop(kv: Lab, tmp_path) -> None:
-    node = start_cluster(kv, 2, env=DEFAULT)[0]
+def test_kv_cli_finds_the_leader_for_a_user_without_info(kv: Lab, tmp_path) -> None:
+    node, _ = nodes = start_cluster(kv, 2, env=DEFAULT)
     (tmp_path / "worker").write_text(PASSWORD)
     login = {"KV_USER": "worker", "KV_PASSWORD_FILE": str(tmp_path / "worker")}
     ask(node, "RPUSH", "jobs", "a", "b")
     assert ask(node, "ACL", "SETUSER", "worker", "on", f">{PASSWORD}", "~*", "+@all", "-@dangerous") == b"OK"
-    fails(Cli([node], **login)("lpop", "jobs"), SERVER, "LEADERPORT", "allow the user +info, or set KV_NODES")
-    assert Cli(f"{node.host}:{leader_port(node)}", **login).out("lpop", "jobs") == b"a\n"
-    assert ask(node, "ACL", "SETUSER", "worker", "+info") == b"OK"
-    assert Cli([node], **login).out("lpop", "jobs") == b"b\n"
+    follower, = followers(nodes)
+    eventually(lambda: Cli([follower], **login)("-n", follower.name, "exists", "jobs").returncode == 0, 30, "the user")
+    with Relay(leader_port(follower)) as forwarded:
+        assert Cli(forwarded.address, **login).out("lpop", "jobs") == b"a\n"
+    assert Cli([follower], **login).out("lpop", "jobs") == b"b\n"
+    assert ask(node, "INCR", "id") == 1 and Cli([follower], **login).out("incr", "id") == b"2\n"
+    assert [one.number("both_ports_writes") for one in nodes] == [0, 0]
 
 
 def test_a_cluster_without_leader_ports_says_how_to_get_them(kv: Lab) -> None:
