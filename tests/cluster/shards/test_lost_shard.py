@@ -165,6 +165,7 @@ def test_a_repeated_recovery_spares_the_other_shard_unless_that_is_named(kv: Lab
     assert b"warning: shard b has been recovered" in shards.must("restore", "--try", backup).stderr
     for words in ("--partial", of_a, "--try"), ("--shard", "b", backup), (shards.back_up("later.backup"),):
         assert b"recovered" not in shards.must("restore", "--yes", *words).stderr
+    fails(shards.cli("restore", "--yes", backup), REFUSED, "shard b has been recovered")  # although a has had one
     assert (shards.values(OF_A), shards.values(OF_B)) == ({b"new"}, {b"old"})
 
     lose(shards, "b")  # the last restore of shard a is now older than the loss
