@@ -42,7 +42,9 @@ def test_the_old_file_is_kept_if_one_shard_has_lost_its_keys(kv):
     assert b"warning" not in shards.must("backup", "--all-shards", kv.directory / "all.zst").stderr
     said = shards.must("restore", "--yes", kv.directory / "all.zst").stderr
     assert b"shard b: warning: it is empty" in said and b"shard a: warning" not in said
-    assert b"warning" not in shards.must("restore", "--yes", kv.directory / "all.zst.1.kept").stderr
+    kept = kv.directory / "all.zst.1.kept"
+    assert b"undo the newer writes of shard a" in shards.cli("restore", "--yes", kept).stderr
+    assert b"warning" not in shards.must("restore", "--yes", "--shard", "a", "--shard", "b", kept).stderr
     assert shards.values() == {b"v"}
 
 
