@@ -40,7 +40,9 @@ def test_a_cluster_is_closed_from_fill_to_switch(kv, port):
         shown = status(tool)
         assert int(shown.pop("data_bytes")) > 2 * 100 * 900
         assert shown.pop("lowest_node") in [one.name for one in cluster]
+        assert int(shown.pop("users_added_since_ms")) > 0
         assert shown == {"state": "filling", "run": "second", "other": "old:6379", "note": "a b", "old_nodes": "",
+                         "users_backup_ms": "0", "users_changed_token": "0",
                          "restore_ms": "0", "users": "no", "settings": "-",
                          "absent_nodes": "", "all_slots": "yes", "policy": "noeviction",
                          "lowest_maxmemory": str(2**64 - 1)}
