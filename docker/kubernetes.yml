@@ -18,7 +18,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: simple-kv
     app.kubernetes.io/name: simple-kv
-    app.kubernetes.io/version: 0.12.0
+    app.kubernetes.io/version: 0.13.0
 spec:
   maxUnavailable: 1   # 0 with two nodes, because a leader needs both
   selector:
@@ -34,7 +34,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: simple-kv
     app.kubernetes.io/name: simple-kv
-    app.kubernetes.io/version: 0.12.0
+    app.kubernetes.io/version: 0.13.0
 data:
   count: "3"
 ---
@@ -46,7 +46,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: simple-kv
     app.kubernetes.io/name: simple-kv
-    app.kubernetes.io/version: 0.12.0
+    app.kubernetes.io/version: 0.13.0
 spec:
   selector:
     app: simple-kv
@@ -66,7 +66,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: simple-kv
     app.kubernetes.io/name: simple-kv
-    app.kubernetes.io/version: 0.12.0
+    app.kubernetes.io/version: 0.13.0
 spec:
   publishNotReadyAddresses: true
   selector:
@@ -85,7 +85,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: simple-kv
     app.kubernetes.io/name: simple-kv
-    app.kubernetes.io/version: 0.12.0
+    app.kubernetes.io/version: 0.13.0
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -106,7 +106,7 @@ metadata:
     app: simple-kv
     app.kubernetes.io/instance: simple-kv
     app.kubernetes.io/name: simple-kv
-    app.kubernetes.io/version: 0.12.0
+    app.kubernetes.io/version: 0.13.0
 spec:
   serviceName: simple-kv-nodes
   replicas: 3
@@ -140,7 +140,7 @@ spec:
               app: simple-kv
       containers:
         - name: simple-kv
-          image: simple-kv:0.12.0       # the name of the image in your registry
+          image: simple-kv:0.13.0       # the name of the image in your registry
           imagePullPolicy: IfNotPresent
           env:
             - name: KV_NAME
