@@ -601,8 +601,9 @@ def test_a_periodic_backup_that_fails_is_logged_and_tried_again(kv, tmp_path):
     node = kv.node(backup_dir=directory, backup_interval="1s")
     fill(node, 10)
     eventually(lambda: list(directory.glob("*.backup")), 20, "the first is made")
-    shutil.rmtree(directory)
-    directory.write_text("in the way of a new directory")
+    with node.paused():
+        shutil.rmtree(directory)
+        directory.write_text("in the way of a new directory")
     node.wait_log(r"the periodic backup failed: .*; the earlier ones stay, the next try is in 1 s")
     assert node.info()["last_backup_error"] != "none" and node.number("backups_failed") >= 1
     assert node.cmd("PING") == "+PONG"

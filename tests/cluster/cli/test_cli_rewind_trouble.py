@@ -19,7 +19,8 @@ def test_a_history_that_has_stopped_serves_only_while_the_cluster_is_idle(kv, tm
     far.cmd("SET", "k", "older")
     far.cmd("FLUSHALL")
     far.cmd("SET", "k", "stale")
-    image = shutil.copytree(tmp_path / "far", tmp_path / "image", ignore=shutil.ignore_patterns("*.tmp"))
+    with far.paused():
+        image = shutil.copytree(tmp_path / "far", tmp_path / "image", ignore=shutil.ignore_patterns("*.tmp"))
     cli, source = Rewinder([far], tmp_path), ("--from", image)
     assert "OK 0 keys" in cli.rewind(moment(), *source, "--yes")
     far.cmd("SET", "k", "good")

@@ -288,7 +288,8 @@ def test_all_shards_follow_the_machines_of_one(site: Site) -> None:
 
     assert "init --update" in a[0].tool("reshard", "--even", f"{a[0].home}/shards.conf")
     (etc := site.directory / "etc").mkdir()
-    shutil.copytree(a[0].home, etc / "simple-kv")
+    changing = shutil.ignore_patterns("data", "*.tmp", "*.new")
+    shutil.copytree(a[0].home, etc / "simple-kv", ignore=changing)
     as_package = "unshare", "-m", "sh", "-c", f'mount --bind {etc} /etc && exec "$@"', "sh"
     if os.geteuid() == 0:
         assert b[2].host in a[0].tool("reshard", "--even", f"{a[0].home}/shards.conf", within=as_package)

@@ -77,9 +77,8 @@ def test_all_data_is_written_again(kv, tmp_path, harm, fsync):
     directory = tmp_path / "run" / "nodes" / "data"
     directory.parent.mkdir(parents=True)
     node = filled(kv, directory, fsync=fsync)
-    node.pause()  # otherwise it could write new files while the harm goes on
-    harm(directory)
-    node.resume()
+    with node.paused():
+        harm(directory)
     write_when_possible(node)
     assert_restart_has_all(node, "later")
 
@@ -115,7 +114,8 @@ def test_writes_are_refused_until_all_data_is_there(kv, tmp_path, stops):
     faults = Faults(tmp_path / "faults")
     node = filled(kv, tmp_path / "data", env=faults.environment())
     faults.set("renameat:snapshot ENOSPC")
-    shutil.rmtree(tmp_path / "data")
+    with node.paused():
+        shutil.rmtree(tmp_path / "data")
     node.wait_log(r"disk: the snapshot failed", NOTICED_WITHIN_S)
     assert "files of the data directory were deleted" in node.cmd("SET", "refused", "value")
     assert node.cmd("GET", "k7") == "v7"
@@ -132,7 +132,8 @@ def test_writes_are_refused_until_all_data_is_there(kv, tmp_path, stops):
 def test_a_stop_writes_what_was_lost(kv, tmp_path):
     """It does not end before, even if that takes longer than --shutdown-timeout."""
     node = filled(kv, tmp_path / "data", shutdown_timeout="0s")
-    shutil.rmtree(tmp_path / "data")
+    with node.paused():
+        shutil.rmtree(tmp_path / "data")
     node.wait_log(r"client writes are refused until all data is written again", NOTICED_WITHIN_S)
     node.stop()
     assert_restart_has_all(node)
@@ -142,8 +143,10 @@ def test_a_stop_writes_what_was_lost(kv, tmp_path):
 def test_a_stop_writes_what_was_lost_just_before(kv, tmp_path, harm):
     """The node has not noticed it yet."""
     node = filled(kv, tmp_path / "data", fsync="everysec", shutdown_timeout="0s")
-    harm(tmp_path / "data")
-    node.stop()
+    with node.paused():
+        harm(tmp_path / "data")
+        node.send_signal(signal.SIGTERM)
+    assert node.wait() == 0
     assert_restart_has_all(node)
 
 
@@ -151,8 +154,9 @@ def test_a_stop_that_cannot_write_what_was_lost_fails(kv, tmp_path):
     faults = Faults(tmp_path / "faults")
     node = filled(kv, tmp_path / "data", env=faults.environment())
     faults.set("renameat:snapshot ENOSPC")
-    shutil.rmtree(tmp_path / "data")
-    node.send_signal(signal.SIGTERM)
+    with node.paused():
+        shutil.rmtree(tmp_path / "data")
+        node.send_signal(signal.SIGTERM)
     assert node.wait() == 1
     node.wait_log("the data directory does not contain all data")
 
@@ -183,8 +187,9 @@ def test_files_of_others_are_left_alone(kv, tmp_path):
     node.wait_log(r"replaced by one that contains other files", NOTICED_WITHIN_S)
     assert "replaced by one that contains other files" in node.cmd("SET", "refused", "value")
     other.stop()
-    shutil.copytree(directory, tmp_path / "copy")
-    empty(directory)
+    with node.paused():
+        shutil.copytree(directory, tmp_path / "copy")
+        empty(directory)
     node.wait_log(r"disk: writable again; accepting client writes", NOTICED_WITHIN_S)
     assert_restart_has_all(node)
     other.options["data_dir"] = tmp_path / "copy"
@@ -227,6 +232,7 @@ def test_periodic_backups_go_on_in_a_new_directory(kv, tmp_path):
     node = kv.node(backup_dir=directory, backup_interval="1s")
     node.cmd("SET", "k", "v")
     eventually(lambda: names(directory, "", ".backup"), 10, "there is a backup")
-    shutil.rmtree(directory)
+    with node.paused():
+        shutil.rmtree(directory)
     eventually(lambda: directory.exists() and names(directory, "", ".backup"), 10, "there is another")
     node.wait_log(r"the backup directory .* was removed or replaced")

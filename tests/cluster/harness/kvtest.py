@@ -29,7 +29,7 @@ import struct
 import subprocess
 import tempfile
 import time
-from contextlib import nullcontext
+from contextlib import contextmanager, nullcontext
 from pathlib import Path
 
 REPOSITORY = Path(__file__).resolve().parents[3]
@@ -441,6 +441,15 @@ class Node:
 
     def resume(self):
         self.send_signal(signal.SIGCONT)
+
+    @contextmanager
+    def paused(self):
+        """For deleting or copying the node's files: a running node creates and renames some at any time."""
+        self.pause()
+        try:
+            yield
+        finally:
+            self.resume()
 
     def rss_bytes(self, peak=False):
         status = Path(f"/proc/{self.pid}/status").read_text()
