@@ -24,7 +24,7 @@ These directories have other contents:
     volume-0.9.0   0.9.0: as volume-0.8.0, with a compressed dump
     tokens-0.9.0   0.9.0: a single node1 with the key `lone`, and its periodic backup. It has token 3, and has
                    revoked token 2
-    format7-, volume- and tokens- of 0.10.0 and 0.11.0: as those of 0.9.0
+    format7-, volume- and tokens- of 0.10.0 to 0.12.0: as those of 0.9.0
 
 Old programs have also left these, with their clocks in January 2024. Their peers had the ports 1 to 6.
 
@@ -68,7 +68,7 @@ IN_2100_MS = 4102444800000
 # About a minute later.
 AFTER_LAST_WRITE_S = {"format7": 1798564800, "format7-0.6.0": 1798773761, "format7-0.7.0": 1798837740,
                       "format7-0.8.0": 1798898455, "format7-0.9.0": 1798935735, "format7-0.10.0": 1799026105,
-                      "format7-0.11.0": 1799145641}
+                      "format7-0.11.0": 1799145641, "format7-0.12.0": 1799419915}
 LONG = "x" * 1024  # in a key: then one tombstone exceeds the least --tombstone-memory
 BINARY_WORD = bytes(range(256))
 

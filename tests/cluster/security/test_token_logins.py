@@ -250,7 +250,7 @@ def test_a_backup_without_users_says_so_only_to_another_cluster(kv: Lab, tmp_pat
 
 
 @pytest.mark.parametrize("source", ["directory", "backup"])
-@pytest.mark.parametrize("old", ["0.9.0", "0.10.0", "0.11.0"])
+@pytest.mark.parametrize("old", ["0.9.0", "0.10.0", "0.11.0", "0.12.0"])
 def test_the_logins_in_the_files_of_a_release_work(kv: Lab, source: str, old: str) -> None:
     files, data = olddata.DATA / f"format7-{old}", kv.directory / "data"
     if source == "directory":
@@ -267,7 +267,7 @@ def test_the_logins_in_the_files_of_a_release_work(kv: Lab, source: str, old: st
         assert conn.value("ACL", "WHOAMI").endswith(b"-app")
 
 
-@pytest.mark.parametrize("old", ["0.9.0", "0.10.0", "0.11.0"])
+@pytest.mark.parametrize("old", ["0.9.0", "0.10.0", "0.11.0", "0.12.0"])
 def test_a_token_that_a_release_has_revoked_stays_revoked(kv: Lab, old: str) -> None:
     files = olddata.DATA / f"tokens-{old}"
     shutil.copytree(files, kv.directory / "node1", ignore=shutil.ignore_patterns("backup"))
