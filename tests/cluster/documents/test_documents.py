@@ -99,6 +99,10 @@ def test_the_commands_for_a_gateway_show_what_the_page_says(tree: Tree) -> None:
             gateway.kill()
 
 
+def test_the_commands_of_the_readme_need_only_one_compose() -> None:
+    assert set(re.findall(r"\b(docker[- ]compose) \S", (REPOSITORY / "README.md").read_text())) == {"docker-compose"}
+
+
 def test_the_readme_undoes_a_flushall(tree):
     [block] = re.findall(r"^```bash\n(.*?)^```", (REPOSITORY / "README.md").read_text(), re.M | re.S)
     tree.run("./kv-cli.sh up && ./kv-cli.sh set greeting hello")
