@@ -1,6 +1,8 @@
 """What clients see behind HAProxy with docker/haproxy/haproxy.cfg while nodes stop, crash or refuse writes."""
 
+import re
 import signal
+import socket
 import threading
 
 import pytest
@@ -22,8 +24,8 @@ class Balancer(HAProxy):
 
     def __init__(self, cluster, directory):
         self.cluster, (self.port, self.leader_port) = cluster, free_ports(2)
-        text = CONFIGURATION.replace("bind :8080", f"bind 127.0.0.1:{self.port}")
-        text = text.replace("bind :6379", f"bind 127.0.0.1:{self.leader_port}")
+        text = re.sub(r"(bind \S*):8080", rf"\1:{self.port}", CONFIGURATION)
+        text = re.sub(r"(bind \S*):6379", rf"\1:{self.leader_port}", text)
         for node in cluster:
             text = text.replace(f"simple-kv-{node.name}:6379",
                                 f"{node.host}:{leader_port(node)} port {node.options['http_port']}")
@@ -152,6 +154,14 @@ def test_a_node_that_stops_keeps_its_clients_until_its_peers_have_their_writes(k
         assert conn.rest() == b""
         assert slow.cmd("GET", "key") == "new"
     assert node.wait() == 0
+
+
+def test_the_balancer_opens_the_nodes_of_its_machine_to_no_other_address(kv, tmp_path):
+    with Balancer(start(kv, tmp_path), tmp_path) as balancer:
+        for port in balancer.port, balancer.leader_port:
+            socket.create_connection(("127.0.0.1", port)).close()
+            with pytest.raises(ConnectionRefusedError):
+                socket.create_connection(("127.0.0.2", port)).close()
 
 
 def test_a_client_stays_on_its_new_node_when_the_old_one_returns(kv, tmp_path):
