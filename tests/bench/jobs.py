@@ -195,9 +195,9 @@ def read_options() -> argparse.Namespace:
     options = parser.parse_args()
     if "Celery" in options.only and not options.celery_python.is_file():
         parser.error(f"{options.celery_python}: not found; run tests/run.sh bench, or set --celery-python")
-    if options.write and not (options.freezes or options.cuts or is_comparison(options)):
-        parser.error('--write: use one of the commands of README.md, under "Applications in failovers"')
-    if options.runs < (fewest := FEWEST_RUNS if options.write and is_comparison(options) else 1):
+    if options.write and not is_comparison(options):
+        parser.error('--write: use the first command of README.md, under "Applications in failovers"')
+    if options.runs < (fewest := FEWEST_RUNS if options.write else 1):
         parser.error(f"--runs must be at least {fewest}")
     if (options.freezes or options.cuts) and options.stores != ["gateway"]:
         parser.error("--freezes and --cuts need --stores gateway")
@@ -222,11 +222,9 @@ def main() -> None:
     with tempfile.TemporaryDirectory(prefix="simple-kv-bench-") as scratch:
         parent = (options.keep or Path(scratch)).resolve()
         runs = [run_once(titles, parent / f"run{number + 1}", options) for number in range(options.runs)]
-    if options.write and is_comparison(options):
+    if options.write:
         pages.write("jobs-stores", comparison(titles, runs[-1]))
         pages.write("jobs-runs", table_of_runs(titles, runs))
-    elif options.write:
-        pages.write("jobs-outages", table(titles["gateway"], runs[-1]["gateway"]))
 
 
 if __name__ == "__main__":

@@ -33,6 +33,15 @@ def summary(document: str) -> str:
     return markdown(headline.HEADER, headline.rows(document))
 
 
+def losses(tables: Sequence[str]) -> str:
+    """Joins tables with the same columns. Keeps the rows in which the whole interval of some ratio is above 1."""
+    def is_lost(row: str) -> bool:
+        return any(min(chart.share(cell), default=0) > 1 for cell in row.split("|")[3:])
+
+    lines = [table.splitlines(keepends=True) for table in tables]
+    return "".join([*lines[0][:2], *(row for its in lines for row in its[2:] if is_lost(row))])
+
+
 def check(name: str, text: str) -> None:
     """Fails unless a page has a place for the table, and the chart finds its rows."""
     if f"<!-- {name} -->\n\n" not in read():

@@ -116,6 +116,14 @@ def test_a_table_is_replaced_and_read_by_its_sections():
     assert chart.read_table(page, "a-b") == {}
 
 
+def test_only_the_rows_that_another_server_wins_count_as_losses():
+    header = ["", "kv 1.2", "÷ Redis 8.8", "÷ Valkey 9.1"]
+    won, tie = ["100 KB", "9 µs", "0.50 (0.40–0.60)", "–"], ["P=16", "9 µs", "1.04 (0.99–1.09)", "1.00"]
+    lost = [["a", "0.1 µs", "1.50 (1.43–1.57)", "0.90"], ["b", "9 µs", "0.90", "1.06 (1.01–1.11)"]]
+    tables = [pages.markdown(header, rows) for rows in ([won], [lost[0], tie], [lost[1]])]
+    assert pages.losses(tables) == pages.markdown(header, lost)
+
+
 def test_a_quotient_has_two_digits():
     assert [rounds.quotient(ours, 2) for ours in (1.87, 3.49, 19.95, 3456)] == ["0.94", "1.7", "10", "1,700"]
     assert rounds.quotient(1, 0) == "–"
