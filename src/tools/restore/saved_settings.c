@@ -1,6 +1,7 @@
 #include "saved_settings.h"
 
 #include "../shards/user_tables.h"
+#include "../shared/history_lock.h"
 #include "../shared/leader_port.h"
 #include "../shared/waiting.h"
 #include "first_users.h"
@@ -249,10 +250,14 @@ static void write_early(struct saved_users *u, const struct visit *v, const stru
 static int ask_to_write_early(const struct saved_users *u, const char *question)
 {
     struct tool *t = u->tool;
-    if (u->asks && !tool_is_terminal(STDIN_FILENO))
+    if (!u->asks)
+        return 0;
+    if (!tool_is_terminal(STDIN_FILENO))
         return tool_misused(t, "%s changes this setting; --yes says that it may", t->command->name);
-    if (u->asks && !tool_agrees(question))
+    history_lock_weaken(t);
+    if (!tool_agrees(question))
         return tool_fail(t, STATUS_FAILED, "nothing was written");
+    history_lock_tighten(t);
     return 0;
 }
 

@@ -47,3 +47,9 @@ void history_lock_weaken(const struct tool *t)
     for (size_t i = 0; i < t->lock_count; i++)
         (void)fcntl(t->locks[i], F_OFD_SETLK, &lock);
 }
+
+void history_lock_tighten(const struct tool *t)
+{
+    for (size_t i = 0; i < t->lock_count; i++)
+        (void)fcntl(t->locks[i], F_OFD_SETLK, &(struct flock){.l_type = F_RDLCK});
+}

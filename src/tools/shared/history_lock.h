@@ -14,7 +14,11 @@ void history_lock_ask_directory(struct remote *r, char told[PATH_MAX]);
 /* Locks the directory that t->node names. */
 void history_lock_node(struct tool *t);
 
-/* Call it before writing keys: on a small disk, they fit only in the room of the history. */
+/* Lets the history give way to a write that finds the disk full. Call it before a question, which may never get an answer, and
+ * before writing keys: on a small disk, they fit only in the room of the history. */
 void history_lock_weaken(const struct tool *t);
+
+/* Undoes history_lock_weaken(). Call it before making more temporary files. */
+void history_lock_tighten(const struct tool *t);
 
 #endif
