@@ -164,7 +164,7 @@ def test_docker_run_needs_a_password(run_alone):
 
 def test_a_node_with_peers_gets_the_advice_for_clusters(run_alone):
     run_alone("-e", "KV_PEERS=localhost:8080")
-    wait_logged(ALONE, "with an older docker-compose.yml, add this line")
+    wait_logged(ALONE, f"Do one of these: {ADVICE}")
 
 
 @pytest.mark.parametrize("variable", ["KV_PUBLISH=127.0.0.1", "KV_PASSWORD_FILE=none"])

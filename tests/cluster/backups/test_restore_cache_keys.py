@@ -8,7 +8,7 @@ import redis
 
 from clitest import Cli
 from kvtest import BINARY, MIB, Lab, Node, eventually
-from released import WITHOUT_IDS, released_program
+from released import LAST, released_program
 
 KEYS = "cache:* !cache:lock:*"
 LIMIT = 2 * MIB
@@ -78,9 +78,9 @@ def test_the_other_settings_still_return_after_a_refusal(kv: Lab, tmp_path: Path
 
 
 def test_no_tool_gives_the_policy_to_a_node_that_knows_no_cache_keys(kv: Lab, tmp_path: Path) -> None:
-    node = kv.node(binary=released_program(WITHOUT_IDS), max_memory="16MiB")
+    node = kv.node(binary=released_program(LAST), max_memory="16MiB")
     words = ["restore", "--yes", "--with-users", production(kv, tmp_path)]
-    assert Cli([node], script=released_program(WITHOUT_IDS))(*words).returncode == 0
+    assert Cli([node], script=released_program(LAST))(*words).returncode == 0
     said = tool(node, *words)
     assert "maxmemory-policy does not come back" in said and node.info()["maxmemory_policy"] == "noeviction"
 

@@ -2,8 +2,6 @@
 
 import re
 
-from kvtest import BINARY
-from released import LAST, released_program
 from setuptest import Machine, Site, add_first_shard, begin, join_shard, site_fixture, wait_shards_green  # noqa: F401
 
 
@@ -25,21 +23,16 @@ def test_the_id_is_random_and_outlives_machines_and_passwords(site: Site) -> Non
         (new := site.machine(1)).join(stored)
         assert new.files()["installation.id"] == f"{own}\n"
 
-    (old := site.machine(1)).program = old.node_program = released_program(LAST)
-    old.join(token)
-    old.add(own, "installation.id")
-    old.start()
 
-
-def test_an_upgraded_cluster_gets_one_id_in_all_shards(site: Site) -> None:
+def test_a_cluster_without_an_id_gets_one_in_all_shards(site: Site) -> None:
     a, *b = machines = site.machines(3)
-    for machine in machines:
-        machine.program = released_program(LAST)
     begin([a])
+    a.kill()
+    (a.home / "installation.id").unlink()  # as if 0.11.0 had made the cluster
+    a.start()
+    a.wait_whole(1)
     join_shard(b, token := add_first_shard([a], b))
     wait_shards_green(machines)
-    for machine in machines:
-        machine.program = BINARY
     assert id_of(a) == "" and "needs no change" in b[0].join(token)
 
     for machine in reversed(machines):

@@ -13,7 +13,7 @@ import pytest
 import redis
 
 from kvtest import BINARY, eventually, free_ports
-from released import WITHOUT_IDS, released_program
+from released import LAST, released_program
 from setuptest import (Machine, Site, add_first_shard, begin, environment, join_shard, site_fixture,  # noqa: F401
                        wait_shards_green)
 
@@ -228,7 +228,7 @@ def test_two_shards_without_tls_rotate_twice_and_ignore_the_token_of_another_clu
 
 def test_a_node_that_cannot_rotate_and_two_beginnings_are_named(site: Site) -> None:
     first, second = members = site.machines(2)
-    second.node_program = released_program(WITHOUT_IDS)
+    second.node_program = released_program(LAST)
     begin(members)
     with reloading(first, second):
         token = step(first, "--force").stdout

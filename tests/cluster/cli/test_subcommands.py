@@ -9,7 +9,7 @@ import subprocess
 from backupfile import File
 from clitest import SERVER, Cli, fails, nodes_list
 from gateway import prepare_gateway
-from kvtest import BINARY, REPOSITORY, clean_environment, free_ports
+from kvtest import BINARY, REPOSITORY, free_ports
 from leadertest import leader_port, wait_leader
 
 
@@ -39,34 +39,6 @@ def test_the_entry_point_of_the_images_passes_each_subcommand_on(kv, tmp_path):
             done = subprocess.run(["/bin/sh", REPOSITORY / "docker/entrypoint.sh", name, "x"], capture_output=True,
                                   text=True, env={"PATH": str(tmp_path), **image})
             assert done.stdout == f"{name} x\n", done
-
-
-def test_a_former_flag_fails_and_names_its_subcommand(kv):
-    for line, name in [("--check dir", "check"), ("--repair-tail --check=dir", "check"), ("--rewind dir", "rewind"),
-                       ("--to 10m --rewind dir", "rewind"), ("--inexact", "rewind"), ("--try", "rewind"),
-                       ("--changes now", "rewind"), ("--route backup host:1", "backup"), ("--move from to", "move"),
-                       ("--fetch dump", "import"), ("--reshard copy", "reshard")]:
-        done = kv.run(*line.split())
-        assert done.returncode == 2 and f"; run simple-kv {name} " in done.stderr, done
-
-
-def test_a_job_with_kv_check_fails_and_starts_no_node(kv, tmp_path):
-    (tmp_path / "file").touch()
-    env = {"KV_PORT": "0", "KV_DATA_DIR": f"{tmp_path}/data"}
-    for words, name, peers in ([], "missing", ""), (["--skip-unsupported"], "file", ""), ([], "file\n", "127.0.0.1:1"):
-        done = kv.run(*words, env={**env, "KV_CHECK": f"{tmp_path}/{name}", "KV_PEERS": peers})
-        assert done.returncode == 2 and "run simple-kv check PATH" in done.stderr, done
-    assert not (tmp_path / "data").exists()
-
-
-def test_a_node_starts_beside_the_kv_check_of_another_program():
-    for value in "true", "http://localhost/health":
-        env = clean_environment({"KV_CHECK": value, "KV_PORT": "0"})
-        with subprocess.Popen([BINARY], env=env, stderr=subprocess.PIPE) as node:
-            try:
-                assert any(b"listening" in line for line in node.stderr)
-            finally:
-                node.kill()
 
 
 def test_variables_start_no_task_beside_the_flags_of_a_node(kv, tmp_path):

@@ -6,7 +6,6 @@ from clitest import USAGE, Cli, fails
 from disktest import Faults
 from kvtest import BINARY, eventually, free_ports
 from leadertest import connect, followers, leader_port, start_cluster, wait_leader
-from released import released_program
 from resp import Resp, encode
 from shardtest import Shards
 from webtest import Web
@@ -192,8 +191,3 @@ def test_a_wait_for_min_acks_counts(kv):
     first, second = kv.cluster(2, min_acks=1, ack_timeout="60s")
     write_while_stalled(first, first.port, [second])
     assert waited_ms(top(first), first, "peers") >= 400
-
-
-def test_a_node_of_the_last_release_shows_its_load(kv):
-    row, trouble = top(kv.node(binary=released_program("0.11.0")))["NODE"]
-    assert row.split()[:2] == ["node1", "up"] and "older than 0.12.0" in trouble

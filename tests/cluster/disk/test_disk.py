@@ -263,8 +263,7 @@ def test_a_directory_of_another_user_is_named_with_who_needs_it(tmp_path):
 @pytest.mark.parametrize("arguments, words", [
     (["--fsync", "always"], ["--fsync", "--data-dir"]),
     (["--segment-size", "1MiB"], ["--segment-size", "--data-dir"]),
-    (["--salvage"], ["--salvage", "--data-dir"]),
-    (["--repair-tail"], ["--repair-tail", "simple-kv check"])])
+    (["--salvage"], ["--salvage", "--data-dir"])])
 def test_options_of_a_disk_that_there_is_not_are_refused(kv, arguments, words):
     refused(kv.run("--port", 0, *arguments), *words, status=2)
 

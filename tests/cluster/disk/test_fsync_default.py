@@ -8,7 +8,6 @@ import pytest
 from kvtest import BINARY, Lab, Node, eventually
 from leadertest import ask, start_cluster, wait_voters
 from likeredis import like_redis
-from released import released_program
 
 UNSYNCED = "not sync each write, so a power cut can lose acknowledged writes"
 
@@ -28,37 +27,33 @@ def wait_modes(nodes: list[Node], *modes: str) -> None:
     eventually(lambda: tuple(node.info()["fsync"] for node in nodes) == modes, 10, f"the nodes have {modes}")
 
 
-def upgrade(node: Node, nodes: list[Node]) -> None:
-    node.stop().binary = BINARY
+def restart(node: Node, nodes: list[Node], fsync: str | None) -> None:
+    node.stop().options["fsync"] = fsync
     node.start()
     wait_voters(nodes)
 
 
-def test_an_upgrade_brings_the_default_and_status_names_who_lacks_it(kv: Lab) -> None:
-    first, second, third = nodes = list(start_cluster(kv, fsync=None, binary=released_program("0.11.0")))
-    upgrade(first, nodes)
+def test_status_names_the_nodes_that_lack_the_default(kv: Lab) -> None:
+    first, second, third = nodes = list(start_cluster(kv, fsync="everysec"))
+    restart(first, nodes, None)
     wait_unsynced(first, f"fsync: node2, node3 do {UNSYNCED}")
-    upgrade(second, nodes)
-    wait_unsynced(first, f"fsync: node3 does {UNSYNCED}")
-    upgrade(third, nodes)
+    restart(second, nodes, None)
+    restart(third, nodes, None)
     wait_modes(nodes, "always", "always", "always")
     wait_unsynced(first)
 
 
 @pytest.mark.parametrize("mode", ["everysec", "no"])
-def test_an_earlier_config_set_outlives_the_upgrade_and_the_way_back(kv: Lab, mode: str) -> None:
-    old = released_program("0.11.0")
-    nodes = list(start_cluster(kv, fsync=None, binary=old))
+def test_a_config_set_from_the_time_of_the_former_default_holds_until_an_option_is_given(kv: Lab, mode: str) -> None:
+    nodes = list(start_cluster(kv, fsync="everysec"))
     assert ask(nodes[0], "CONFIG", "SET", "appendfsync", mode) == b"OK"
     eventually(lambda: all("=appendfsync/option" in (node.options["data_dir"] / "members").read_text()
                            for node in nodes), 10, "all have noted their option")
     for node in nodes:
-        upgrade(node, nodes)
+        restart(node, nodes, None)
     wait_modes(nodes, mode, mode, mode)
     assert "no effect" not in status(nodes[0])
-    nodes[0].stop().binary = old
-    nodes[1].stop().options["fsync"] = "always"
-    wait_voters([nodes[0].start(), nodes[1].start(), nodes[2]])
+    restart(nodes[1], nodes, "always")
     wait_modes(nodes, mode, "always", mode)
 
 

@@ -20,6 +20,7 @@ MAGIC = b"\x00KVP"
 PARTITIONS, GROUPS = 4096, 64
 (HELLO, REFUSED, HEARTBEAT, MEMBERS, STREAM, GAP, RECORDS, ACK_WANTED, DELTA_REQUEST, DELTA_BEGIN,
  DELTA_RECORDS, DELTA_LIST, DELTA_MARK, DELTA_END, DIGESTS_WANTED, DIGEST) = range(1, 17)
+SETTING = 25
 (REFUSED_VERSION, REFUSED_CLUSTER, REFUSED_NAME, REFUSED_SELF, REFUSED_FULL,
  REFUSED_CLOCK) = range(1, 7)
 TOMBSTONE, EXPIRES, SINCE, PART, EMPTY_KEY, DROP = 1, 2, 4, 8, 16, 32
@@ -210,6 +211,9 @@ class Link:
             return frames
 
 
+OWN_VERSION = frame(SETTING, struct.pack("<Q", 1) + text(b"version/own") + text(b"0.12.0 0.12.0"))
+
+
 class Peer:
     """What a node needs to know of itself to take part."""
 
@@ -251,6 +255,7 @@ class Peer:
         link = self.dial(node)
         kind, payload = link.receive()
         assert kind == HELLO
+        link.sock.sendall(OWN_VERSION)
         return link, read_hello(payload)
 
     def accept(self):
@@ -259,7 +264,7 @@ class Peer:
         assert link.exactly(4) == MAGIC
         kind, payload = link.receive()
         assert kind == HELLO
-        link.send(HELLO, self.hello())
+        link.sock.sendall(frame(HELLO, self.hello()) + OWN_VERSION)
         return link, read_hello(payload)
 
 

@@ -11,8 +11,7 @@ REPOSITORY = Path(__file__).resolve().parents[3]
 COMMITS = {"0.3.0": "3f2658f8", "0.4.0": "e0135020", "0.5.0": "173fbff4", "0.6.0": "07238d58", "0.7.0": "da29f1b2",
            "0.8.0": "168f2fdd", "0.9.0": "2746c5ab", "0.10.0": "0316fca5", "0.11.0": "a6d6cba7",
            "0.12.0": "06cadd0a"}
-LAST = "0.11.0"
-WITHOUT_IDS = "0.12.0"  # the last release without cluster ids
+LAST = "0.12.0"
 
 
 def unpack_release(version, directory, *paths):
@@ -25,7 +24,7 @@ def unpack_release(version, directory, *paths):
 
 def released_program(version):
     """Builds it once, without optimization."""
-    assert version in (LAST, WITHOUT_IDS), "freeze the files of earlier versions in tests/cluster/data"
+    assert version == LAST, "freeze the files of earlier versions in tests/cluster/data"
     skip_in_short_run("the history of git")
     directory = REPOSITORY / "build-test" / f"released-{COMMITS[version]}"
     source = directory / "source"
@@ -41,4 +40,4 @@ def released_program(version):
 
 
 if __name__ == "__main__":
-    print(released_program(LAST), released_program(WITHOUT_IDS))
+    print(released_program(LAST))

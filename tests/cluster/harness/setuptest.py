@@ -137,8 +137,7 @@ class Site:
 def set_up_and_start(machines: list[Machine], *words: str) -> str:
     """Returns the token. All these clusters have one password, so that its key is derived only once.
     Without words, the cluster has no TLS."""
-    if not words and machines[0].program == BINARY:
-        words = ("--no-tls",)
+    words = words or ("--no-tls",)
     machines[0].add("a-made-up-cluster-password", "kv.secret")
     token = machines[0].run("init", *words, *(machine.host for machine in machines)).stdout
     machines[0].start()

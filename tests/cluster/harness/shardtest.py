@@ -3,7 +3,7 @@
 import signal
 from binascii import crc_hqx
 
-from kvtest import BINARY, Cluster, eventually, free_ports
+from kvtest import Cluster, eventually, free_ports
 from leadertest import leader_port, wait_leader
 from olddata import copy_disks
 from securitytest import NEW_FILES, replace_text
@@ -66,10 +66,8 @@ class Shards:
                    "no shard waits for another")
 
     def wait_stored(self):
-        """With the epoch 2, a shard knows that all others have stored the map, too. 0.11.0 stays at 1."""
-        epoch = 2 if all(node.binary == BINARY for node in self.nodes) else 1
-        eventually(lambda: all(node.number("shards_epoch") >= epoch for node in self.nodes), 30,
-                   "all nodes store the map")
+        """With the epoch 2, a shard knows that all others have stored the map, too."""
+        eventually(lambda: all(node.number("shards_epoch") >= 2 for node in self.nodes), 30, "all nodes store the map")
 
 
 class StoppedShards(Shards):

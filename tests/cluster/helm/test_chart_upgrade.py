@@ -98,8 +98,8 @@ def test_a_release_of_0_6_0_takes_new_values_with_reuse_values_and_keeps_its_imm
         "template", "minReadySeconds", "persistentVolumeClaimRetentionPolicy"}
 
 
-def test_a_load_balancer_without_tls_stays_after_the_step_of_the_manual(charts, release):
-    before = release.install(charts[LAST], {"service": {"type": "LoadBalancer"}})
+def test_a_load_balancer_of_0_11_0_stays_without_tls_only_on_request(charts, release):
+    before = release.install(charts["0.11.0"], {"service": {"type": "LoadBalancer"}})
     with pytest.raises(Refused, match="service.allowPlaintext"):
         release.upgrade("--reuse-values")
     after = release.upgrade("--reuse-values", "--set", "service.allowPlaintext=true")

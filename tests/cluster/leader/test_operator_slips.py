@@ -9,7 +9,6 @@ from clitest import CLI, Cli
 from gateway import start_gateway
 from kvtest import BINARY, Cluster, eventually
 from leadertest import ask, connect, followers, prepare_nodes, start_cluster, wait_reason, wait_voters
-from released import LAST, released_program
 from resp import Resp, encode
 
 PATIENT = {"leader_timeout": "10s"}  # a busy machine must cause no election
@@ -37,17 +36,13 @@ def test_without_a_quorum_forget_changes_nothing(kv: Any) -> None:
 
 
 @pytest.mark.parametrize("tool", [BINARY, CLI], ids=["program", "script"])
-@pytest.mark.parametrize("version", ["today", LAST])
-def test_the_tools_force_only_on_request(kv: Any, tool: Any, version: str) -> None:
+def test_the_tools_force_only_on_request(kv: Any, tool: Any) -> None:
     nodes = prepare_nodes(kv)
-    for node in nodes:
-        node.binary = BINARY if version == "today" else released_program(version)
     last = lose_two(Cluster([node.start() for node in nodes]).wait_linked())
     wait_reason(last, "missing: ")
     cli = Cli(last.address, script=tool, KV_BINARY=BINARY)
-    if version == "today":
-        done = cli("forget", "node2")
-        assert done.returncode != 0 and b"forget --force" in done.stderr, done
+    done = cli("forget", "node2")
+    assert done.returncode != 0 and b"forget --force" in done.stderr, done
     done = cli("forget", "--force", "node2", "node3")
     assert done.returncode == 0, done
     assert ask(wait_voters([last]), "GET", "k") == b"v"

@@ -11,7 +11,7 @@ import pytest
 
 from kvtest import BINARY, Cluster, Node, eventually, free_ports, pause
 from leadertest import ask, prepare_nodes, wait_leader, wait_voters
-from released import WITHOUT_IDS, released_program
+from released import LAST, released_program
 
 
 def tool(*words):
@@ -128,7 +128,7 @@ def test_a_majority_of_a_cache_begins_again_and_the_third_node_drops_its_keys(kv
 
 
 def test_an_upgrade_under_load_agrees_on_an_id_and_goes_back(kv):
-    before = released_program(WITHOUT_IDS)
+    before = released_program(LAST)
     nodes = prepare_nodes(kv, fsync=None)
     for node in nodes:
         node.binary = before
@@ -163,7 +163,7 @@ def test_an_upgrade_under_load_agrees_on_an_id_and_goes_back(kv):
 
 def test_a_trial_copy_of_the_version_without_ids_stays_alone_after_the_upgrade(kv, production):
     copy = copy_of(kv, production[2], "trial")
-    copy.binary = released_program(WITHOUT_IDS)
+    copy.binary = released_program(LAST)
     copy.start().wait_ready().wait_log("this node stays alone")
     assert copy.cmd("FLUSHALL") == "OK"
     copy.stop().binary = BINARY

@@ -6,7 +6,7 @@ import subprocess
 import pytest
 
 from kvtest import BINARY, Cluster, eventually, free_ports
-from released import WITHOUT_IDS, released_program
+from released import LAST, released_program
 
 REFUSAL = "have data of clusters that began separately"
 
@@ -114,7 +114,7 @@ def test_a_test_cluster_that_lists_a_production_node_stays_apart(prepare, is_emp
 def test_a_node_with_keys_joins_a_cluster_that_has_begun_empty(prepare, old):
     nodes = [*prepare("first"), *prepare("b", "c")]
     for index in old:
-        nodes[index].binary = released_program(WITHOUT_IDS)
+        nodes[index].binary = released_program(LAST)
     start(nodes[1:])
     start(nodes[:1], "paid")
     restart_with_peers(nodes[0], nodes[1:]).wait_ready()

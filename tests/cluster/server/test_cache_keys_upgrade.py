@@ -2,7 +2,7 @@
 
 from kvtest import BINARY, Lab, Node, always, eventually
 from leadertest import ask, prepare_nodes, wait_voters
-from released import WITHOUT_IDS, released_program
+from released import LAST, released_program
 
 PAGES = [(f"cache:{number}", "v" * 8000) for number in range(1500)]
 JOBS = [f"job:{number}" for number in range(200)]
@@ -15,7 +15,7 @@ def policy_of(node: Node) -> str:
 def test_an_older_member_gets_no_policy_and_loses_no_job(kv: Lab) -> None:
     nodes = prepare_nodes(kv, max_memory="4MiB")
     new, _, old = nodes
-    old.binary = released_program(WITHOUT_IDS)
+    old.binary = released_program(LAST)
     wait_voters([node.start() for node in nodes])
     assert new.cmd("MSET", *(word for job in JOBS for word in (job, "v"))) == "OK"
     assert new.cmd("CONFIG", "SET", "cache-keys", "cache:*") == "OK"
@@ -28,7 +28,7 @@ def test_an_older_member_gets_no_policy_and_loses_no_job(kv: Lab) -> None:
     new.write_many(PAGES)
     assert new.number("evicted_keys") > 0
 
-    late = kv.node("late", binary=released_program(WITHOUT_IDS), peers=new.address, max_memory="4MiB")
+    late = kv.node("late", binary=released_program(LAST), peers=new.address, max_memory="4MiB")
     eventually(lambda: late.cmd("EXISTS", *JOBS) == str(len(JOBS)), 20, "a further older node has joined")
     always(lambda: policy_of(late) == "noeviction", 0.5, "it evicts nothing")
     assert ask(old, "EXISTS", *JOBS) == len(JOBS)

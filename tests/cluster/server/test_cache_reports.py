@@ -7,7 +7,7 @@ from pathlib import Path
 from clitest import Cli
 from kvtest import BINARY, Lab, Node, eventually, free_ports
 from leadertest import prepare_nodes, start_cluster
-from released import WITHOUT_IDS, released_program
+from released import LAST, released_program
 from resp import Resp, encode
 from shardtest import Shards
 from webtest import Web, page_of
@@ -161,7 +161,7 @@ def test_a_cache_needs_a_limit_on_all_nodes(kv: Lab) -> None:
 
 def test_an_older_node_differs_only_once_the_setting_has_a_value(kv: Lab) -> None:
     new, old = nodes = prepare_nodes(kv, 2, max_memory=LIMIT, bootstrap_expect=2)
-    old.binary = released_program(WITHOUT_IDS)
+    old.binary = released_program(LAST)
     wait_reports([node.start() for node in nodes])
     assert differences(new) == differences(old) == [] and "cache-keys" not in new.log()
     send(new, [("CONFIG", "SET", "cache-keys", "db1")])

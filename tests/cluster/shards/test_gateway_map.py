@@ -196,16 +196,10 @@ def test_without_a_members_file_the_ports_outlast_removals_and_other_addresses(k
     assert ask(gateway, port, "GET", OF_A) == moved(gateway, 5061, gateway.port)
 
 
-class OldInstallation(Installation):
-    def wait_stored(self) -> None:
-        """0.11.0 stays at the epoch 1."""
-        eventually(lambda: all(node.number("shards_epoch") for node in self.nodes), 30, "all nodes store the map")
-
-
 @pytest.mark.parametrize("old", ["gateway", "nodes"])
 def test_the_last_release_and_this_one_serve_a_shrinking_together(kv: Lab, old: str) -> None:
     options = {"gateway": {}, "nodes": {}, old: {"binary": released_program(LAST)}}
-    shards = (OldInstallation if old == "nodes" else Installation)(kv, HALVES, **options["nodes"])
+    shards = Installation(kv, HALVES, **options["nodes"])
     gateway = start_gateway(kv, shards["a"], **options["gateway"])
     with RedisCluster(gateway.host, gateway.port) as client:
         assert client.incr(OF_A) == client.incr(OF_B) == 1

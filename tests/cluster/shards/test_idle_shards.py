@@ -6,7 +6,7 @@ from typing import BinaryIO
 
 from kvtest import SLOWNESS, Lab, Node, eventually, free_ports
 from leadertest import leader_port, wait_leader
-from released import WITHOUT_IDS, released_program
+from released import LAST, released_program
 from securitytest import Meddler
 from shardtest import Shards, StoppedShards, give_map, leader_address
 
@@ -115,7 +115,7 @@ def test_a_node_keeps_only_so_many_probes_and_answers_all(kv: Lab) -> None:
 def test_shards_of_the_last_release_and_new_ones_notice_each_others_failures(kv: Lab) -> None:
     shards = StoppedShards(kv, even_slots("abc"))
     old, new, other = shards.nodes
-    old.binary = released_program(WITHOUT_IDS)
+    old.binary = released_program(LAST)
     for node in shards.nodes:
         node.start()
     shards.wait_stored()

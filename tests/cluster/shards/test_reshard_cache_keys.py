@@ -11,7 +11,7 @@ from clitest import SERVER, Cli, fails
 from kvtest import BINARY, Lab
 from leadertest import connect, leader_port
 from movetest import Tripwire
-from released import WITHOUT_IDS, released_program
+from released import LAST, released_program
 from reshardtest import FROM_A, FROM_B, UNFINISHED
 from setuptest import Site, add_first_shard, begin, join_shard, site_fixture, wait_shards_green  # noqa: F401
 from shardtest import Shards, leader_address
@@ -78,7 +78,7 @@ def test_no_key_moves_to_a_shard_that_could_evict_it(shards: Pair) -> None:
         for name, (keys, policy) in ("b", source), ("a", target):
             shards.run(name, "CONFIG", "SET", "cache-keys", keys, "maxmemory-policy", policy)
         fails(shards.remove_b(), UNFINISHED, "shard a could evict", "same cache-keys")
-    fails(shards.remove_b(released_program(WITHOUT_IDS)), SERVER, "newer than 0.12.0")
+    fails(shards.remove_b(released_program(LAST)), SERVER, "newer than 0.12.0")
     assert shards.count("b", "*") == 1
     shards.run("b", "CONFIG", "SET", "cache-keys", "page:*,cache:* !cache:lock:x*", "maxmemory", "0")
     assert shards.remove_b().returncode == 0 and shards.count("a", "*") == 1
