@@ -1,5 +1,4 @@
 /* Follows the strings and braces of a line while it reads the line. */
-#define _GNU_SOURCE /* getc_unlocked */
 #include "kv/formats/json_line.h"
 
 #include "kv/disk/segment.h"

@@ -1,5 +1,4 @@
 /* Copies standard input into a sealed file in memory, which outlives exec(). */
-#define _GNU_SOURCE /* memfd_create */
 #include "kv/options/kept_stdin.h"
 
 #include <errno.h>

@@ -2,7 +2,6 @@
 
 /* With it, longjmp() refuses to go to another stack. */
 #undef _FORTIFY_SOURCE
-#define _GNU_SOURCE /* MAP_ANONYMOUS, MAP_STACK */
 
 #include "fiber.h"
 

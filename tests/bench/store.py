@@ -105,7 +105,8 @@ def version(program: str) -> str:
 def compiled(source: str, directory: Path) -> Path:
     """Makes a shared library from a C file of this folder."""
     library = directory / f"{source}.so"
-    subprocess.run(["cc", "-O2", "-shared", "-fPIC", "-o", library, Path(__file__).with_name(source)], check=True)
+    subprocess.run(["cc", "-O2", "-shared", "-fPIC", "-D_GNU_SOURCE", "-o", library, Path(__file__).with_name(source)],
+                   check=True)
     return library
 
 

@@ -1,6 +1,5 @@
 /* For LD_PRELOAD: finds the longest turn of a server's event loop, as the CPU time of its main
  * thread between two waits. The file in TURNS_FILE holds the maximum in ns; stalls.py resets it. */
-#define _GNU_SOURCE
 #include <fcntl.h>
 #include <stdint.h>
 #include <stdlib.h>

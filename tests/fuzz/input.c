@@ -1,5 +1,4 @@
 /* Inputs cut to pieces, and limits on memory. */
-#define _GNU_SOURCE /* memfd_create */
 #include "input.h"
 
 #include <stdio.h>

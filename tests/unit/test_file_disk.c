@@ -1,5 +1,4 @@
 /* The disk on real files: a directory of its own, and a loop that runs until its requests are done. */
-#define _GNU_SOURCE /* SEEK_HOLE */
 #include "unit.h"
 
 #include "kv/server/file_disk.h"

@@ -11,7 +11,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 def test_no_two_files_of_a_folder_define_the_same_name(tmp_path):
     subprocess.run(["cmake", "-S", ROOT, "-B", tmp_path, "-G", "Ninja"], check=True)
     units = [entry["command"] for entry in json.loads((tmp_path / "compile_commands.json").read_text())
-             if pathlib.Path(entry["file"]).is_relative_to(tmp_path / "units")]
+             if pathlib.Path(entry["file"]).parent.name == "Unity"]
     assert units
     said = "".join(subprocess.run([*shlex.split(command), "-fsyntax-only"], cwd=tmp_path, capture_output=True,
                                   text=True).stderr for command in units)

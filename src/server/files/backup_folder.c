@@ -1,5 +1,4 @@
 /* Writes one backup into the backup folder, and removes old ones. All calls block. */
-#define _GNU_SOURCE /* timegm, strptime, qsort_r */
 #include "kv/server/backup_folder.h"
 
 #include "file_disk_internal.h"

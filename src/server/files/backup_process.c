@@ -1,5 +1,4 @@
 /* Starts the process for the backup folder, talks to it, and ends it. */
-#define _GNU_SOURCE /* pipe2, F_SETPIPE_SZ */
 #include "backup_process.h"
 #include "spawn_self.h"
 

@@ -3,7 +3,6 @@
  * Somebody can remove, rename or replace the directory while the node runs. Its descriptor then
  * still works, but the next start would not find what is written there. So directory_look() compares
  * the descriptor with the path, and directory_claim() opens what is there now. */
-#define _GNU_SOURCE /* F_OFD_SETLK */
 #include "file_disk_internal.h"
 
 #include "../os/container.h"

@@ -1,5 +1,4 @@
 /* Reads the times of a file, and the ends of a segment. */
-#define _GNU_SOURCE /* statx */
 #include "file_facts.h"
 
 #include "notes.h"

@@ -1,5 +1,4 @@
 /* Knows the file by its inode and time, because a save renames a dump. */
-#define _GNU_SOURCE /* DT_DIR */
 #include "kv/server/given_file.h"
 
 #include "file_disk_internal.h"

@@ -1,5 +1,4 @@
 /* Chooses the name of a node, and keeps that of a container in its volume. */
-#define _GNU_SOURCE /* statx */
 #include "node_name.h"
 
 #include "file_disk_internal.h"

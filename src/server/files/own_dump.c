@@ -1,5 +1,4 @@
 /* Replaces the node's dump, and keeps any other. */
-#define _GNU_SOURCE /* O_TMPFILE, dup3 */
 #include "kv/server/own_dump.h"
 
 #include "file_disk_internal.h"

@@ -1,5 +1,4 @@
 /* Feeds the process that writes the node's dump.rdb, and notes its answer. */
-#define _GNU_SOURCE /* realpath */
 #include "rdb_saver.h"
 
 #include "kv/client/shard_view.h"

@@ -1,5 +1,4 @@
 /* Starts this program again, as a child process. */
-#define _GNU_SOURCE /* posix_spawn_file_actions_addclosefrom_np, environ */
 #include "spawn_self.h"
 
 #include <spawn.h>

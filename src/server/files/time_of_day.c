@@ -1,5 +1,4 @@
 /* Finds a time of day on the local clock. */
-#define _GNU_SOURCE /* tm_gmtoff */
 #include "time_of_day.h"
 
 #include <limits.h>

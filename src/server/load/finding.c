@@ -1,5 +1,4 @@
 /* Looks through the data directory before the storage does. */
-#define _GNU_SOURCE /* S_IFMT, statx */
 #include "finding.h"
 
 #include "initial_dump.h"

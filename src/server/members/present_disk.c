@@ -1,5 +1,4 @@
 /* Reads the members file at the start. Afterwards a thread writes it, so no client waits for the disk. */
-#define _GNU_SOURCE /* environ */
 #include "present.h"
 
 #include <errno.h>

@@ -3,7 +3,6 @@
  * The heap may be broken, and the thread may hold any lock. So the report allocates nothing, and has a deadline. It does call
  * snprintf(), gmtime_r(), backtrace() and dladdr1(), which POSIX does not allow in a handler: in glibc, they allocate only at their
  * first call, and the deadline covers their locks. */
-#define _GNU_SOURCE /* dladdr1, gettid, sigabbrev_np */
 #include "kv/server/crash.h"
 
 #include "kv/client/command.h"

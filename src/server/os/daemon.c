@@ -1,5 +1,4 @@
 /* Forks into the background, and keeps the log file and the pid file. */
-#define _GNU_SOURCE /* pipe2 */
 #include "daemon.h"
 
 #include "kv/options/kept_stdin.h"

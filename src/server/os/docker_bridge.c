@@ -1,5 +1,4 @@
 /* Asks the kernel about Docker's bridges. */
-#define _GNU_SOURCE /* struct ifreq, struct in_pktinfo */
 #include "kv/server/docker_bridge.h"
 
 #include <arpa/inet.h>

@@ -1,5 +1,4 @@
 /* The child sends an int for each progress, and then its result. */
-#define _GNU_SOURCE /* pipe2, closefrom */
 #include "errand.h"
 
 #include <errno.h>

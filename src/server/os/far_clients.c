@@ -1,5 +1,4 @@
 /* Judges the address of a client that needs no password. */
-#define _GNU_SOURCE /* struct ifreq */
 #include "far_clients.h"
 
 #include "container.h"

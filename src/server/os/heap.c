@@ -6,7 +6,6 @@
  *     hole    1 1 0 … 0 1     its first and its last four bytes contain its size
  *
  * Both have at least two grains. The last two grains of a zone are marked as a block. */
-#define _GNU_SOURCE /* madvise, MAP_ANONYMOUS */
 #include "heap.h"
 
 #include "kv/base/check.h"

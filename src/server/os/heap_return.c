@@ -1,5 +1,4 @@
 /* Returns free memory to the kernel: empty zones, and what malloc keeps of large blocks and of buffers. */
-#define _GNU_SOURCE /* madvise */
 #include "heap.h"
 
 #include "kv/base/check.h"

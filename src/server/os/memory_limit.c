@@ -1,5 +1,4 @@
 /* Reads the limits of cgroups. libuv knows those of version 2 only from 1.45 on, and none of a parent. */
-#define _GNU_SOURCE /* MAP_ANONYMOUS */
 #include "kv/server/memory_limit.h"
 
 #include <errno.h>

@@ -1,5 +1,4 @@
 /* Hands the data directory over to its user, and gives up root. */
-#define _GNU_SOURCE /* setgroups */
 #include "volume_user.h"
 
 #include "errand.h"

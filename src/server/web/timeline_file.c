@@ -4,7 +4,6 @@
  *   TOPIC IS_FAULT WALL_MS REPEATS FIRST_WALL_MS TEXT      for each row, the oldest first
  *
  * It is overwritten in place, because a full disk has no room for a copy. */
-#define _GNU_SOURCE /* pwritev */
 #include "timeline_file.h"
 
 #include <fcntl.h>

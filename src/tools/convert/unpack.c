@@ -1,5 +1,4 @@
 /* Decompresses the input, and passes it to the reader of its format. */
-#define _GNU_SOURCE /* fopencookie */
 #include "kv/tools/unpack.h"
 
 #include "export_keys.h"

@@ -1,5 +1,4 @@
 /* The C library reads the dates and knows the zones. This file adds spans, fractions, and the check for daylight saving. */
-#define _GNU_SOURCE /* strptime, timegm, tm_gmtoff */
 #include "kv/tools/when.h"
 
 #include <ctype.h>

@@ -1,5 +1,4 @@
 /* A recovery with an older token would wait for a shard that has been removed. So the operator gets a new one. */
-#define _GNU_SOURCE /* environ */
 #include "reshard_state.h"
 
 #include "../shared/local_node.h"

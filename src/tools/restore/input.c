@@ -1,4 +1,3 @@
-#define _GNU_SOURCE /* fopencookie, memmem */
 #include "input.h"
 
 #include "../shared/made.h"

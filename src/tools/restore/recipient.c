@@ -1,4 +1,3 @@
-#define _GNU_SOURCE /* fopencookie */
 #include "recipient.h"
 
 #include "kv/base/check.h"

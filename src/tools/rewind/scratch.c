@@ -1,4 +1,3 @@
-#define _GNU_SOURCE /* fopencookie */
 #include "scratch.h"
 
 #include <errno.h>

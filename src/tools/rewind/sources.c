@@ -1,6 +1,5 @@
 /* Keeps the writes of a rewind from displacing the history that it has read. That may be the only copy of the keys that an
  * interruption or --match leaves out. */
-#define _GNU_SOURCE /* realpath */
 #include "../shared/history_lock.h"
 #include "rewinding.h"
 

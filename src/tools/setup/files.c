@@ -1,5 +1,4 @@
 /* Reads and writes the configuration and the secrets. Each file appears whole or not at all. */
-#define _GNU_SOURCE /* realpath */
 #include "setup.h"
 
 #include "kv/base/check.h"

@@ -1,5 +1,4 @@
 /* The texts of one command. They are freed together, so that no step owns one. */
-#define _GNU_SOURCE /* memfd_create */
 #include "setup.h"
 
 #include <openssl/rand.h>

@@ -1,4 +1,3 @@
-#define _GNU_SOURCE /* F_OFD_SETLK */
 #include "history_lock.h"
 
 #include "kv/disk/disk.h"

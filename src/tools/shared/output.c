@@ -1,4 +1,3 @@
-#define _GNU_SOURCE /* fopencookie, O_TMPFILE, renameat2 */
 #include "output.h"
 
 #include "container.h"

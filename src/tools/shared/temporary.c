@@ -1,5 +1,4 @@
 /* Temporary files that nothing has to remove. */
-#define _GNU_SOURCE
 #include "tool.h"
 
 #include <fcntl.h>

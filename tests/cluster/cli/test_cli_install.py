@@ -30,6 +30,6 @@ def test_folders_that_pass_paths_between_their_files_compile_without_warnings(tm
     """The compiler sees that a path can be cut only if a folder is one unit, which it never is in the tests' builds."""
     subprocess.run(["cmake", "-S", REPOSITORY, "-B", tmp_path, "-G", "Ninja", "-DCMAKE_BUILD_TYPE=Release"],
                    check=True, capture_output=True)
-    units = [f"CMakeFiles/kv_server.dir/units/src/tools/{folder}.c.o" for folder in ("shared", "history")]
+    units = [f"CMakeFiles/kv_server.dir/Unity/unity_src_tools_{folder}_c.c.o" for folder in ("shared", "history")]
     said = subprocess.run(["ninja", "-C", tmp_path, *units], check=True, capture_output=True, text=True).stdout
     assert "warning" not in said.replace(str(tmp_path), ""), said

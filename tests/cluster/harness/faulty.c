@@ -19,7 +19,6 @@
  * then called "#…"), pwrite, pwritev, ftruncate, fallocate, fdatasync, fsync, renameat,
  * unlinkat, linkat, mkdirat, and fcntl (only if it locks a file). It makes system calls itself, and never looks libc's
  * functions up, so that it works below a sanitizer too. */
-#define _GNU_SOURCE /* system calls, and the names of what is stood between */
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>

@@ -1,6 +1,5 @@
 /* For a node in ThreadSanitizer. libuv closes descriptors with syscall(), which the sanitizer does not see. It would take
  * the next file with the same number for the old one, and report a race. So this tells it, as a sanitized libuv does. */
-#define _GNU_SOURCE /* RTLD_NEXT, syscall */
 #include <dlfcn.h>
 #include <sanitizer/linux_syscall_hooks.h>
 #include <stdarg.h>
