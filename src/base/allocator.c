@@ -25,7 +25,7 @@ struct allocator allocator_of_c_library(void)
 void *allocator_zalloc(struct allocator *allocator, size_t size)
 {
     void *memory = allocator_alloc(allocator, size);
-    if (memory != NULL)
+    if (memory != nullptr)
         memset(memory, 0, size);
     return memory;
 }
@@ -45,13 +45,13 @@ static size_t size_of(const uint8_t *allocation)
 static void *counting_resize(struct allocator *allocator, void *pointer, size_t size)
 {
     struct counting_allocator *h = (struct counting_allocator *)(void *)allocator;
-    uint8_t *old = pointer == NULL ? NULL : (uint8_t *)pointer - PREFIX_BYTES;
-    size_t before = old == NULL ? 0 : size_of(old);
+    uint8_t *old = pointer == nullptr ? nullptr : (uint8_t *)pointer - PREFIX_BYTES;
+    size_t before = old == nullptr ? 0 : size_of(old);
     if (size > SIZE_MAX - PREFIX_BYTES)
-        return NULL;
+        return nullptr;
     uint8_t *allocation = allocator_resize(h->from, old, PREFIX_BYTES + size);
-    if (allocation == NULL)
-        return NULL;
+    if (allocation == nullptr)
+        return nullptr;
     memcpy(allocation, &size, sizeof size);
     h->bytes += size - before;
     return allocation + PREFIX_BYTES;

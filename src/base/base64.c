@@ -8,7 +8,7 @@ static const char LETTERS[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvw
 void base64_encode(struct bytes bytes, struct buffer *out)
 {
     uint8_t *at = buffer_reserve(out, (bytes.size + 2) / 3 * 4);
-    if (at == NULL)
+    if (at == nullptr)
         return;
     for (size_t i = 0; i < bytes.size; i += 3) {
         size_t left = bytes.size - i;

@@ -35,7 +35,7 @@ static bool buffer_make_room(struct buffer *b, size_t size)
     if (capacity < b->end + size)
         capacity = b->end + size;
     uint8_t *data = allocator_resize(b->allocator, b->data, capacity);
-    if (data == NULL)
+    if (data == nullptr)
         return false;
     b->data = data;
     b->capacity = capacity;
@@ -45,10 +45,10 @@ static bool buffer_make_room(struct buffer *b, size_t size)
 uint8_t *buffer_grow(struct buffer *b, size_t size)
 {
     if (b->failed)
-        return NULL;
+        return nullptr;
     if (!buffer_make_room(b, size)) {
         b->failed = true;
-        return NULL;
+        return nullptr;
     }
     return b->data + b->end;
 }
@@ -58,7 +58,7 @@ void buffer_append(struct buffer *b, struct bytes bytes)
     if (bytes.size == 0)
         return;
     uint8_t *at = buffer_reserve(b, bytes.size);
-    if (at == NULL)
+    if (at == nullptr)
         return;
     memcpy(at, bytes.data, bytes.size);
     b->end += bytes.size;
@@ -81,11 +81,11 @@ void buffer_printf(struct buffer *b, const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);
-    int size = vsnprintf(NULL, 0, format, arguments);
+    int size = vsnprintf(nullptr, 0, format, arguments);
     va_end(arguments);
     CHECK(size >= 0);
     uint8_t *at = buffer_reserve(b, (size_t)size + 1);
-    if (at == NULL)
+    if (at == nullptr)
         return;
     va_start(arguments, format);
     vsnprintf((char *)at, (size_t)size + 1, format, arguments);

@@ -23,17 +23,17 @@ void byte_queue_init(struct byte_queue *q, struct allocator *allocator)
 
 void byte_queue_close(struct byte_queue *q)
 {
-    while (q->first != NULL)
+    while (q->first != nullptr)
         byte_queue_consume(q, byte_queue_front(q).size);
 }
 
 static int add_piece(struct byte_queue *q, size_t capacity)
 {
     struct byte_piece *piece = allocator_alloc(q->allocator, sizeof *piece + capacity);
-    if (piece == NULL)
+    if (piece == nullptr)
         return -ENOMEM;
     *piece = (struct byte_piece){.capacity = capacity};
-    *(q->last == NULL ? &q->first : &q->last->next) = piece;
+    *(q->last == nullptr ? &q->first : &q->last->next) = piece;
     q->last = piece;
     return 0;
 }
@@ -42,7 +42,7 @@ int byte_queue_append(struct byte_queue *q, struct bytes bytes)
 {
     if (bytes.size == 0)
         return 0;
-    if ((q->last == NULL || q->last->capacity - q->last->end < bytes.size) &&
+    if ((q->last == nullptr || q->last->capacity - q->last->end < bytes.size) &&
         add_piece(q, bytes.size > SHORT_BYTES_MAX ? bytes.size : PIECE_BYTES) != 0)
         return -ENOMEM;
     memcpy(q->last->data + q->last->end, bytes.data, bytes.size);
@@ -53,21 +53,21 @@ int byte_queue_append(struct byte_queue *q, struct bytes bytes)
 struct bytes byte_queue_front(const struct byte_queue *q)
 {
     const struct byte_piece *piece = q->first;
-    return piece == NULL ? bytes_of(NULL, 0)
-                         : bytes_of(piece->data + piece->start, piece->end - piece->start);
+    return piece == nullptr ? bytes_of(nullptr, 0)
+                            : bytes_of(piece->data + piece->start, piece->end - piece->start);
 }
 
 void byte_queue_consume(struct byte_queue *q, size_t size)
 {
     struct byte_piece *piece = q->first;
     CHECK(size <= byte_queue_front(q).size);
-    if (piece == NULL)
+    if (piece == nullptr)
         return;
     piece->start += size;
     if (piece->start < piece->end)
         return;
     q->first = piece->next;
-    if (q->first == NULL)
-        q->last = NULL;
+    if (q->first == nullptr)
+        q->last = nullptr;
     allocator_free(q->allocator, piece);
 }

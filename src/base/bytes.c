@@ -114,9 +114,9 @@ bool bytes_parse_i64(struct bytes text, int64_t *out)
 
 struct bytes bytes_take_until(struct bytes *text, char end)
 {
-    const uint8_t *at = text->size == 0 ? NULL : memchr(text->data, end, text->size);
-    struct bytes taken = bytes_of(text->data, at == NULL ? 0 : (size_t)(at - text->data));
-    *text = bytes_after(*text, at == NULL ? text->size : taken.size + 1);
+    const uint8_t *at = text->size == 0 ? nullptr : memchr(text->data, end, text->size);
+    struct bytes taken = bytes_of(text->data, at == nullptr ? 0 : (size_t)(at - text->data));
+    *text = bytes_after(*text, at == nullptr ? text->size : taken.size + 1);
     return taken;
 }
 

@@ -55,12 +55,12 @@ static struct decimal shortest_by_trying(double number)
     int decimals = -1;
     do
         (void)snprintf(text, sizeof text, "%.*e", ++decimals, number);
-    while (decimals + 1 < DIGITS_MAX && strtod(text, NULL) != number);
+    while (decimals + 1 < DIGITS_MAX && strtod(text, nullptr) != number);
     struct decimal d = {0, 0};
     const char *at = text;
     for (; *at != 'e'; at++)
         d.digits = *at == '.' ? d.digits : d.digits * 10 + (uint64_t)(*at - '0');
-    d.exponent = (int)strtol(at + 1, NULL, 10) - decimals;
+    d.exponent = (int)strtol(at + 1, nullptr, 10) - decimals;
     return d;
 }
 

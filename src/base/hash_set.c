@@ -40,7 +40,7 @@ static int hash_set_grow(struct hash_set *s)
     struct hash_set grown = *s;
     grown.capacity = s->capacity == 0 ? CAPACITY_MIN : 2 * s->capacity;
     grown.slots = allocator_zalloc(s->allocator, grown.capacity * sizeof *s->slots);
-    if (grown.slots == NULL)
+    if (grown.slots == nullptr)
         return -ENOMEM;
     for (size_t i = 0; i < s->capacity; i++) {
         if (s->slots[i] != 0)

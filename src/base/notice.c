@@ -27,7 +27,7 @@ void notice_warn_once(struct notices *n, uint64_t mono_ms, const char *cause, co
     va_start(arguments, format);
     vsnprintf(text, sizeof text, format, arguments);
     va_end(arguments);
-    cause = cause == NULL ? text : cause;
+    cause = cause == nullptr ? text : cause;
     for (uint32_t i = 0; i < NOTICE_REPEATS_MAX; i++) {
         const struct notice_repeat *r = &n->repeats[i];
         if (strcmp(r->cause, cause) == 0 && mono_ms - r->mono_ms < NOTICE_QUIET_MS)

@@ -34,7 +34,7 @@ struct author author_of(const struct command_call *call)
 {
     struct author a = {.notices = &call->replica->notices};
     const struct user *user = call->session->user;
-    const struct bytes name = user != NULL ? user->name : bytes_text("");
+    const struct bytes name = user != nullptr ? user->name : bytes_text("");
     char host[AUTHOR_ADDRESS_BYTES];
     author_write_host(call->session, host);
     snprintf(a.text, sizeof a.text, AUTHOR_PREFIX "%.*s\" at %s", AUTHOR_NAME(name),

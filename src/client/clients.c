@@ -29,7 +29,7 @@ bool clients_init(struct clients *clients, struct replica *r, struct mesh *mesh,
 {
     clients->replica = r;
     clients->mesh = mesh;
-    clients->closing.changes = r->store == NULL ? NULL : cluster_records_changes(r->store);
+    clients->closing.changes = r->store == nullptr ? nullptr : cluster_records_changes(r->store);
     clients->stored.changes = clients->closing.changes;
     clients->stored.seen = UINT64_MAX;
     clients->stored.log = &r->log;
@@ -65,7 +65,7 @@ bool clients_init(struct clients *clients, struct replica *r, struct mesh *mesh,
     counting_allocator_init(&clients->replies, r->allocator);
     clients->replies_stop_bytes = replies_full_bytes(clients);
     clients->slowlog = slowlog_new(r->allocator);
-    return open_to_all(clients) && clients->slowlog != NULL;
+    return open_to_all(clients) && clients->slowlog != nullptr;
 }
 
 struct session *clients_find(const struct clients *clients, uint64_t id)
@@ -73,9 +73,9 @@ struct session *clients_find(const struct clients *clients, uint64_t id)
     list_for_each (item, &clients->sessions) {
         struct session *s = container_of(item, struct session, all);
         if (client_id_of(s) == id)
-            return session_is_gone(s) ? NULL : s;
+            return session_is_gone(s) ? nullptr : s;
     }
-    return NULL;
+    return nullptr;
 }
 
 struct bytes clients_refuse_one_more(struct clients *clients, struct moment now, bool speaks_resp)
@@ -110,7 +110,7 @@ struct spared {
 
 static size_t memory_of(const struct session *s)
 {
-    if (s == NULL)
+    if (s == nullptr)
         return 0;
     return s->out.capacity + s->pending_text.capacity + s->pending.capacity +
            (s->unsent > 0 ? s->unsent_capacity : 0);
@@ -118,7 +118,7 @@ static size_t memory_of(const struct session *s)
 
 static bool is_owed(const struct session *s)
 {
-    return s != NULL && s->owed_bytes > 0 && session_unsent_bytes(s) > 0;
+    return s != nullptr && s->owed_bytes > 0 && session_unsent_bytes(s) > 0;
 }
 
 static struct spared find_spared(const struct clients *clients)
@@ -155,7 +155,7 @@ static size_t greed(const struct session *s, const struct spared *spared)
  * that has sent nothing for the longest time: the others may just have begun to read. */
 static struct session *greediest(const struct clients *clients, const struct spared *spared)
 {
-    struct session *found = NULL;
+    struct session *found = nullptr;
     size_t greatest = 1;
     list_for_each (item, &clients->sessions) {
         size_t bytes = greed(container_of(item, struct session, all), spared);
@@ -164,7 +164,7 @@ static struct session *greediest(const struct clients *clients, const struct spa
     list_for_each (item, &clients->sessions) {
         struct session *s = container_of(item, struct session, all);
         if (greed(s, spared) > greatest / 2 &&
-            (found == NULL || s->active_mono_ms < found->active_mono_ms))
+            (found == nullptr || s->active_mono_ms < found->active_mono_ms))
             found = s;
     }
     return found;
@@ -215,7 +215,7 @@ static void disconnect_some(struct clients *clients, struct moment now, const st
     clients->disconnected_mono_ms = now.mono_ms;
     for (uint32_t i = 0; i < DISCONNECTS_MAX && freed_bytes < wanted_bytes; i++) {
         struct session *s = greediest(clients, spared);
-        if (s == NULL)
+        if (s == nullptr)
             return;
         size_t bytes = greed(s, spared);
         freed_bytes += bytes;
@@ -246,7 +246,7 @@ void clients_limit_replies(struct clients *clients, struct moment now)
     } else if (now.mono_ms - clients->replies_fit_mono_ms >= REPLIES_WAIT_MS &&
                all >= kept + most / 4) { /* with less, the other clients are not the cause */
         uint64_t needed = all - room + 1, possible = all - kept - most / 4 + 1;
-        spared.large[1] = NULL;
+        spared.large[1] = nullptr;
         disconnect_some(clients, now, &spared, needed < possible ? needed : possible);
     }
 }

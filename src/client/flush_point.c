@@ -14,7 +14,7 @@ void flush_point_begin_request(const struct command_call *call)
     if (!r->request.logged)
         return;
     /* The session of a script only stands for that of its client. */
-    struct session *own = call->session->caller != NULL ? call->session->caller : call->session;
+    struct session *own = call->session->caller != nullptr ? call->session->caller : call->session;
     receipts_write_others(own, call->now);
     r->gathers = false; /* until group_commit_turn() */
     election_seal(call->clients->mesh);

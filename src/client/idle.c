@@ -12,8 +12,8 @@
 static bool idle_is_in_use(const struct session *s)
 {
     bool is_held = s->is_paused || s->is_throttled || s->waits_for_memory || s->waits_for_leader ||
-                   (s->clients->script_session != NULL && buffer_size(&s->in) > 0);
-    return is_held || s->job != NULL || route_is_remote(s) || session_unsent_bytes(s) > 0 ||
+                   (s->clients->script_session != nullptr && buffer_size(&s->in) > 0);
+    return is_held || s->job != nullptr || route_is_remote(s) || session_unsent_bytes(s) > 0 ||
            !list_is_empty(&s->ready) || pubsub_is_subscribed(s) || monitor_is_on(s) || s->is_tool ||
            s->moves_keys;
 }

@@ -116,7 +116,7 @@ bool replaced_users_are_outdated(const struct clients *clients)
     for (struct bytes table = buffer_bytes(&clients->stored.table); table.size > 0;) {
         struct stored_line line = stored_lines_take(&table);
         const struct user *u = user_table_find(&clients->users.of_files, line.name);
-        if (u != NULL && u->yields && is_overtaken(clients->replica->store, &line, u->lines))
+        if (u != nullptr && u->yields && is_overtaken(clients->replica->store, &line, u->lines))
             return true;
     }
     return false;
@@ -149,13 +149,13 @@ static void decide_by_table(struct clients *clients, struct bytes before, struct
     for (struct bytes table = buffer_bytes(&clients->stored.table); table.size > 0;) {
         struct stored_line line = stored_lines_take(&table);
         struct user *u = user_table_find(&clients->users.of_files, line.name);
-        if (u == NULL && line.replaces == 0)
+        if (u == nullptr && line.replaces == 0)
             continue;
         bool is_news = !bytes_equal(stored_lines_seek(&before, line.name).whole, line.whole);
         struct user_note old = seek_note(&old_notes, line.name);
         struct user_note note =
-            renew_note(clients->replica, &line, u == NULL ? 0 : u->lines, old, is_news);
-        if (u != NULL)
+            renew_note(clients->replica, &line, u == nullptr ? 0 : u->lines, old, is_news);
+        if (u != nullptr)
             u->yields = note.holds;
         if (old.holds && !note.holds)
             notice_add(&clients->replica->notices, NOTICE_WARN,
@@ -194,7 +194,7 @@ static bool renew_names(struct clients *clients)
     const struct users *users = &clients->users;
     struct buffer names, *kept = &clients->stored.replaced.names;
     buffer_init(&names, clients->replica->allocator);
-    for (const struct user *u = users->of_files.oldest; u != NULL; u = u->newer) {
+    for (const struct user *u = users->of_files.oldest; u != nullptr; u = u->newer) {
         if (u->yields && (users->closed || !bytes_equal(u->name, users->standard->name))) {
             buffer_append(&names, u->name);
             buffer_append_text(&names, "\n");
@@ -203,7 +203,7 @@ static bool renew_names(struct clients *clients)
     bool is_renewed = !buffer_failed(&names);
     if (is_renewed && !bytes_equal(buffer_bytes(&names), buffer_bytes(kept))) {
         buffer_move(kept, &names);
-        if (clients->acl_file.keep_replaced != NULL)
+        if (clients->acl_file.keep_replaced != nullptr)
             clients->acl_file.keep_replaced(clients->acl_file.owner, buffer_bytes(kept));
     }
     buffer_close(&names);
@@ -214,10 +214,10 @@ static bool renew_names(struct clients *clients)
 static uint64_t digest_of_files(const struct users *users)
 {
     uint64_t digest = 0;
-    for (const struct user *u = users->of_files.oldest; u != NULL; u = u->newer) {
-        const struct user *stored = u->yields ? user_table_find(&users->stored, u->name) : NULL;
+    for (const struct user *u = users->of_files.oldest; u != nullptr; u = u->newer) {
+        const struct user *stored = u->yields ? user_table_find(&users->stored, u->name) : nullptr;
         /* A node with the same lines may have got them later, and use them. */
-        bool is_unusual = stored != NULL && stored->replaces != u->lines;
+        bool is_unusual = stored != nullptr && stored->replaces != u->lines;
         if (u->lines != USER_NO_LINES)
             digest += hash_mix(hash_key(u->name), u->lines + is_unusual);
     }
@@ -229,14 +229,14 @@ bool replaced_users_decide(struct clients *clients, struct bytes before)
     struct users *users = &clients->users;
     bool has_table = clients->stored.has_table, is_noted = true;
     if (has_table) {
-        for (struct user *u = users->of_files.oldest; u != NULL; u = u->newer)
+        for (struct user *u = users->of_files.oldest; u != nullptr; u = u->newer)
             u->yields = false;
         is_noted = renew_notes(clients, before);
     }
     for (struct bytes names = buffer_bytes(&clients->stored.replaced.names);
          !has_table && names.size > 0;) {
         struct user *u = user_table_find(&users->of_files, bytes_take_until(&names, '\n'));
-        if (u != NULL)
+        if (u != nullptr)
             u->yields = true;
     }
     users_settle(users);

@@ -32,7 +32,7 @@ static void print_setup(const struct clients *clients, struct buffer *text)
 static struct bytes name_own_shard(const struct clients *clients)
 {
     const struct shard_map *map = clients->shards;
-    return bytes_text(map != NULL ? map->shards[map->own].name : "");
+    return bytes_text(map != nullptr ? map->shards[map->own].name : "");
 }
 
 /* A shard has a record also if it is empty, or a restore would give it the settings of another shard. */
@@ -41,7 +41,7 @@ static bool describe_setup(const void *owner, struct record *rec, struct buffer 
     const struct clients *clients = owner;
     print_setup(clients, text);
     *rec = setup_record(buffer_bytes(text), name_own_shard(clients));
-    return rec->value.size > 0 || (clients->shards != NULL && clients->shards->node_count > 0);
+    return rec->value.size > 0 || (clients->shards != nullptr && clients->shards->node_count > 0);
 }
 
 static bool describe_users(const void *owner, struct record *rec, struct buffer *text)
@@ -59,8 +59,9 @@ static bool describe_users(const void *owner, struct record *rec, struct buffer 
 
 void setup_notes_apply(struct dump *d, const struct clients *clients, bool with_users)
 {
-    d->notes = (struct dump_notes){
-        .clients = clients, .setup = describe_setup, .users = with_users ? describe_users : NULL};
+    d->notes = (struct dump_notes){.clients = clients,
+                                   .setup = describe_setup,
+                                   .users = with_users ? describe_users : nullptr};
 }
 
 /* --- the history ------------------------------------------------------------------------------ */
@@ -69,7 +70,7 @@ void setup_notes_apply(struct dump *d, const struct clients *clients, bool with_
 static bool history_needs_setup(const struct clients *clients)
 {
     const struct store *store = clients->replica->store;
-    return clients->storage != NULL && clients->storage->config.history_ms != 0 &&
+    return clients->storage != nullptr && clients->storage->config.history_ms != 0 &&
            !clients->storage->stopping &&
            (store_live_count(store) > 0 || buffer_size(&clients->stored.table) > 0);
 }
@@ -80,7 +81,7 @@ static bool may_write_setup(const struct clients *clients, bool leads)
     const struct replica *r = clients->replica;
     return stored_users_may_write(clients, leads) && !r->loading && !r->joining &&
            !r->outbox.blocked && !clients->mesh->clock_disagrees && !replica_is_paused(r) &&
-           clients->script_session == NULL &&
+           clients->script_session == nullptr &&
            !(leads && oplog_has_tail(&r->log) && !r->log.is_open);
 }
 

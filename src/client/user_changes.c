@@ -22,21 +22,21 @@ static enum user_change change_of_table(const struct clients *clients)
 static const struct user *renew_login(struct session *s, const struct users *users,
                                       enum user_change change)
 {
-    const struct user *was = s->user, *named = users_find(users, was->name), *is = NULL;
-    bool is_stored = named != NULL && named == user_table_find(&users->stored, was->name);
+    const struct user *was = s->user, *named = users_find(users, was->name), *is = nullptr;
+    bool is_stored = named != nullptr && named == user_table_find(&users->stored, was->name);
     bool had_password = s->password != USER_NO_PASSWORD;
     if (is_stored && change == STORED_USERS_ARRIVE && !named->is_on)
-        return NULL;
+        return nullptr;
     if (had_password)
         is = users_find_by_digest(users, was->name, user_digest(was, s->password), &s->password);
-    if (is != NULL || named == NULL)
+    if (is != nullptr || named == nullptr)
         return is;
     /* As in Redis, ACL SETUSER leaves connections working. */
     if (is_stored && change == STORED_USERS_CHANGE)
         return named;
     if (had_password)
-        return NULL;
-    return (named == users->standard ? !users->closed : named->nopass) ? named : NULL;
+        return nullptr;
+    return (named == users->standard ? !users->closed : named->nopass) ? named : nullptr;
 }
 
 /* False if the session would get messages that its new user may not see, or miss invalidations of what it has cached. */
@@ -44,9 +44,9 @@ static bool may_go_on_listening(const struct session *s, const struct user *was)
 {
     if (s->user->unlimited)
         return true;
-    if (s->tracker != NULL && !user_keeps_keys(was, s->user))
+    if (s->tracker != nullptr && !user_keeps_keys(was, s->user))
         return false;
-    if (s->subscriber == NULL)
+    if (s->subscriber == nullptr)
         return true;
     struct bytes name = bytes_text("MONITOR");
     const struct command *monitor = command_find_original(&s->clients->commands, name);
@@ -58,10 +58,10 @@ static bool may_go_on_listening(const struct session *s, const struct user *was)
 static void end_session(struct session *s)
 {
     const struct command *last = s->last_command;
-    s->user = NULL;
+    s->user = nullptr;
     /* It may have made this change, and waits for the reply. */
-    if (last != NULL && s->subscriber == NULL && s->job == NULL &&
-        strcmp((last->parent != NULL ? last->parent : last)->name, "ACL") == 0)
+    if (last != nullptr && s->subscriber == nullptr && s->job == nullptr &&
+        strcmp((last->parent != nullptr ? last->parent : last)->name, "ACL") == 0)
         s->closing = true;
     else
         s->killed = true;
@@ -72,7 +72,7 @@ static void end_session(struct session *s)
 static void continue_session(struct session *s, const struct users *users, enum user_change change)
 {
     const struct user *was = s->user;
-    if (was == NULL) {
+    if (was == nullptr) {
         if (!s->killed && !s->closing)
             access_log_out(s);
         return;
@@ -80,7 +80,7 @@ static void continue_session(struct session *s, const struct users *users, enum 
     if (was == users_find(users, was->name) || was == users->cluster)
         return;
     s->user = renew_login(s, users, change);
-    if (s->user == NULL || !may_go_on_listening(s, was))
+    if (s->user == nullptr || !may_go_on_listening(s, was))
         end_session(s);
 }
 
@@ -94,7 +94,7 @@ static void continue_sessions(struct clients *clients, const struct user *old_cl
     list_for_each (item, &clients->sessions)
         continue_session(container_of(item, struct session, all), users, change);
     /* A script goes on as the new user of the same name. If there is none, its commands fail. */
-    if (script != NULL && script->user != NULL)
+    if (script != nullptr && script->user != nullptr)
         script->user =
             script->user == old_cluster ? users->cluster : users_find(users, script->user->name);
 }
@@ -104,10 +104,10 @@ static const struct user *find_twin(const struct user_table *files, const struct
                                     const struct user_table *stored)
 {
     const struct user *u = files->oldest;
-    for (; u != NULL; u = u->newer) {
+    for (; u != nullptr; u = u->newer) {
         const struct user *twin = user_table_find(stored, u->name);
-        if (twin != NULL && twin->replaces == 0 && !u->yields &&
-            user_table_find(other, u->name) == NULL)
+        if (twin != nullptr && twin->replaces == 0 && !u->yields &&
+            user_table_find(other, u->name) == nullptr)
             break;
     }
     return u;
@@ -127,9 +127,9 @@ static void warn_of_twins(struct clients *clients, const struct user_table *befo
     const struct users *users = &clients->users;
     const struct user *hidden = find_twin(&users->of_files, before, &users->stored);
     const struct user *shown = find_twin(before, &users->of_files, &users->stored);
-    if (hidden != NULL)
+    if (hidden != nullptr)
         warn_of_hidden(clients, hidden);
-    if (shown != NULL)
+    if (shown != nullptr)
         notice_add(
             &clients->replica->notices, NOTICE_WARN,
             "the user '%.*s' has left the configuration, but its stored passwords and rights "
@@ -142,9 +142,9 @@ static bool settle_replaced(struct clients *clients, struct bytes before)
 {
     struct users *users = &clients->users;
     bool is_noted = replaced_users_decide(clients, before);
-    for (const struct user *u = users->of_files.oldest; u != NULL; u = u->newer) {
-        struct user *stored = u->yields ? user_table_find(&users->stored, u->name) : NULL;
-        if (stored != NULL && stored->replaces != 0) {
+    for (const struct user *u = users->of_files.oldest; u != nullptr; u = u->newer) {
+        struct user *stored = u->yields ? user_table_find(&users->stored, u->name) : nullptr;
+        if (stored != nullptr && stored->replaces != 0) {
             stored->source = u->source;
             stored->file_class = u->file_class;
         }
@@ -155,15 +155,15 @@ static bool settle_replaced(struct clients *clients, struct bytes before)
 bool access_follow_table(struct clients *clients, const struct bytes *before)
 {
     const struct users *users = &clients->users;
-    bool is_noted =
-        settle_replaced(clients, before != NULL ? *before : buffer_bytes(&clients->stored.table));
+    bool is_noted = settle_replaced(
+        clients, before != nullptr ? *before : buffer_bytes(&clients->stored.table));
     continue_sessions(clients, users->cluster,
-                      before != NULL ? change_of_table(clients) : STORED_USERS_ARRIVE);
+                      before != nullptr ? change_of_table(clients) : STORED_USERS_ARRIVE);
     /* One warning stands for all hidden users. */
     const struct user *hidden =
         find_twin(&users->of_files, &(struct user_table){0}, &users->stored);
-    if (hidden != NULL &&
-        (before == NULL || stored_lines_find(*before, hidden->name).whole.size == 0))
+    if (hidden != nullptr &&
+        (before == nullptr || stored_lines_find(*before, hidden->name).whole.size == 0))
         warn_of_hidden(clients, hidden);
     return is_noted;
 }
@@ -194,12 +194,12 @@ bool access_store(struct clients *clients, struct user *u)
 {
     const struct users *users = &clients->users;
     struct user *old = user_table_find(&users->stored, u->name);
-    if (old != NULL)
+    if (old != nullptr)
         user_table_remove(&clients->users.stored, old);
     /* It needs no memory if it takes the place of `old`. */
     if (!user_table_add(&clients->users.stored, u))
         return false;
-    if (old != NULL)
+    if (old != nullptr)
         continue_sessions(clients, clients->users.cluster, change_of_table(clients));
     user_free(old);
     return true;
@@ -208,7 +208,7 @@ bool access_store(struct clients *clients, struct user *u)
 void access_delete_stored(struct clients *clients, struct bytes name)
 {
     struct user *old = user_table_find(&clients->users.stored, name);
-    if (old == NULL)
+    if (old == nullptr)
         return;
     user_table_remove(&clients->users.stored, old);
     continue_sessions(clients, clients->users.cluster, STORED_USERS_CHANGE);

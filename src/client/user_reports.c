@@ -29,7 +29,7 @@ size_t user_reports_left_users(const struct clients *clients, char names[USER_RE
 {
     size_t count = 0;
     names[0] = '\0';
-    for (const struct user *u = clients->users.stored.oldest; u != NULL; u = u->newer) {
+    for (const struct user *u = clients->users.stored.oldest; u != nullptr; u = u->newer) {
         if (u->outlives_files) {
             report_name(names, u->name);
             count++;
@@ -43,8 +43,9 @@ void user_reports_after_load(struct clients *clients)
     struct users *users = &clients->users;
     struct notices *notices = &clients->replica->notices;
     char names[USER_REPORT_BYTES];
-    for (struct user *u = users->stored.oldest; u != NULL; u = u->newer)
-        u->outlives_files = u->replaces == 0 && user_table_find(&users->of_files, u->name) == NULL;
+    for (struct user *u = users->stored.oldest; u != nullptr; u = u->newer)
+        u->outlives_files =
+            u->replaces == 0 && user_table_find(&users->of_files, u->name) == nullptr;
     size_t count = user_reports_left_users(clients, names);
     if (count > 0)
         notice_add(notices, NOTICE_WARN,

@@ -57,4 +57,4 @@ const struct command *const command_tables[] = {commands_strings,
                                                 commands_xinfo,
                                                 commands_xdel,
                                                 commands_dump_restore,
-                                                NULL};
+                                                nullptr};

@@ -19,9 +19,9 @@ bool db_algebra_begin(struct command_call *call, struct db_algebra *a, size_t fi
     buffer_init(&a->found, db_allocator(call));
     a->count = count;
     a->sources = allocator_zalloc(call->replica->allocator, count * sizeof a->sources[0]);
-    if (a->sources == NULL)
+    if (a->sources == nullptr)
         reply_error(call->reply, "out of memory");
-    for (size_t i = 0; a->sources != NULL && i < count; i++) {
+    for (size_t i = 0; a->sources != nullptr && i < count; i++) {
         struct bytes key = call->words[first + i];
         bool plain =
             !a->takes_sorted || (db_find(call, key, DB_PEEK, &found) && found.type == DB_SET);
@@ -29,7 +29,7 @@ bool db_algebra_begin(struct command_call *call, struct db_algebra *a, size_t fi
             return false;
         a->sources[i] = (struct source){{.parts = *elements_counted(&set), .number = i}, 1};
     }
-    return a->sources != NULL;
+    return a->sources != nullptr;
 }
 
 void db_algebra_end(struct command_call *call, struct db_algebra *a)
@@ -70,8 +70,8 @@ static void add_score(enum db_aggregate aggregate, double *to, double score)
 static struct scored *found_before(const struct db_algebra *a, struct bytes name)
 {
     size_t count = scored_count(&a->found);
-    struct scored *last = count > 0 ? scored_list(&a->found) + count - 1 : NULL;
-    return last != NULL && bytes_equal(last->name, name) ? last : NULL;
+    struct scored *last = count > 0 ? scored_list(&a->found) + count - 1 : nullptr;
+    return last != nullptr && bytes_equal(last->name, name) ? last : nullptr;
 }
 
 /* Merges all sources: for members that any of them has, or for those that only the first one has. */
@@ -80,15 +80,15 @@ static void merge(struct db_algebra *a, struct merging *m)
     struct merged *next;
     for (size_t i = 0; i < a->count; i++)
         merging_add(m, &a->sources[i].set);
-    while ((next = merging_next(m)) != NULL && !buffer_failed(&a->found)) {
+    while ((next = merging_next(m)) != nullptr && !buffer_failed(&a->found)) {
         const struct source *source = (const struct source *)next;
         struct scored *same = found_before(a, next->member.name);
         double score = number_or_zero(source->weight * score_in(source, &next->member));
-        if (same == NULL && (a->operation == DB_UNION || next->number == 0))
+        if (same == nullptr && (a->operation == DB_UNION || next->number == 0))
             scored_add(&a->found, next->member.name, score);
-        else if (same != NULL && a->operation == DB_UNION)
+        else if (same != nullptr && a->operation == DB_UNION)
             add_score(a->aggregate, &same->score, score);
-        else if (same != NULL)
+        else if (same != nullptr)
             buffer_truncate(&a->found, buffer_size(&a->found) - sizeof *same);
     }
 }

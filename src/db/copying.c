@@ -29,7 +29,7 @@ static inline uint8_t *copying_put(uint8_t *at, struct bytes bytes)
 static inline void copying_add(struct buffer *copy, const struct record *rec)
 {
     bool has_name = rec->kind != RECORD_KEY && rec->kind != RECORD_ITEM;
-    struct bytes part = has_name ? rec->part : bytes_of(NULL, 0);
+    struct bytes part = has_name ? rec->part : bytes_of(nullptr, 0);
     struct copied head = {.expires_ms = rec->expires_ms,
                           .key_bytes = (uint32_t)rec->key.size,
                           .part_bytes = (uint32_t)part.size,
@@ -39,7 +39,7 @@ static inline void copying_add(struct buffer *copy, const struct record *rec)
                           .tombstone = rec->tombstone};
     size_t size = sizeof head + rec->key.size + part.size + rec->value.size;
     uint8_t *at = buffer_reserve(copy, size);
-    if (at == NULL)
+    if (at == nullptr)
         return;
     memcpy(at, &head, sizeof head);
     copying_put(copying_put(copying_put(at + sizeof head, rec->key), part), rec->value);
@@ -55,7 +55,7 @@ struct progress {
 /* Appends what begins a key with parts, and ends what was there. Only a string can have a value. */
 static void add_beginning(struct buffer *copy, const struct record *from, const struct record *to)
 {
-    struct bytes value = record_is_collection(from) ? bytes_of(NULL, 0) : from->value;
+    struct bytes value = record_is_collection(from) ? bytes_of(nullptr, 0) : from->value;
     copying_add(copy, &(struct record){.key = to->key,
                                        .value = value,
                                        .expires_ms = from->expires_ms,
@@ -66,7 +66,8 @@ static void add_beginning(struct buffer *copy, const struct record *from, const 
 static bool is_content(uint8_t kind, const struct record *key)
 {
     const struct kind *k = &record_kinds[kind];
-    return record_is_collection(key) ? k->holds == key->holds && k->format != 0 : k->apply != NULL;
+    return record_is_collection(key) ? k->holds == key->holds && k->format != 0
+                                     : k->apply != nullptr;
 }
 
 /* A copy that is being made. */
@@ -140,7 +141,7 @@ static bool copying_next(struct bytes *copy, struct record *rec)
                            .kind = head.kind,
                            .tombstone = head.tombstone};
     if (head.kind == RECORD_ITEM) /* is pushed to the new list */
-        rec->part = bytes_of(NULL, POSITION_RIGHT);
+        rec->part = bytes_of(nullptr, POSITION_RIGHT);
     else if (head.kind != RECORD_KEY)
         rec->part = bytes_of(part, head.part_bytes);
     *copy = bytes_after(*copy, sizeof head + head.key_bytes + head.part_bytes + head.value_bytes);

@@ -104,7 +104,7 @@ static void compare_kind(struct comparison *c, const struct named_part *index,
         const struct named_part *found =
             bsearch(&(struct named_part){hash_key(old.name), &wanted}, index, c->count,
                     sizeof *index, compare_named_parts);
-        if (found != NULL)
+        if (found != nullptr)
             keep_if_equal(c, found->part, old.value);
         else
             note_surplus(c, kind, old.name);
@@ -117,7 +117,7 @@ static void compare_by_name(struct comparison *c)
     struct allocator *allocator = db_allocator(c->old->call);
     struct named_part *index = allocator_zalloc(allocator, c->count * sizeof *index);
     bool are_unique = true;
-    if (index == NULL)
+    if (index == nullptr)
         return;
     for (size_t i = 0; i < c->count; i++)
         index[i] = (struct named_part){hash_key(c->parts[i].name), &c->parts[i]};
@@ -177,11 +177,11 @@ static bool write_new_parts(struct comparison *c)
 {
     bool done = true;
     for (size_t i = c->first_kept; done && i-- > 0;)
-        done =
-            elements_write(c->old, RECORD_ITEM, bytes_of(NULL, POSITION_LEFT), c->parts[i].value);
+        done = elements_write(c->old, RECORD_ITEM, bytes_of(nullptr, POSITION_LEFT),
+                              c->parts[i].value);
     for (size_t i = c->first_kept; done && i < c->count; i++) {
         const struct new_part *p = &c->parts[i];
-        struct bytes name = p->kind == RECORD_ITEM ? bytes_of(NULL, POSITION_RIGHT) : p->name;
+        struct bytes name = p->kind == RECORD_ITEM ? bytes_of(nullptr, POSITION_RIGHT) : p->name;
         done = p->is_there || elements_write(c->old, p->kind, name, p->value);
     }
     return done;

@@ -17,7 +17,7 @@ static bool dump_string(struct command_call *call, const struct db_key *key, str
     struct buffer string;
     bool copied = db_string_copy(call, key, &string);
     if (copied)
-        rdb_writer_add(w, RECORD_KEY, bytes_of(NULL, 0), buffer_bytes(&string));
+        rdb_writer_add(w, RECORD_KEY, bytes_of(nullptr, 0), buffer_bytes(&string));
     buffer_close(&string);
     return copied;
 }
@@ -169,7 +169,7 @@ static int restore_write(void *context, struct record *read)
         r->begun = true;
     }
     rec.kind = read->kind;
-    rec.part = read->kind == RECORD_ITEM ? bytes_of(NULL, POSITION_RIGHT) : read->part;
+    rec.part = read->kind == RECORD_ITEM ? bytes_of(nullptr, POSITION_RIGHT) : read->part;
     rec.value = read->value;
     rec.expires_ms = read->expires_ms;
     return replica_write_copy(call->replica, call->now, &rec);

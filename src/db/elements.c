@@ -38,7 +38,7 @@ bool db_elements_read(struct command_call *call, struct bytes key, enum db_type 
                       struct db_elements *e)
 {
     bool known = db_elements_open(call, key, type, e);
-    if (known && e->inside.parts.root == NULL)
+    if (known && e->inside.parts.root == nullptr)
         call->replica->counters.misses++;
     else
         call->replica->counters.hits++;
@@ -85,7 +85,7 @@ static inline void show(enum record_kind kind, const struct part *part, struct d
 
 bool db_elements_exist(struct db_elements *e)
 {
-    return elements_parts(e)->root != NULL;
+    return elements_parts(e)->root != nullptr;
 }
 
 uint64_t db_elements_count(struct db_elements *e)
@@ -142,7 +142,7 @@ uint64_t db_zset_before(struct db_elements *e, double score, struct bytes name)
 uint64_t db_zset_up_to(struct db_elements *e, double score)
 {
     struct parts members = elements_ranked(e);
-    return parts_before_score(&members, score_order(score) + 1, bytes_of(NULL, 0));
+    return parts_before_score(&members, score_order(score) + 1, bytes_of(nullptr, 0));
 }
 
 struct db_walk elements_walk(struct parts *parts, struct db_range range, bool back)

@@ -49,7 +49,7 @@ bool db_elements_admit_removal(struct db_elements *e, struct db_walk w)
 bool db_list_admits_removal(struct db_elements *e, uint64_t count, struct bytes value)
 {
     struct bulk b = {0};
-    struct db_element item = {.name = bytes_of(NULL, POSITION_BYTES), .value = value};
+    struct db_element item = {.name = bytes_of(nullptr, POSITION_BYTES), .value = value};
     elements_count_removals(&b, e, count, &item);
     return elements_admit_bulk(e, &b, BULK_USE_A_COUNT);
 }

@@ -76,7 +76,7 @@ static bool write_range_tombstone(const struct trim_job *job, const struct trim_
     struct db_elements *e = job->elements;
     struct replica *r = e->call->replica;
     if (plan->drops_horizon && r->has_peers)
-        notice_warn_once(&r->notices, e->call->now.mono_ms, NULL,
+        notice_warn_once(&r->notices, e->call->now.mono_ms, nullptr,
                          "a trim had no memory for a tombstone of each element, so it deletes them "
                          "by their age; this can include elements that a local port has added, "
                          "and that have not arrived here yet");

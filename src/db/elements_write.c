@@ -9,7 +9,7 @@
 
 #include <errno.h>
 
-#define NOTHING ((struct bytes){NULL, 0})
+#define NOTHING ((struct bytes){nullptr, 0})
 
 _Static_assert((int)DB_RIGHT == POSITION_RIGHT && (int)DB_LEFT == POSITION_LEFT, "see push()");
 
@@ -44,7 +44,7 @@ bool db_elements_admit(struct db_elements *e, size_t first, size_t step)
         struct bytes value = e->type == DB_HASH ? call->words[i + 1]
                              : e->type == DB_LIST
                                  ? call->words[i]
-                                 : bytes_of(NULL, e->type == DB_ZSET ? SCORE_BYTES : 0);
+                                 : bytes_of(nullptr, e->type == DB_ZSET ? SCORE_BYTES : 0);
         if (!elements_admit_size(call, name, value))
             return false;
         bytes += PARTS_HEAD_BYTES + name.size + value.size;
@@ -162,7 +162,7 @@ static bool hold(struct db_elements *e, struct bytes name, struct bytes value, s
     size_t size = name.size + value.size;
     buffer_init(&h->large, e->call->replica->allocator);
     uint8_t *at = size <= sizeof h->small ? h->small : buffer_reserve(&h->large, size);
-    if (at == NULL)
+    if (at == nullptr)
         return elements_have_memory(e, false);
     if (name.size > 0)
         memcpy(at, name.data, name.size);
@@ -194,7 +194,7 @@ static bool add_field_share(struct db_elements *e, struct bytes name, int64_t de
         struct record rec = record_of(e, (enum record_kind)e->type, h.name);
         done = written(e, replica_add(e->call->replica, e->call->now, &rec, delta));
     }
-    if (done && after != NULL)
+    if (done && after != nullptr)
         db_elements_get(e, h.name, after);
     buffer_close(&h.large);
     return done;
@@ -263,7 +263,7 @@ int64_t db_elements_put_words(struct db_elements *e, size_t first)
         return 0;
     if (!db_elements_admit(e, first, step))
         return -1;
-    bool is_missing = elements_parts(e)->root == NULL;
+    bool is_missing = elements_parts(e)->root == nullptr;
     if (e->inside.parts.due_ms != 0)
         return put_words_over_due(e, first);
     if (is_missing && !put_first_word(e, first, step))
@@ -307,7 +307,7 @@ bool db_hash_add(struct db_elements *e, struct bytes name, int64_t delta, int64_
     }
     if (!e->call->replica->has_peers)
         return put_keeping_deadline(e, name, bytes_of(text, bytes_print_i64(*sum, text)));
-    return add_field_share(e, name, delta, NULL);
+    return add_field_share(e, name, delta, nullptr);
 }
 
 /* --- sorted sets ------------------------------------------------------------------------------- */
@@ -319,7 +319,7 @@ static bool put_score(struct db_elements *e, struct bytes name, double score)
         reply_error(e->call->reply, "resulting score is not a number (NaN)");
         return false;
     }
-    return elements_admit(e, name, bytes_of(NULL, SCORE_BYTES)) &&
+    return elements_admit(e, name, bytes_of(nullptr, SCORE_BYTES)) &&
            put(e, name, score_write(score, value));
 }
 
@@ -327,7 +327,7 @@ static bool put_score(struct db_elements *e, struct bytes name, double score)
 bool db_zset_put(struct db_elements *e, struct bytes name, double score,
                  const struct db_element *old)
 {
-    return (!e->call->replica->has_peers && old != NULL && old->score == score) ||
+    return (!e->call->replica->has_peers && old != nullptr && old->score == score) ||
            put_score(e, name, score);
 }
 
@@ -346,9 +346,9 @@ bool db_zset_add(struct db_elements *e, struct bytes name, double delta,
     struct db_element member;
     int64_t bits;
     uint8_t value[SCORE_BYTES];
-    *sum = old != NULL ? old->score + delta : delta;
+    *sum = old != nullptr ? old->score + delta : delta;
     if (!e->call->replica->has_peers)
-        return (old != NULL && *sum == old->score) || put_score(e, name, *sum);
+        return (old != nullptr && *sum == old->score) || put_score(e, name, *sum);
     if (!__builtin_isfinite(*sum)) /* an infinite score has no use for shares */
         return put_score(e, name, *sum);
     memcpy(&bits, &delta, sizeof bits);
@@ -366,7 +366,7 @@ bool db_zset_add(struct db_elements *e, struct bytes name, double delta,
 /* value: not in the store. replica_write_part() makes the position. */
 static bool push(struct db_elements *e, enum db_end end, struct bytes value)
 {
-    return elements_write(e, RECORD_ITEM, bytes_of(NULL, (size_t)end), value);
+    return elements_write(e, RECORD_ITEM, bytes_of(nullptr, (size_t)end), value);
 }
 
 bool db_list_push_words(struct db_elements *e, size_t first, enum db_end end)
@@ -457,7 +457,7 @@ bool db_elements_move(struct db_elements *from, const struct db_element *element
 void db_copies_add(struct buffer *copies, struct bytes text, double score)
 {
     uint8_t *at = buffer_reserve(copies, COPY_HEAD_BYTES + text.size);
-    if (at == NULL)
+    if (at == nullptr)
         return;
     put_u32(at, (uint32_t)text.size);
     memcpy(at + sizeof(uint32_t), &score, sizeof score);
@@ -511,7 +511,7 @@ static int64_t admit_copies(struct db_elements *e, struct bytes rest)
                                : e->type == DB_ZSET ? SCORE_BYTES
                                                     : 0;
     for (; elements_next_copy(&rest, &copy); count++) {
-        if (e->type == DB_LIST && !elements_admit_size(e->call, bytes_of(NULL, more), copy.name))
+        if (e->type == DB_LIST && !elements_admit_size(e->call, bytes_of(nullptr, more), copy.name))
             return -1;
         bytes += PARTS_HEAD_BYTES + sizeof(uint32_t) + copy.name.size + more;
         elements_count_new(&b, e->key, (enum record_kind)e->type, copy.name.size + more);

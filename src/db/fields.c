@@ -73,7 +73,7 @@ static bool uncover_key(struct db_elements *e, struct bytes name)
 {
     struct record rec = field_record(e, name);
     struct stored_field field;
-    if (elements_parts(e)->root != NULL)
+    if (elements_parts(e)->root != nullptr)
         return true;
     store_find_field(e->call->replica->store, &rec, &field);
     rec.since = stamp_greater(field.own.since, field.shares_since);
@@ -83,7 +83,7 @@ static bool uncover_key(struct db_elements *e, struct bytes name)
         store_find_share(e->call->replica->store, &rec, &(struct record){0}))
         rec.since = STAMP_MAX;
     return elements_have_memory(
-        e, replica_life_arrives(e->call->replica, e->call->now, &rec, NULL) == 0);
+        e, replica_life_arrives(e->call->replica, e->call->now, &rec, nullptr) == 0);
 }
 
 bool db_field_uncover(struct db_elements *e, struct bytes name)

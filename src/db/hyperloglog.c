@@ -106,7 +106,7 @@ static bool hll_read_keys(struct command_call *call, const struct bytes *names, 
     for (size_t i = 0; valid && i < count; i++) {
         struct hll h;
         valid = hll_open(call, names[i], DB_READ, &h);
-        if (valid && registers != NULL)
+        if (valid && registers != nullptr)
             hll_read(&h, registers);
         hll_close(&h);
     }
@@ -333,7 +333,7 @@ bool db_hll_count(struct command_call *call, const struct bytes *names, size_t c
 bool db_hll_merge(struct command_call *call, const struct bytes *names, size_t count)
 {
     uint8_t wanted[HLL_REGISTERS] = {0};
-    return hll_admits(call, names[0], REGISTERS_PAGES) && hll_read_keys(call, names, 1, NULL) &&
+    return hll_admits(call, names[0], REGISTERS_PAGES) && hll_read_keys(call, names, 1, nullptr) &&
            hll_read_keys(call, names + 1, count - 1, wanted) &&
            hll_raise(call, names[0], wanted) != HLL_FAILED;
 }

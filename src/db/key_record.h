@@ -17,7 +17,7 @@ static inline struct record db_new_record(const struct command_call *call, struc
 /* Returns true if parts change the string, so that inside.value is not all of it. */
 static inline bool db_is_patched(const struct db_key *key)
 {
-    return key->inside.holds != RECORD_KEY && record_kinds[key->inside.holds].apply != NULL;
+    return key->inside.holds != RECORD_KEY && record_kinds[key->inside.holds].apply != nullptr;
 }
 
 /* db_delete() without the event. */

@@ -4,7 +4,7 @@
 bool merging_init(struct merging *m, struct allocator *allocator, size_t room)
 {
     *m = (struct merging){.heap = allocator_alloc(allocator, room * sizeof(struct merged *))};
-    return m->heap != NULL;
+    return m->heap != nullptr;
 }
 
 void merging_end(struct merging *m, struct allocator *allocator)
@@ -64,5 +64,5 @@ struct merged *merging_next(struct merging *m)
             sift_down(m);
     }
     m->advances = m->count > 0;
-    return m->count > 0 ? m->heap[0] : NULL;
+    return m->count > 0 ? m->heap[0] : nullptr;
 }

@@ -27,7 +27,7 @@ const char *elements_compact_encoding(struct parts *parts)
                                                : part.name.size <= TYPE_COMPACT_BYTES_MAX &&
                                                      part.value.size <= TYPE_COMPACT_BYTES_MAX);
     }
-    return integers ? "intset" : packed ? type->compact_encoding : NULL;
+    return integers ? "intset" : packed ? type->compact_encoding : nullptr;
 }
 
 const char *db_encoding(const struct command_call *call, const struct db_key *key)
@@ -37,15 +37,15 @@ const char *db_encoding(const struct command_call *call, const struct db_key *ke
     if (key->type == DB_STRING && !db_is_patched(key) &&
         key->inside.value.size <= EMBEDDED_BYTES_MAX)
         return command_parse_integer(key->inside.value, &number) ? "int" : "embstr";
-    if (type->compact_encoding == NULL)
+    if (type->compact_encoding == nullptr)
         return type->encoding;
     struct parts parts;
     parts_of(call->replica->store, &key->inside, key->inside.holds, &parts);
     parts_hide_due(&parts, call->now.wall_ms);
     const char *compact = elements_compact_encoding(&parts);
-    if (compact != NULL && parts_have_deadlines(&parts))
+    if (compact != nullptr && parts_have_deadlines(&parts))
         return "listpackex";
-    return compact != NULL ? compact : type->encoding;
+    return compact != nullptr ? compact : type->encoding;
 }
 
 int64_t db_frequency(const struct command_call *call, const struct db_key *key)

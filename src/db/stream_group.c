@@ -162,7 +162,7 @@ struct db_walk db_pending_walk(const struct db_group *g, const struct bytes *con
                                struct xid from)
 {
     uint8_t name[XPENDING_NAME_BYTES], owner[XOWNER_NAME_BYTES + 1] = {0};
-    if (consumer == NULL)
+    if (consumer == nullptr)
         return walk_from(g, RECORD_XPENDING, pending_name(g->key, from, name));
     uint64_t key = xconsumer_key(*consumer);
     struct parts owners = parts_beside(elements_parts(g->stream), RECORD_XOWNER);
@@ -280,7 +280,7 @@ static bool admits_clearing(const struct db_group *g, const struct bytes *consum
     struct db_walk w = db_pending_walk(g, consumer, XID_ZERO);
     struct bulk b = {.added_bytes = w.left * (COPY_HEAD_BYTES + XPENDING_NAME_BYTES)};
     db_pending_count_removals(&b, g->stream, w.left);
-    for (w = db_consumer_walk(g); consumer == NULL && db_elements_next(&w, &part);)
+    for (w = db_consumer_walk(g); consumer == nullptr && db_elements_next(&w, &part);)
         elements_count_removals(&b, g->stream, 1, &part);
     return elements_admit_bulk(g->stream, &b,
                                "first remove the pending entries in steps, with XPENDING and XACK");
@@ -422,11 +422,11 @@ static bool clear_group(const struct db_group *g)
     struct xstate state = db_stream_state(s);
     struct db_element part;
     struct buffer names;
-    if (!admits_clearing(g, NULL))
+    if (!admits_clearing(g, nullptr))
         return false;
     /* A stream without entries needs a part that outlasts its groups. */
     if ((db_elements_count(s) == 0 && !db_stream_put_state(s, &state)) ||
-        clear_pending(g, NULL) < 0)
+        clear_pending(g, nullptr) < 0)
         return false;
     buffer_init(&names, s->call->replica->allocator);
     for (struct db_walk w = db_consumer_walk(g); db_elements_next(&w, &part);)
@@ -476,7 +476,7 @@ bool db_owners_count(struct db_owners *owners, const struct db_group *g)
     _Static_assert(offsetof(struct db_owner, name) == 0, "for compare_names()");
     struct xpending pending;
     struct xid id;
-    struct db_walk w = db_pending_walk(g, NULL, XID_ZERO);
+    struct db_walk w = db_pending_walk(g, nullptr, XID_ZERO);
     *owners = (struct db_owners){.pending = w.left};
     buffer_init(&owners->memory, g->stream->call->replica->allocator);
     if (owners->pending == 0)

@@ -39,7 +39,7 @@ static struct stream_cut find_cut(struct db_elements *s, const struct db_trim *t
         cut.oldest += !is_later;
         cut.later += is_later;
         cut.pending += is_pending;
-        if (ids != NULL && (is_later || is_pending))
+        if (ids != nullptr && (is_later || is_pending))
             db_copies_add(ids, xid_write(id, name), 0);
     }
     return cut;
@@ -49,7 +49,7 @@ bool db_stream_admits_trim(struct db_elements *s, const struct db_trim *trim)
 {
     if (trim->most < TRIM_PLANNED_MIN)
         return true;
-    struct stream_cut cut = find_cut(s, trim, NULL);
+    struct stream_cut cut = find_cut(s, trim, nullptr);
     struct trim_job job = trim_job_of(s, (struct db_range){0, cut.oldest});
     uint64_t references = cut.pending * db_group_count(s);
     uint64_t all = pending_in_all_groups(s);

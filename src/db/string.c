@@ -49,7 +49,7 @@ bool db_string_open(struct command_call *call, const struct db_key *key, struct 
 
 void db_string_close(struct db_string *s)
 {
-    if (s->inside.copy.data != NULL)
+    if (s->inside.copy.data != nullptr)
         buffer_close(&s->inside.copy);
 }
 
@@ -74,7 +74,7 @@ void db_string_walk(struct db_string *s, uint64_t offset, uint64_t end, struct d
     w->string = s;
     w->at = offset;
     w->end = end;
-    w->pieces.parts = NULL;
+    w->pieces.parts = nullptr;
     w->next = w->count = 0;
     /* To find one piece by its name is faster than by its rank. */
     if (end - first <= PIECE_BYTES)
@@ -88,7 +88,7 @@ void db_string_walk(struct db_string *s, uint64_t offset, uint64_t end, struct d
 static bool read_ahead(struct db_string_walk *w)
 {
     uint64_t most = (w->end - 1) / PIECE_BYTES - w->at / PIECE_BYTES + 1;
-    if (w->pieces.parts == NULL)
+    if (w->pieces.parts == nullptr)
         return false;
     w->next = 0;
     w->count = parts_next_pieces(&w->pieces, w->ahead,
@@ -104,7 +104,7 @@ static const struct parts_piece *next_piece(struct db_string_walk *w)
         if (piece->offset + piece->bytes.size > w->at)
             return piece;
     }
-    return NULL;
+    return nullptr;
 }
 
 bool db_string_next(struct db_string_walk *w, struct db_span *span)
@@ -114,11 +114,12 @@ bool db_string_next(struct db_string_walk *w, struct db_span *span)
     if (at >= end)
         return false;
     const struct parts_piece *piece = next_piece(w);
-    if (piece != NULL && at >= piece->offset) {
+    if (piece != nullptr && at >= piece->offset) {
         rest = bytes_after(piece->bytes, (size_t)(at - piece->offset));
     } else {
-        end = piece != NULL && piece->offset < end ? piece->offset : end;
-        rest = at < base.size ? bytes_after(base, (size_t)at) : bytes_of(NULL, (size_t)(end - at));
+        end = piece != nullptr && piece->offset < end ? piece->offset : end;
+        rest =
+            at < base.size ? bytes_after(base, (size_t)at) : bytes_of(nullptr, (size_t)(end - at));
     }
     rest.size = rest.size < end - at ? rest.size : (size_t)(end - at);
     *span = (struct db_span){at, rest};
@@ -133,7 +134,7 @@ void db_string_read(struct db_string *s, uint64_t offset, size_t size, uint8_t *
     struct db_span span;
     struct db_string_walk w;
     for (db_string_walk(s, offset, offset + size, &w); db_string_next(&w, &span);) {
-        if (span.bytes.data == NULL)
+        if (span.bytes.data == nullptr)
             memset(to + (span.offset - offset), 0, span.bytes.size);
         else
             memcpy(to + (span.offset - offset), span.bytes.data, span.bytes.size);
@@ -146,17 +147,17 @@ bool db_string_whole(struct db_string *s, struct bytes *whole)
     if (s->inside.pieces.count == 0)
         return true;
     uint8_t *data = buffer_reserve(&s->inside.copy, (size_t)s->size);
-    if (data != NULL)
+    if (data != nullptr)
         db_string_read(s, 0, (size_t)s->size, data);
     *whole = bytes_of(data, (size_t)s->size);
-    return data != NULL;
+    return data != nullptr;
 }
 
 /* Reserves some bytes more, for the end of a reply: to grow for them would double the buffer. */
 static void append_range(struct buffer *to, struct db_string *s, uint64_t offset, size_t size)
 {
     uint8_t *at = buffer_reserve(to, size + 32);
-    if (at == NULL)
+    if (at == nullptr)
         return;
     db_string_read(s, offset, size, at);
     buffer_added(to, size);
@@ -169,14 +170,14 @@ void db_string_reply_range(struct command_call *call, struct db_string *s, uint6
     if (!large_admits_copies(call, size, 1))
         return;
     if (s->inside.pieces.count == 0) {
-        reply_value(r, bytes_of(size == 0 ? NULL : s->inside.base.data + offset, size));
+        reply_value(r, bytes_of(size == 0 ? nullptr : s->inside.base.data + offset, size));
     } else if (r->form != REPLY_LINE) {
         reply_begin_value(r, size);
         append_range(r->out, s, offset, size);
         reply_end_value(r);
     } else { /* an empty value ends the line, and counts it in a list */
         append_range(r->out, s, offset, size);
-        reply_value(r, bytes_of(NULL, 0));
+        reply_value(r, bytes_of(nullptr, 0));
     }
 }
 

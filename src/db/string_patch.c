@@ -35,7 +35,7 @@ bool db_patch_open(struct command_call *call, struct bytes name, struct db_patch
 void db_patch_close(struct db_patch *c)
 {
     db_string_close(&c->string);
-    if (c->undo.data != NULL)
+    if (c->undo.data != nullptr)
         buffer_close(&c->undo);
 }
 
@@ -165,7 +165,7 @@ static bool begin_whole(struct db_patch *c)
         return false;
     buffer_init(&copy, call->replica->allocator);
     uint8_t *data = buffer_reserve(&copy, (size_t)c->size);
-    if (data == NULL) {
+    if (data == nullptr) {
         db_patch_refuse(c);
         return false;
     }
@@ -208,7 +208,7 @@ bool db_patch_begin(struct db_patch *c)
     if (!db_admits_value(call, c->size) || !admits_many_pieces(c) || !admits_pieces(c))
         return false;
     if (c->pieces > 1 &&
-        buffer_reserve(&c->undo, (size_t)c->pieces * sizeof(struct old_piece)) == NULL) {
+        buffer_reserve(&c->undo, (size_t)c->pieces * sizeof(struct old_piece)) == nullptr) {
         db_patch_refuse(c);
         return false;
     }
@@ -296,7 +296,7 @@ bool db_patch_end(struct db_patch *c, const char *event)
         db_patch_refuse(c);
         return false;
     }
-    if (event != NULL)
+    if (event != nullptr)
         command_notify(call, EVENT_STRING, event, c->key.name);
     return true;
 }

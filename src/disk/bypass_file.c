@@ -64,7 +64,7 @@ void storage_bypass_read(struct storage *s)
     uint8_t content[BYPASS_FILE_BYTES] = {0}, expected[BYPASS_FILE_BYTES];
     struct disk_file *f;
     uint64_t size;
-    if (s->disk->create_now == NULL)
+    if (s->disk->create_now == nullptr)
         return;
     *keeper = (struct bypass_keeper){.keep = keep_bypass, .owner = s};
     int error = s->disk->open(s->disk, STORAGE_BYPASS_NAME, &f, &size);

@@ -9,7 +9,7 @@
 /* Most requests are syncs, which have no names. They need not pay for snprintf(). */
 static void disk_copy_name(char *to, size_t size, const char *name)
 {
-    if (name == NULL)
+    if (name == nullptr)
         to[0] = '\0';
     else
         snprintf(to, size, "%s", name);
@@ -28,7 +28,8 @@ void disk_begin(struct disk *d, struct disk_request *r, enum disk_operation oper
 
 bool disk_made_room(struct disk *d, int error)
 {
-    return (error == -ENOSPC || error == -EDQUOT) && d->make_room != NULL && d->make_room(d->owner);
+    return (error == -ENOSPC || error == -EDQUOT) && d->make_room != nullptr &&
+           d->make_room(d->owner);
 }
 
 bool disk_begins_again(struct disk *d, struct disk_request *r, int status)

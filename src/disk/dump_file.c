@@ -16,19 +16,19 @@ void dump_file_init(struct dump_file *f, struct disk *d, struct allocator *alloc
 void dump_file_create(struct dump_file *f, struct replica *r, const struct segment_header *header,
                       const char *name, const char *temporary_name)
 {
-    CHECK(f->stage == DUMP_FILE_NONE && f->file == NULL);
+    CHECK(f->stage == DUMP_FILE_NONE && f->file == nullptr);
     snprintf(f->name, sizeof f->name, "%s", name);
     snprintf(f->temporary_name, sizeof f->temporary_name, "%s", temporary_name);
     f->bytes = f->synced = 0;
     dump_begin(&f->dump, r, header);
     f->stage = DUMP_FILE_CREATING;
     f->request.bytes = 0;
-    disk_begin(f->disk, &f->request, DISK_CREATE, temporary_name, NULL);
+    disk_begin(f->disk, &f->request, DISK_CREATE, temporary_name, nullptr);
 }
 
 int dump_file_write(struct dump_file *f, uint64_t bytes)
 {
-    CHECK(f->stage == DUMP_FILE_WRITING && f->file != NULL);
+    CHECK(f->stage == DUMP_FILE_WRITING && f->file != nullptr);
     bool more = true;
     while (more && buffer_size(&f->out) < bytes && !buffer_failed(&f->out)) {
         more = dump_read(&f->dump, bytes - buffer_size(&f->out), &f->out);
@@ -49,7 +49,7 @@ int dump_file_write(struct dump_file *f, uint64_t bytes)
         f->synced = f->bytes;
         f->request.file = f->file;
         f->stage = DUMP_FILE_SYNCING;
-        disk_begin(f->disk, &f->request, DISK_SYNC, NULL, NULL);
+        disk_begin(f->disk, &f->request, DISK_SYNC, nullptr, nullptr);
     }
     return 0;
 }
@@ -58,7 +58,7 @@ void dump_file_publish(struct dump_file *f)
 {
     CHECK(f->stage == DUMP_FILE_WRITTEN && f->dump.ended);
     f->request.file = f->file;
-    f->file = NULL; /* DISK_PUBLISH closes it */
+    f->file = nullptr; /* DISK_PUBLISH closes it */
     f->stage = DUMP_FILE_PUBLISHING;
     disk_begin(f->disk, &f->request, DISK_PUBLISH, f->temporary_name, f->name);
 }
@@ -68,9 +68,9 @@ static void stop(struct dump_file *f)
 {
     if (f->stage != DUMP_FILE_NONE && f->stage != DUMP_FILE_ABANDONING)
         dump_end(&f->dump);
-    if (f->file != NULL)
+    if (f->file != nullptr)
         f->disk->close(f->disk, f->file);
-    f->file = NULL;
+    f->file = nullptr;
     buffer_close(&f->out);
 }
 
@@ -79,7 +79,7 @@ void dump_file_abandon(struct dump_file *f)
     CHECK(f->stage != DUMP_FILE_NONE && f->stage != DUMP_FILE_ABANDONING);
     stop(f);
     f->stage = DUMP_FILE_ABANDONING;
-    disk_begin(f->disk, &f->request, DISK_REMOVE, f->temporary_name, NULL);
+    disk_begin(f->disk, &f->request, DISK_REMOVE, f->temporary_name, nullptr);
 }
 
 int dump_file_done(struct dump_file *f, int status)

@@ -38,9 +38,9 @@ bool storage_add_file(struct storage *s, enum storage_file_kind kind, uint64_t n
 
 void storage_close_file(struct storage *s, struct disk_file **f)
 {
-    if (*f != NULL)
+    if (*f != nullptr)
         s->disk->close(s->disk, *f);
-    *f = NULL;
+    *f = nullptr;
 }
 
 int storage_write_all(struct storage *s, struct disk_file *f, uint64_t offset, struct bytes bytes)
@@ -80,7 +80,7 @@ struct storage_file *recovery_file(const struct storage *s, uint32_t index)
 {
     size_t count;
     struct storage_file *files = storage_files(s, &count);
-    return index < count ? &files[index] : NULL;
+    return index < count ? &files[index] : nullptr;
 }
 
 int recovery_give_up(struct storage *s, int error, const char *doing, const char *name)
@@ -279,7 +279,7 @@ bool recovery_is_backup(const struct storage_file *f)
  * cluster with stored users needs the entry: an old node may have users that were deleted later. */
 static bool has_restored_data(const struct storage *s, const struct storage_file *f)
 {
-    return f != NULL && (recovery_is_backup(f) || s->recovery.header.kind == SEGMENT_BACKUP) &&
+    return f != nullptr && (recovery_is_backup(f) || s->recovery.header.kind == SEGMENT_BACKUP) &&
            (store_live_count(s->replica->store) > 0 ||
             acl_record_get(s->replica->store).stamp != 0);
 }
@@ -291,7 +291,7 @@ int recovery_keep_backup(struct storage *s)
     uint64_t origin = restore_origin(s->recovery.begun.wall_ms);
     if (has_restored_data(s, f) && vector_advance(&s->replica->vector, origin, RESTORE_FRESH) != 0)
         return recovery_out_of_memory(s);
-    if (f == NULL || !recovery_is_backup(f))
+    if (f == nullptr || !recovery_is_backup(f))
         return 0;
     storage_file_name(STORAGE_SNAPSHOT, f->number, new_name);
     int error = s->disk->rename_now(s->disk, f->name, new_name);
@@ -326,7 +326,7 @@ static int find_backup(struct storage *s, const struct buffer *names)
     int error = 0;
     for (size_t at = 0; error == 0 && at < buffer_size(names); at += DISK_NAME_BYTES)
         error = files_look_at(s, (const char *)buffer_bytes(names).data + at, &g);
-    if (g.kept != NULL && g.backups == 0)
+    if (g.kept != nullptr && g.backups == 0)
         notice_add(&s->replica->notices, NOTICE_WARN,
                    "disk: %s is not loaded, because a later save has replaced it, or a node has "
                    "started from it before; if you need its keys, use simple-kv restore",
@@ -348,7 +348,7 @@ static const char *find_pending(const struct buffer *names)
         if (set_aside_is_name(name, SET_ASIDE_PENDING))
             return name;
     }
-    return NULL;
+    return nullptr;
 }
 
 /* The rename comes last, so that the next start goes on after a crash. */
@@ -377,9 +377,9 @@ static int remove_replaced_data(struct storage *s, const struct buffer *names, c
 
 static int take_names(struct storage *s, const struct buffer *names)
 {
-    const char *pending = s->config.read_only ? NULL : find_pending(names);
+    const char *pending = s->config.read_only ? nullptr : find_pending(names);
     int error = 0;
-    if (pending != NULL)
+    if (pending != nullptr)
         return remove_replaced_data(s, names, pending);
     for (size_t at = 0; error == 0 && at < buffer_size(names); at += DISK_NAME_BYTES)
         error = take_name(s, (const char *)buffer_bytes(names).data + at);

@@ -21,7 +21,7 @@ void flatten_init(struct flatten *f, struct allocator *allocator)
 void flatten_close(struct flatten *f)
 {
     store_cursor_close(&f->cursor);
-    if (f->store != NULL)
+    if (f->store != nullptr)
         store_free(f->store);
     hash_set_close(&f->changed);
     hash_set_close(&f->walked);
@@ -34,9 +34,9 @@ void flatten_close(struct flatten *f)
 /* A flush is merged ahead of all keys, so that the keys which it deletes need no memory. */
 static int note_change(struct flatten *f, const struct record *rec)
 {
-    if (f->store == NULL)
+    if (f->store == nullptr)
         f->store = store_new(f->allocator, hash_mix(rec->origin, rec->stamp));
-    if (f->store == NULL)
+    if (f->store == nullptr)
         return -ENOMEM;
     f->is_flushed[rec->database] |= rec->flush;
     if (rec->flush)
@@ -83,7 +83,7 @@ static int measure_changed(struct flatten *f, const struct record *rec)
 /* A cluster record belongs to no key. */
 static bool has_changed(const struct flatten *f, const struct record *rec)
 {
-    return f->store != NULL && rec->kind != RECORD_CLUSTER &&
+    return f->store != nullptr && rec->kind != RECORD_CLUSTER &&
            (f->is_flushed[rec->database] ||
             hash_set_has(&f->changed, record_hash(rec->database, rec->key)));
 }
@@ -102,7 +102,7 @@ int flatten_filter(struct flatten *f, const struct record *rec)
 bool flatten_needs_round(const struct flatten *f)
 {
     if (f->round > 0)
-        return f->rounds.to.sample != NULL;
+        return f->rounds.to.sample != nullptr;
     return f->round_bytes >= ROUND_SAMPLES && f->changed_bytes >= f->round_bytes;
 }
 
@@ -114,7 +114,7 @@ int flatten_begin_round(struct flatten *f)
     f->round++;
     rounds_advance(&f->rounds);
     f->store = store_new(f->allocator, hash_mix(f->changed_bytes, f->round));
-    return f->store == NULL ? -ENOMEM : 0;
+    return f->store == nullptr ? -ENOMEM : 0;
 }
 
 /* --- the changed keys ---------------------------------------------------------------------- */
@@ -143,9 +143,9 @@ static bool next_in_store(struct flatten *f)
 
 enum flatten_step flatten_next(struct flatten *f, struct record *rec)
 {
-    if (f->store == NULL || (f->round == 0 && flatten_needs_round(f)))
+    if (f->store == nullptr || (f->round == 0 && flatten_needs_round(f)))
         return FLATTEN_END;
-    if (f->cursor.store == NULL)
+    if (f->cursor.store == nullptr)
         store_pass_begin(&f->cursor, f->store, STORE_RECORDS, 0, STORE_PARTITIONS);
     if (!f->cursor.open)
         return store_free_removed(f->store, STEP_BUDGET) ? FLATTEN_NONE : FLATTEN_END;

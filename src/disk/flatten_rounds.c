@@ -53,7 +53,7 @@ static int round_compare_to_bound(const struct round_sample *s, struct round_bou
 
 static bool round_splits_key(struct round_bound bound)
 {
-    return bound.sample != NULL && bound.edge == ROUND_BEFORE_PART;
+    return bound.sample != nullptr && bound.edge == ROUND_BEFORE_PART;
 }
 
 static struct round_sample *rounds_samples(const struct rounds *r, size_t *count)
@@ -80,9 +80,9 @@ void rounds_close(struct rounds *r)
 int rounds_sample(struct rounds *r, const struct record *rec)
 {
     struct round_sample s = round_sample_of(rec);
-    if (buffer_reserve(&r->samples, sizeof s) != NULL)
+    if (buffer_reserve(&r->samples, sizeof s) != nullptr)
         s.copy = allocator_alloc(r->samples.allocator, s.key.size + s.name.size + 1);
-    if (s.copy == NULL)
+    if (s.copy == nullptr)
         return -ENOMEM;
     bytes_copy(s.key, s.copy);
     bytes_copy(s.name, s.copy + s.key.size);
@@ -97,14 +97,14 @@ void rounds_advance(struct rounds *r)
     size_t count, passed = 0;
     struct round_sample *samples = rounds_samples(r, &count);
     struct round_bound from = r->from = r->to;
-    if (from.sample == NULL)
+    if (from.sample == nullptr)
         qsort(samples, count, sizeof *samples, round_compare_samples);
-    while (from.sample != NULL && passed < count &&
+    while (from.sample != nullptr && passed < count &&
            round_compare_to_bound(&samples[passed], from) <= 0)
         passed++;
     size_t last = passed + ROUND_SAMPLES - 1;
-    const struct round_sample *end = last < count ? &samples[last] : NULL;
-    if (end != NULL && from.sample != NULL && round_compare_keys(from.sample, end) == 0)
+    const struct round_sample *end = last < count ? &samples[last] : nullptr;
+    if (end != nullptr && from.sample != nullptr && round_compare_keys(from.sample, end) == 0)
         r->to = (struct round_bound){end, ROUND_BEFORE_PART};
     else if (round_splits_key(from))
         r->to = (struct round_bound){from.sample, ROUND_AFTER_KEY};
@@ -123,8 +123,8 @@ bool rounds_include(const struct rounds *r, const struct record *rec)
     const struct round_bound *split = round_splits_key(r->from) ? &r->from : &r->to;
     if (is_about_whole_key(rec) && round_splits_key(*split))
         return round_compare_keys(&s, split->sample) == 0;
-    return (r->from.sample == NULL || round_compare_to_bound(&s, r->from) >= 0) &&
-           (r->to.sample == NULL || round_compare_to_bound(&s, r->to) < 0);
+    return (r->from.sample == nullptr || round_compare_to_bound(&s, r->from) >= 0) &&
+           (r->to.sample == nullptr || round_compare_to_bound(&s, r->to) < 0);
 }
 
 bool rounds_repeat(const struct rounds *r, const struct record *rec)

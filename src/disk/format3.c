@@ -32,7 +32,7 @@ uint64_t format3_drop_again(struct storage *s, uint32_t partition)
             store_parts_newest(r->store, &rec) < record_end(&rec))
             continue;
         rec.tombstone = true;
-        rec.value = bytes_of(NULL, 0);
+        rec.value = bytes_of(nullptr, 0);
         (void)replica_drop(r, &rec); /* if out of memory, tombstone_gc() does it later */
     }
     store_cursor_close(&c);

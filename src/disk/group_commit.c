@@ -7,7 +7,7 @@
 
 static uint64_t group_clock_us(const struct storage *s, struct moment now)
 {
-    return s->disk->now_us != NULL ? s->disk->now_us() : now.mono_ms * 1000;
+    return s->disk->now_us != nullptr ? s->disk->now_us() : now.mono_ms * 1000;
 }
 
 void group_commit_begin(struct storage *s, struct moment now)

@@ -68,7 +68,7 @@ static void history_end_chain(struct storage *s, struct moment now)
 {
     struct history_state *h = s->history.state;
     const struct history_file *last = history_last_file(h);
-    if (last != NULL && last->name.chain == h->chain)
+    if (last != nullptr && last->name.chain == h->chain)
         h->ended_ms = now.wall_ms;
     h->chain = 0;
     h->must_measure = true;
@@ -79,7 +79,7 @@ static void history_begin_chain(struct storage *s, struct moment now)
 {
     struct history_state *h = s->history.state;
     const struct history_file *last = history_last_file(h);
-    uint64_t after_ms = last == NULL ? 0 : last->name.chain >> HISTORY_CHAIN_TIME_SHIFT;
+    uint64_t after_ms = last == nullptr ? 0 : last->name.chain >> HISTORY_CHAIN_TIME_SHIFT;
     uint64_t ms = now.wall_ms > after_ms ? now.wall_ms : after_ms + 1;
     h->wants_base = h->snapshot.name.number != 0;
     h->chain = ms << HISTORY_CHAIN_TIME_SHIFT |
@@ -97,10 +97,11 @@ static bool history_is_continued(const struct storage *s, const struct history_f
     uint64_t number = last->name.number, first = h->snapshot.name.number;
     if (!last->name.is_base && number + 1 == first) {
         const struct storage_file *snapshot = history_find_live(s, true, first);
-        return snapshot != NULL && snapshot->origin == h->last_origin;
+        return snapshot != nullptr && snapshot->origin == h->last_origin;
     }
     const struct storage_file *f = history_find_live(s, last->name.is_base, number);
-    return f != NULL && number >= first && f->origin == h->last_origin && f->bytes == last->bytes;
+    return f != nullptr && number >= first && f->origin == h->last_origin &&
+           f->bytes == last->bytes;
 }
 
 /* Goes on with the last chain, unless its last span has a gap. */
@@ -140,7 +141,7 @@ static void history_take_listed(struct history_state *h, struct bytes listed, st
         if (!history_path_parse(&f.name, l.name) || f.name.chain == 0 || f.name.chain > INT64_MAX)
             continue;
         if (known > 0 &&
-            bsearch(&f, history_files(h, &count), known, sizeof f, history_compare) != NULL)
+            bsearch(&f, history_files(h, &count), known, sizeof f, history_compare) != nullptr)
             continue;
         h->last_written_ms = l.written_ms > h->last_written_ms ? l.written_ms : h->last_written_ms;
         uint64_t chain_ms = f.name.chain >> HISTORY_CHAIN_TIME_SHIFT;
@@ -231,15 +232,15 @@ void storage_history_open(struct storage *s)
 {
     struct buffer listed;
     struct segment_header header;
-    struct history_state *h = NULL;
+    struct history_state *h = nullptr;
     buffer_init(&listed, s->allocator);
     int error = s->disk->list_history(s->disk, &listed);
     bool is_needed = s->config.history_ms != 0 || buffer_size(&listed) > 0 || error != 0;
-    if (is_needed && (h = allocator_zalloc(s->allocator, sizeof *h)) != NULL) {
+    if (is_needed && (h = allocator_zalloc(s->allocator, sizeof *h)) != nullptr) {
         buffer_init(&h->files, s->allocator);
         buffer_init(&h->stuck, s->allocator);
         history_take_listed(h, buffer_bytes(&listed), s->recovery.begun);
-        if (history_last_file(h) != NULL)
+        if (history_last_file(h) != nullptr)
             h->last_origin = history_read_header(s->disk, history_last_file(h), &header)
                                  ? header.origin
                                  : UINT64_MAX;
@@ -248,33 +249,33 @@ void storage_history_open(struct storage *s)
         s->disk->make_room = history_make_room;
         s->disk->owner = s;
     }
-    if (buffer_failed(&listed) || (is_needed && (h == NULL || buffer_failed(&h->files))))
+    if (buffer_failed(&listed) || (is_needed && (h == nullptr || buffer_failed(&h->files))))
         error = -ENOMEM;
-    if (h != NULL)
+    if (h != nullptr)
         h->must_list = error != 0;
     if (error != 0)
         notice_add(&s->replica->notices, NOTICE_WARN,
                    "disk: cannot list " HISTORY_DIRECTORY ": %s; %s",
                    s->disk->error_text(s->disk, error),
-                   h != NULL ? "the node tries again" : "its files stay until the next start");
+                   h != nullptr ? "the node tries again" : "its files stay until the next start");
     buffer_close(&listed);
 }
 
 bool storage_history_has_lost(struct storage *s, char folder[DISK_NAME_BYTES])
 {
-    if (s->config.read_only && s->history.state == NULL)
+    if (s->config.read_only && s->history.state == nullptr)
         storage_history_open(s);
-    if (s->history.state == NULL)
+    if (s->history.state == nullptr)
         return false;
     size_t count;
     const struct history_file *files = history_files(s->history.state, &count);
     for (size_t i = count; i-- > 0 && files[i].name.chain == files[count - 1].name.chain;) {
         const struct history_file *f = &files[i];
         struct segment_header header;
-        if (history_find_live(s, true, f->name.number + 1) != NULL)
+        if (history_find_live(s, true, f->name.number + 1) != nullptr)
             break; /* the snapshot covers this file */
         if (f->name.is_base || f->bytes <= SEGMENT_HEADER_BYTES ||
-            history_find_live(s, false, f->name.number) != NULL ||
+            history_find_live(s, false, f->name.number) != nullptr ||
             !history_read_header(s->disk, f, &header) || header.position != s->recovery.expected)
             continue;
         history_name_print(&f->name, folder);
@@ -297,16 +298,16 @@ static void history_list_again(struct storage *s, struct moment now)
     h->measured_mono_ms = now.mono_ms;
     h->must_measure = true;
     buffer_close(&listed);
-    if (h->chain != 0 && history_last_file(h) != NULL &&
+    if (h->chain != 0 && history_last_file(h) != nullptr &&
         history_last_file(h)->name.chain > h->chain)
         history_end_chain(s, now); /* the current chain must be the last one */
 }
 
 void storage_history_close(struct storage *s)
 {
-    if (s->history.state == NULL)
+    if (s->history.state == nullptr)
         return;
-    s->disk->make_room = NULL;
+    s->disk->make_room = nullptr;
     buffer_close(&s->history.state->files);
     buffer_close(&s->history.state->stuck);
     allocator_free(s->allocator, s->history.state);
@@ -318,7 +319,7 @@ static void history_note_snapshot(struct storage *s, uint64_t needed, struct mom
     const struct storage_file *f = history_find_live(s, true, s->snapshot.number);
     h->snapshot = (struct history_file){
         .name = {.number = s->snapshot.number, .needed = needed, .is_base = true},
-        .bytes = f == NULL ? 0 : f->bytes,
+        .bytes = f == nullptr ? 0 : f->bytes,
         .since_ms = now.wall_ms,
         .stamp_ms = history_stamp_ms(s, now),
         .walked = s->current.number};
@@ -328,7 +329,7 @@ static void history_note_snapshot(struct storage *s, uint64_t needed, struct mom
 void storage_history_resume(struct storage *s, struct moment now)
 {
     struct history_state *h = s->history.state;
-    if (h == NULL)
+    if (h == nullptr)
         return;
     history_end_chain(s, now);
     h->is_trusted = false;
@@ -341,7 +342,7 @@ void storage_history_resume(struct storage *s, struct moment now)
     if (s->config.history_ms == 0)
         return;
     history_continue_chain(s, now);
-    if (history_last_file(h) != NULL && !history_is_continued(s, history_last_file(h)) &&
+    if (history_last_file(h) != nullptr && !history_is_continued(s, history_last_file(h)) &&
         history_has_data(s))
         notice_add(&s->replica->notices, NOTICE_INFO,
                    "disk: the folder " HISTORY_DIRECTORY " has earlier data, which is not loaded; "
@@ -351,7 +352,7 @@ void storage_history_resume(struct storage *s, struct moment now)
 void storage_history_walked(struct storage *s, struct moment now)
 {
     struct history_state *h = s->history.state;
-    if (h == NULL)
+    if (h == nullptr)
         return;
     h->walked_ms = now.wall_ms;
     h->walked_stamp_ms = history_stamp_ms(s, now);
@@ -361,7 +362,7 @@ void storage_history_walked(struct storage *s, struct moment now)
 void storage_history_published(struct storage *s, struct moment now)
 {
     struct history_state *h = s->history.state;
-    if (h == NULL)
+    if (h == nullptr)
         return;
     history_note_snapshot(s, s->snapshot.journal_needed, now);
     h->snapshot.since_ms = h->walked_ms;
@@ -373,7 +374,7 @@ void storage_history_published(struct storage *s, struct moment now)
 static bool history_is_linking(const struct storage *s)
 {
     const struct history_state *h = s->history.state;
-    return h != NULL && h->chain != 0 && s->lost.stage == STORAGE_WHOLE;
+    return h != nullptr && h->chain != 0 && s->lost.stage == STORAGE_WHOLE;
 }
 
 static bool history_base_is_due(const struct history_state *h)
@@ -387,7 +388,7 @@ bool storage_history_has_links(const struct storage *s)
     const struct history_state *h = s->history.state;
     if (!history_is_linking(s))
         return false;
-    uint64_t unfinished = s->ended.file != NULL                      ? s->ended.number
+    uint64_t unfinished = s->ended.file != nullptr                   ? s->ended.number
                           : s->stopped_synced && s->write_error == 0 ? s->current.number + 1
                                                                      : s->current.number;
     return history_base_is_due(h) || h->next < unfinished;
@@ -424,7 +425,7 @@ static void history_begin_link(struct storage *s, struct moment now)
         const struct storage_file *live = history_find_live(s, false, h->next);
         *f = (struct history_file){.name.number = h->next,
                                    .bytes = h->next == s->current.number ? s->current.bytes
-                                            : live == NULL               ? 0
+                                            : live == nullptr            ? 0
                                                                          : live->bytes,
                                    .since_ms = h->snapshot.since_ms,
                                    .stamp_ms = h->snapshot.stamp_ms,
@@ -496,7 +497,7 @@ static void history_begin_measure(struct storage *s, struct moment now)
     h->must_measure = false;
     h->measured_mono_ms = now.mono_ms;
     s->history.request.bytes = 0;
-    disk_begin(s->disk, &s->history.request, DISK_MEASURE, path, NULL);
+    disk_begin(s->disk, &s->history.request, DISK_MEASURE, path, nullptr);
 }
 
 static void history_measured(struct storage *s, int status, struct moment now)
@@ -539,12 +540,12 @@ void storage_history_step(struct storage *s, struct moment now)
 {
     struct history_state *h = s->history.state;
     char path[DISK_NAME_BYTES];
-    if (h != NULL && h->marked_skew != history_marked_skew(s)) {
+    if (h != nullptr && h->marked_skew != history_marked_skew(s)) {
         h->marked_skew = history_marked_skew(s);
         history_note_oldest(s);
     }
-    if (h == NULL || !(s->history.is_due || s->stopping) || s->history.request.busy ||
-        s->current.file == NULL)
+    if (h == nullptr || !(s->history.is_due || s->stopping) || s->history.request.busy ||
+        s->current.file == nullptr)
         return;
     s->history.is_due = false;
     if (h->chain == 0 && h->is_trusted && s->config.history_ms != 0 && !s->stopping &&
@@ -556,11 +557,11 @@ void storage_history_step(struct storage *s, struct moment now)
     if (may_tidy && (h->doomed > 0 || retries)) {
         (h->doomed > 0 ? history_take_doomed : history_take_stuck)(h, path);
         h->was_removed = false;
-        disk_begin(s->disk, &s->history.request, DISK_REMOVE, path, NULL);
+        disk_begin(s->disk, &s->history.request, DISK_REMOVE, path, nullptr);
     } else if (may_tidy && h->must_measure) {
         history_begin_measure(s, now);
     } else if (storage_history_has_links(s)) {
-        if (buffer_reserve(&h->files, sizeof h->requested) != NULL)
+        if (buffer_reserve(&h->files, sizeof h->requested) != nullptr)
             history_begin_link(s, now);
         else if (s->stopping) /* otherwise, the next tick tries again */
             history_end_chain(s, now);
@@ -582,7 +583,7 @@ static void history_note_stall(struct storage *s, struct moment now)
 void storage_history_tick(struct storage *s, struct moment now)
 {
     struct history_state *h = s->history.state;
-    if (h == NULL)
+    if (h == nullptr)
         return;
     s->history.is_due = true;
     h->has_refused_write = h->has_refused_write && s->error != 0;

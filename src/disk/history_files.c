@@ -5,7 +5,7 @@ const struct history_file *history_last_file(const struct history_state *h)
 {
     size_t count;
     const struct history_file *files = history_files(h, &count);
-    return count == 0 ? NULL : &files[count - 1];
+    return count == 0 ? nullptr : &files[count - 1];
 }
 
 bool history_begins_span(const struct history_file *files, size_t i)
@@ -29,7 +29,7 @@ const struct storage_file *history_find_live(const struct storage *s, bool is_ba
         if ((files[i].kind == STORAGE_SNAPSHOT) == is_base && files[i].number == number)
             return &files[i];
     }
-    return NULL;
+    return nullptr;
 }
 
 bool history_read_header(struct disk *d, const struct history_file *f,

@@ -51,7 +51,7 @@ void storage_take_flush_size(struct storage *s)
 uint32_t history_live_flush_size(const struct storage *s, uint64_t number)
 {
     const struct storage_file *next = history_find_live(s, false, number + 1);
-    if (next != NULL && next->follows_flush)
+    if (next != nullptr && next->follows_flush)
         return next->flush_size;
     return number == s->current.number ? storage_current_flush_size(s) : 0;
 }
@@ -59,7 +59,7 @@ uint32_t history_live_flush_size(const struct storage *s, uint64_t number)
 bool history_live_has_flush(const struct storage *s, uint64_t number)
 {
     const struct storage_file *next = history_find_live(s, false, number + 1);
-    if (next != NULL && next->follows_flush)
+    if (next != nullptr && next->follows_flush)
         return true;
     return number == s->current.number && storage_current_has_flush(s);
 }
@@ -83,7 +83,7 @@ static void note_flush_in_earlier_chain(struct storage *s, struct history_file *
 void history_find_flushes(struct storage *s)
 {
     size_t count;
-    struct history_file *files = history_files(s->history.state, &count), *walking = NULL;
+    struct history_file *files = history_files(s->history.state, &count), *walking = nullptr;
     for (size_t i = 0; i < count; i++) {
         struct history_file *f = &files[i];
         struct segment_header header;
@@ -99,11 +99,11 @@ void history_find_flushes(struct storage *s)
         }
         bool is_read = history_read_header(s->disk, f, &header);
         /* A later run can have linked the base. It then counts from that run on, and not from the time of its file. */
-        if (is_read && walking != NULL && header.position + f->bytes <= walking->name.needed)
+        if (is_read && walking != nullptr && header.position + f->bytes <= walking->name.needed)
             walking->stamp_ms = stamp_greater(walking->stamp_ms, f->ended_ms);
-        if (is_read && walking != NULL && header.position + f->bytes >= walking->name.needed) {
+        if (is_read && walking != nullptr && header.position + f->bytes >= walking->name.needed) {
             walking->walked = f->name.number;
-            walking = NULL;
+            walking = nullptr;
         }
         size_t before = i > 1 && files[i - 1].name.is_base ? i - 2 : i - 1;
         if (i > 0 && files[before].name.chain == f->name.chain &&
@@ -115,7 +115,7 @@ void history_find_flushes(struct storage *s)
             note_flush_in_earlier_chain(s, files, f, &header);
         }
     }
-    if (walking != NULL)
+    if (walking != nullptr)
         walking->stamp_ms = stamp_greater(walking->stamp_ms, s->recovery.begun.wall_ms);
 }
 
@@ -136,7 +136,7 @@ static uint64_t first_live_flush(const struct storage *s, uint64_t next,
         uint64_t number = files[i].number;
         if (files[i].kind == STORAGE_JOURNAL && number >= next &&
             history_live_has_flush(s, number) &&
-            (pinning == NULL || flush_pins(pinning, number, history_live_flush_size(s, number))))
+            (pinning == nullptr || flush_pins(pinning, number, history_live_flush_size(s, number))))
             return number;
     }
     return UINT64_MAX;
@@ -144,7 +144,7 @@ static uint64_t first_live_flush(const struct storage *s, uint64_t next,
 
 bool history_live_has_any_flush(const struct storage *s)
 {
-    return first_live_flush(s, 0, NULL) != UINT64_MAX;
+    return first_live_flush(s, 0, nullptr) != UINT64_MAX;
 }
 
 /* Takes the flushes in their order. Of equal ones, the first stays the largest. */

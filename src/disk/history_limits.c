@@ -69,7 +69,7 @@ static struct history_sums history_add_up(const struct history_state *h)
         if (history_begins_span(files, i))
             span_bytes = t.newest_bytes = 0;
         if (history_begins_span(files, i) && span_is_usable(files, count, i))
-            t.newest = f->name.chain == h->chain ? f : NULL;
+            t.newest = f->name.chain == h->chain ? f : nullptr;
         uint64_t bytes = is_only_in_history(h, f) ? f->bytes : 0;
         t.own_bytes += bytes;
         t.newest_bytes += f->name.is_base ? 0 : bytes;
@@ -99,8 +99,8 @@ static bool history_ends_early(const struct storage *s)
 {
     const struct history_state *h = s->history.state;
     const struct history_file *last = history_last_file(h);
-    uint64_t first_live = s->current.file != NULL ? h->snapshot.name.number : s->snapshot.number;
-    return h->chain == 0 && last != NULL && last->name.number + !last->name.is_base < first_live;
+    uint64_t first_live = s->current.file != nullptr ? h->snapshot.name.number : s->snapshot.number;
+    return h->chain == 0 && last != nullptr && last->name.number + !last->name.is_base < first_live;
 }
 
 /* Only the spans after the last gap count. Without a span, a rewind has the files of the data directory. */
@@ -337,7 +337,7 @@ static uint64_t history_snapshot_room(const struct storage *s)
 static bool history_holds_snapshot_room(const struct storage *s)
 {
     const struct history_state *h = s->history.state;
-    return h != NULL && h->chain != 0 && h->lock == HISTORY_UNLOCKED && !h->awaits_retry &&
+    return h != nullptr && h->chain != 0 && h->lock == HISTORY_UNLOCKED && !h->awaits_retry &&
            h->disk_bytes != 0 && h->free_bytes > history_reserve(s) &&
            h->yielding_bytes > history_snapshot_room(s);
 }
@@ -383,8 +383,8 @@ static void history_plan_base(struct storage *s, const struct history_sums *t, s
     size_t live_files;
     (void)storage_files(s, &live_files);
     bool is_old =
-        is_a_period_ago(s, t->newest == NULL ? h->snapshot.since_ms : t->newest->since_ms, now);
-    bool is_large = t->newest != NULL &&
+        is_a_period_ago(s, t->newest == nullptr ? h->snapshot.since_ms : t->newest->since_ms, now);
+    bool is_large = t->newest != nullptr &&
                     (t->newest_bytes / BASE_JOURNAL_TIMES >= h->snapshot.bytes ||
                      t->newest_bytes + t->newest->bytes >= history_allowance(s, 0) / SPAN_PART);
     bool has_changes = s->replica->changed_records != p->saved_records ||
@@ -401,7 +401,7 @@ static void history_plan_base(struct storage *s, const struct history_sums *t, s
 static bool history_awaits_retry(const struct storage *s, struct moment now)
 {
     struct record rec;
-    return s->disk->history_lock != NULL &&
+    return s->disk->history_lock != nullptr &&
            cluster_records_find(s->replica->store, bytes_text(RESTORE_RECORD_NAME), &rec) &&
            rec.value.size == RESTORE_RECORD_BYTES &&
            history_stamp_ms(s, now) < stamp_wall_ms(rec.stamp) + s->config.history_ms;

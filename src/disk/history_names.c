@@ -18,13 +18,13 @@ void history_name_print(const struct history_name *n, char path[DISK_NAME_BYTES]
 /* Returns what follows the prefix and 16 digits, or NULL. text: may be NULL. */
 static const char *history_take_number(const char *text, const char *prefix, uint64_t *number)
 {
-    if (text == NULL || strncmp(text, prefix, strlen(prefix)) != 0)
-        return NULL;
+    if (text == nullptr || strncmp(text, prefix, strlen(prefix)) != 0)
+        return nullptr;
     text += strlen(prefix);
     *number = 0;
     for (const char *c = text; c - text < 16; c++) {
         if ((*c < '0' || *c > '9') && (*c < 'a' || *c > 'f'))
-            return NULL;
+            return nullptr;
         *number = *number << 4 | (uint64_t)(*c <= '9' ? *c - '0' : *c - 'a' + 10);
     }
     return text + 16;
@@ -33,15 +33,15 @@ static const char *history_take_number(const char *text, const char *prefix, uin
 bool history_name_parse(struct history_name *n, const char *name)
 {
     const char *rest = history_take_number(name, "base-", &n->number);
-    n->is_base = rest != NULL;
+    n->is_base = rest != nullptr;
     n->needed = 0;
     rest = n->is_base ? history_take_number(rest, "-", &n->needed)
                       : history_take_number(name, "journal-", &n->number);
-    return rest != NULL && *rest == 0;
+    return rest != nullptr && *rest == 0;
 }
 
 bool history_path_parse(struct history_name *n, const char *path)
 {
     const char *rest = history_take_number(path, HISTORY_DIRECTORY "/", &n->chain);
-    return rest != NULL && *rest == '/' && history_name_parse(n, rest + 1);
+    return rest != nullptr && *rest == '/' && history_name_parse(n, rest + 1);
 }

@@ -9,7 +9,7 @@
 static void history_look_at_lock(struct storage *s)
 {
     enum history_lock lock =
-        s->disk->history_lock != NULL ? s->disk->history_lock(s->disk) : HISTORY_UNLOCKED;
+        s->disk->history_lock != nullptr ? s->disk->history_lock(s->disk) : HISTORY_UNLOCKED;
     if (lock != HISTORY_UNLOCKED) {
         s->history.state->lock = lock;
         s->history.state->locked_mono_ms = 0;
@@ -46,7 +46,7 @@ bool history_must_stay(struct storage *s)
 bool storage_made_room(struct storage *s, int error)
 {
     struct history_state *h = s->history.state;
-    if (h == NULL)
+    if (h == nullptr)
         return false;
     h->is_room_vital = true;
     bool has_room = disk_made_room(s->disk, error);
@@ -56,7 +56,7 @@ bool storage_made_room(struct storage *s, int error)
 
 void storage_note_refusal(struct storage *s)
 {
-    if (s->history.state != NULL)
+    if (s->history.state != nullptr)
         s->history.state->has_refused_write = true;
 }
 
@@ -64,7 +64,7 @@ void storage_note_refusal(struct storage *s)
 bool storage_history_yields(struct storage *s, int error)
 {
     const struct history_state *h = s->history.state;
-    if (error == 0 || h == NULL)
+    if (error == 0 || h == nullptr)
         return false;
     bool votes = s->replica->log.now.promised != 0 && storage_members_has_any(s);
     return (outbox_has_writes(s->outbox) || h->has_refused_write || votes) &&

@@ -58,7 +58,7 @@ static void begin_look(struct storage *s, struct moment now)
         return;
     }
     s->lost.look.expected = buffer_bytes(&s->lost.expected);
-    disk_begin(s->disk, &s->lost.look, DISK_LOOK, NULL, NULL);
+    disk_begin(s->disk, &s->lost.look, DISK_LOOK, nullptr, nullptr);
 }
 
 /* --- what was found ------------------------------------------------------------------------ */
@@ -120,7 +120,7 @@ bool storage_lost_done(struct storage *s, struct disk_request *r, int status, st
 void storage_lost_stop(struct storage *s, struct moment now)
 {
     s->lost.look_again = s->lost.look.busy;
-    if (s->config.look_ms != 0 && !s->lost.look.busy && s->current.file != NULL &&
+    if (s->config.look_ms != 0 && !s->lost.look.busy && s->current.file != nullptr &&
         s->lost.stage != STORAGE_LOST)
         begin_look(s, now);
 }
@@ -161,7 +161,8 @@ bool storage_lost_step(struct storage *s, struct moment now)
 
 void storage_lost_tick(struct storage *s, struct moment now)
 {
-    if (s->config.look_ms != 0 && !s->lost.look.busy && !s->stopping && s->current.file != NULL &&
-        s->lost.stage != STORAGE_LOST && now.mono_ms - s->lost.look_mono_ms >= s->config.look_ms)
+    if (s->config.look_ms != 0 && !s->lost.look.busy && !s->stopping &&
+        s->current.file != nullptr && s->lost.stage != STORAGE_LOST &&
+        now.mono_ms - s->lost.look_mono_ms >= s->config.look_ms)
         begin_look(s, now);
 }

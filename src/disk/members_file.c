@@ -40,7 +40,7 @@ static int write_text(struct storage *s, struct disk_file *f)
 static void note_unwritten(struct storage *s)
 {
     if (s->config.expects_peers || s->replica->members_unwritten || !storage_members_has_any(s) ||
-        s->disk->create_now == NULL || !storage_may_change_files(s))
+        s->disk->create_now == nullptr || !storage_may_change_files(s))
         return;
     s->replica->members_unwritten = s->disk->create_now(s->disk, STORAGE_UNWRITTEN_NAME) == 0;
 }
@@ -49,7 +49,7 @@ static void members_file_published(struct storage *s)
 {
     s->members.failing = false;
     if (s->replica->members_unwritten)
-        disk_begin(s->disk, &s->members.request, DISK_REMOVE, STORAGE_UNWRITTEN_NAME, NULL);
+        disk_begin(s->disk, &s->members.request, DISK_REMOVE, STORAGE_UNWRITTEN_NAME, nullptr);
     s->replica->members_unwritten = false;
 }
 
@@ -65,7 +65,7 @@ static void members_file_fail(struct storage *s, int error, struct moment now)
     m->failing = true;
     m->generation = 0;
     m->retry_mono_ms = now.mono_ms + STORAGE_RETRY_MS;
-    disk_begin(s->disk, &m->request, DISK_REMOVE, TEMPORARY_NAME, NULL);
+    disk_begin(s->disk, &m->request, DISK_REMOVE, TEMPORARY_NAME, nullptr);
 }
 
 bool storage_members_done(struct storage *s, struct disk_request *r, int status, struct moment now)
@@ -125,7 +125,7 @@ void storage_members_tick(struct storage *s, struct moment now)
     m->generation = generation;
     s->replica->members_urgent = false;
     m->request.bytes = 0;
-    disk_begin(s->disk, &m->request, DISK_CREATE, TEMPORARY_NAME, NULL);
+    disk_begin(s->disk, &m->request, DISK_CREATE, TEMPORARY_NAME, nullptr);
 }
 
 /* --- reading ------------------------------------------------------------------------------- */
@@ -139,13 +139,13 @@ static int read_text(struct storage *s, struct buffer *text)
     if (error != 0)
         return error;
     uint8_t *at = buffer_reserve(text, FILE_BYTES_MAX);
-    for (size_t size = 0; at != NULL && size < FILE_BYTES_MAX && got > 0; size += (size_t)got) {
+    for (size_t size = 0; at != nullptr && size < FILE_BYTES_MAX && got > 0; size += (size_t)got) {
         got = s->disk->read(s->disk, f, size, at + size, FILE_BYTES_MAX - size);
         if (got > 0)
             buffer_added(text, (size_t)got);
     }
     s->disk->close(s->disk, f);
-    return at == NULL ? -ENOMEM : got < 0 ? (int)got : 0;
+    return at == nullptr ? -ENOMEM : got < 0 ? (int)got : 0;
 }
 
 /* Removes the checksum. False if it is wrong. */

@@ -29,7 +29,7 @@ static bool is_text(struct bytes content)
 {
     for (size_t i = 0; i < content.size; i++) {
         uint8_t c = content.data[i];
-        if (c == 0 || (c < ' ' && strchr("\t\n\f\r\033", c) == NULL))
+        if (c == 0 || (c < ' ' && strchr("\t\n\f\r\033", c) == nullptr))
             return false;
     }
     return true;

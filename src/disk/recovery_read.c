@@ -91,12 +91,12 @@ void recovery_consume(struct recovery *r, size_t size)
 int recovery_fetch(struct storage *s, uint64_t wanted)
 {
     struct recovery *r = &s->recovery;
-    CHECK(r->file != NULL);
+    CHECK(r->file != nullptr);
     while (buffer_size(&r->in) < wanted) {
         size_t missing = (size_t)(wanted - buffer_size(&r->in));
         size_t size = missing > STORAGE_READ_BYTES ? missing : STORAGE_READ_BYTES;
         uint8_t *at = buffer_reserve(&r->in, size);
-        if (at == NULL)
+        if (at == nullptr)
             return recovery_out_of_memory(s);
         int64_t got = s->disk->read(s->disk, r->file, r->offset + buffer_size(&r->in), at, size);
         if (got < 0)
@@ -195,7 +195,7 @@ static int merge_batch(struct storage *s)
     for (size_t ahead = 0; buffer_size(batch) > 0 && error == 0; ahead--) {
         if (ahead == 0) {
             ahead = record_keys(buffer_bytes(batch), keys, STORE_PREFETCH_MAX);
-            store_prefetch(s->replica->store, 0, keys, NULL, ahead);
+            store_prefetch(s->replica->store, 0, keys, nullptr, ahead);
         }
         int64_t size = record_read(&rec, buffer_bytes(batch));
         error = merge_record(s, &rec);
@@ -218,7 +218,7 @@ static void prefetch_ahead_in_backup(const struct storage *s, uint8_t database)
         keys[count++] = record_key_at(rest.data);
         rest = bytes_after(rest, (size_t)size);
     }
-    store_prefetch(s->replica->store, database, keys, NULL, count);
+    store_prefetch(s->replica->store, database, keys, nullptr, count);
 }
 
 /* A note of the log has intact records in its value, and their entry may never have been committed. */
@@ -442,11 +442,11 @@ int recovery_read_entries(struct storage *s)
 static void something_follows(struct storage *s, uint64_t end)
 {
     struct recovery *r = &s->recovery;
-    if (r->suspected == NULL)
+    if (r->suspected == nullptr)
         recovery_note_damage(s, end, position_at(r, end), journal_gap_in_entries(s, CUT_SHORT));
     else
         recovery_note_damage(s, 0, r->expected, r->suspected);
-    r->suspected = NULL; /* the segment was used */
+    r->suspected = nullptr; /* the segment was used */
     r->stage = RECOVERY_SEARCH;
 }
 
@@ -470,7 +470,7 @@ int recovery_read_zeros(struct storage *s)
     int got = r->offset < r->file_bytes ? recovery_fetch(s, 1) : 0;
     if (got != 0)
         return got;
-    if (r->suspected != NULL) {
+    if (r->suspected != nullptr) {
         recovery_file(s, r->index)->unused = true;
         next_file(s);
     } else {

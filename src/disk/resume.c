@@ -99,7 +99,7 @@ bool recovery_is_surplus(const struct storage *s, uint32_t index)
 {
     const struct recovery *r = &s->recovery;
     const struct storage_file *f = recovery_file(s, index);
-    CHECK(f != NULL && !r->tidied); /* later, s->files has other indexes */
+    CHECK(f != nullptr && !r->tidied); /* later, s->files has other indexes */
     bool behind = r->torn && f->kind == STORAGE_JOURNAL &&
                   (index > r->damaged_index ||
                    (index == r->damaged_index && r->damaged_offset < SEGMENT_HEADER_BYTES));
@@ -139,9 +139,9 @@ static int remove_surplus(struct storage *s)
 int recovery_repair(struct storage *s)
 {
     struct recovery *r = &s->recovery;
-    struct storage_file *f = r->torn ? recovery_file(s, r->damaged_index) : NULL;
+    struct storage_file *f = r->torn ? recovery_file(s, r->damaged_index) : nullptr;
     int error = 0;
-    if (f != NULL && r->damaged_offset >= SEGMENT_HEADER_BYTES)
+    if (f != nullptr && r->damaged_offset >= SEGMENT_HEADER_BYTES)
         error = cut_file(s, f, r->damaged_offset);
     return error != 0 ? error : remove_surplus(s);
 }
@@ -180,15 +180,15 @@ static int begin_creation(struct storage *s)
 int storage_resume(struct storage *s, struct moment now)
 {
     struct recovery *r = &s->recovery;
-    CHECK(s->current.file == NULL);
+    CHECK(s->current.file == nullptr);
     if (s->creation.busy)
         return -EINPROGRESS;
-    if (r->creating && s->next == NULL) {
+    if (r->creating && s->next == nullptr) {
         r->creating = false;
         return failed(s, s->creation_error, "creating", s->creation.name);
     }
     int error = tidy(s);
-    if (error == 0 && s->next == NULL)
+    if (error == 0 && s->next == nullptr)
         return begin_creation(s);
     if (error == 0)
         error = failed(s, storage_rotate(s), "writing", s->creation.name);

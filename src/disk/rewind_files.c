@@ -39,7 +39,7 @@ void rewind_close(struct rewind *r)
 
 int rewind_fail(struct rewind *r, int error, const char *name)
 {
-    struct disk *d = r->history != NULL ? r->history : r->live;
+    struct disk *d = r->history != nullptr ? r->history : r->live;
     snprintf(r->reason, sizeof r->reason, "cannot read %.128s: %s", name,
              error == -EPROTONOSUPPORT ? "a newer version of simple-kv has written it"
                                        : d->error_text(d, error));
@@ -55,11 +55,11 @@ struct rewind_file *rewind_files(const struct rewind *r, uint32_t *count)
 /* The node links a segment into the history before it removes it from the data directory. */
 int rewind_open_file(struct rewind *r, struct rewind_file *f)
 {
-    struct disk *places[] = {f->is_live ? r->live : NULL, r->history};
-    int error = f->open != NULL ? 0 : -ENOENT;
+    struct disk *places[] = {f->is_live ? r->live : nullptr, r->history};
+    int error = f->open != nullptr ? 0 : -ENOENT;
     for (size_t i = 0; i < 2 && error == -ENOENT; i++) {
         uint64_t size = 0;
-        if (places[i] == NULL)
+        if (places[i] == nullptr)
             continue;
         f->disk = places[i];
         error = f->disk->open(f->disk, f->name, &f->open, &size);
@@ -70,9 +70,9 @@ int rewind_open_file(struct rewind *r, struct rewind_file *f)
 
 void rewind_close_file(struct rewind_file *f)
 {
-    if (f->open != NULL)
+    if (f->open != nullptr)
         f->disk->close(f->disk, f->open);
-    f->open = NULL;
+    f->open = nullptr;
 }
 
 static bool rewind_parse_name(struct rewind_file *f)
@@ -94,7 +94,7 @@ static int rewind_list_folder(struct rewind *r, struct disk *d)
 {
     struct buffer names;
     buffer_init(&names, r->allocator);
-    int error = d == NULL ? 0 : d->list(d, &names);
+    int error = d == nullptr ? 0 : d->list(d, &names);
     for (size_t at = 0; error == 0 && at < buffer_size(&names); at += DISK_NAME_BYTES) {
         struct rewind_file f = {.is_live = d == r->live};
         memcpy(f.name, buffer_bytes(&names).data + at, sizeof f.name);

@@ -77,7 +77,7 @@ static int64_t view_read(struct disk *d, struct disk_file *file, uint64_t offset
     int64_t got =
         f->disk->read(f->disk, f->open, offset, at, size < end - offset ? size : end - offset);
     v->done += got > 0 ? (uint64_t)got : 0;
-    if (v->rewind->on_progress != NULL)
+    if (v->rewind->on_progress != nullptr)
         v->rewind->on_progress(v->rewind, v->done < v->total ? v->done : v->total, v->total);
     return got < 0 ? rewind_fail(v->rewind, (int)got, f->name) : got;
 }
@@ -133,8 +133,8 @@ int rewind_load(struct rewind *r, const struct rewind_point *point, struct repli
         v.total += view_has(&v, i) ? view_bytes(&v, &v.files[i]) : 0;
     struct storage_config config = {.sync = STORAGE_SYNC_NO, .read_only = true};
     struct storage *s = storage_new(replica, &v.disk, &config);
-    int error = s == NULL ? -ENOMEM : recover_view(&v, s, now);
-    if (s != NULL)
+    int error = s == nullptr ? -ENOMEM : recover_view(&v, s, now);
+    if (s != nullptr)
         storage_free(s);
     for (uint32_t i = point->base; i <= point->last; i++)
         rewind_close_file(&v.files[i]);

@@ -44,14 +44,14 @@ uint64_t scan_take_time(struct scan *c, const struct rewind_file *f)
 
 void scan_show(const struct scan *c, enum rewind_sight sight, uint64_t stamp)
 {
-    if (c->r->watcher != NULL)
+    if (c->r->watcher != nullptr)
         c->r->watcher->on_sight(c->r->watcher, sight, stamp);
 }
 
 void scan_show_record(const struct scan *c, const struct record *rec)
 {
     struct record corrected;
-    if (c->r->watcher == NULL)
+    if (c->r->watcher == nullptr)
         return;
     if (buffer_size(&c->shifts) > 0) {
         corrected = *rec;

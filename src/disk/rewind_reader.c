@@ -23,7 +23,7 @@ static int64_t reader_fetch(struct rewind_reader *p, uint64_t offset)
 {
     struct rewind_file *f = p->file;
     uint8_t *at = buffer_reserve(&p->in, STORAGE_READ_BYTES);
-    if (at == NULL)
+    if (at == nullptr)
         return -ENOMEM;
     int64_t got =
         f->disk->read(f->disk, f->open, offset + buffer_size(&p->in), at, STORAGE_READ_BYTES);
@@ -31,7 +31,7 @@ static int64_t reader_fetch(struct rewind_reader *p, uint64_t offset)
         return got;
     buffer_added(&p->in, (size_t)got);
     p->done += (uint64_t)got;
-    if (p->rewind->on_progress != NULL)
+    if (p->rewind->on_progress != nullptr)
         p->rewind->on_progress(p->rewind, p->done, p->total);
     return got;
 }
@@ -72,7 +72,7 @@ static int reader_find_mark(struct rewind_reader *p)
         struct bytes in = buffer_bytes(&p->in);
         size_t end = in.size < MARK_SIGN_BYTES ? 0 : in.size - MARK_SIGN_BYTES + 1;
         for (const uint8_t *at = in.data;
-             !found && (at = memchr(at, MARK_SIGN, end - (size_t)(at - in.data))) != NULL; at++)
+             !found && (at = memchr(at, MARK_SIGN, end - (size_t)(at - in.data))) != nullptr; at++)
             found = get_u64(at + 2) + RECORD_AT_FLAGS ==
                     reader_position(p, offset + (size_t)(at - in.data));
         buffer_consume(&p->in, end);

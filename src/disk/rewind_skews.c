@@ -24,7 +24,7 @@ static struct skew *skews_last(const struct skews *l)
 {
     size_t count;
     struct skew *all = skews_all(l, &count);
-    return count > 0 ? &all[count - 1] : NULL;
+    return count > 0 ? &all[count - 1] : nullptr;
 }
 
 void skews_init(struct skews *l, struct allocator *allocator)
@@ -129,7 +129,7 @@ static void skews_lose(struct skews *l)
 static void skews_shift(struct skews *l, const struct stamp_shift *shift)
 {
     const struct skew *last = skews_last(l);
-    if (last != NULL && skew_began_earlier(last, 0))
+    if (last != nullptr && skew_began_earlier(last, 0))
         l->doubted = stamp_greater(l->doubted, last->after);
     l->doubted = stamp_shifted(shift, l->doubted);
     l->greatest = stamp_shifted(shift, l->greatest);
@@ -141,7 +141,7 @@ static void skews_shift(struct skews *l, const struct stamp_shift *shift)
 void skews_take_segment(struct skews *l, const struct segment_header *h)
 {
     if (h->origin != l->run) {
-        l->spans_runs = l->run != 0 && skews_last(l) != NULL;
+        l->spans_runs = l->run != 0 && skews_last(l) != nullptr;
         l->run_has_mark = l->run == 0;
     }
     l->run = h->origin;
@@ -151,7 +151,7 @@ void skews_take_segment(struct skews *l, const struct segment_header *h)
 /* A node takes a small skew for none. Its stamps then stand still until its clock has reached them. */
 void skews_take_standstill(struct skews *l)
 {
-    if (skews_last(l) == NULL)
+    if (skews_last(l) == nullptr)
         l->doubted = stamp_greater(l->doubted, l->greatest);
 }
 
@@ -181,10 +181,10 @@ void skews_take_mark(struct skews *l, const struct mark *m, uint64_t greatest)
     if (m->shift.origin != 0)
         skews_shift(l, &m->shift);
     skews_see(l, greatest);
-    if (m->shift.origin == 0 && (skews_last(l) == NULL || !skew_goes_on(skews_last(l), m)))
+    if (m->shift.origin == 0 && (skews_last(l) == nullptr || !skew_goes_on(skews_last(l), m)))
         skews_add(l, m);
     struct skew *skew = skews_last(l);
-    if (skew == NULL)
+    if (skew == nullptr)
         return;
     uint64_t change = stamp_greater(skew->by, m->shift.by) - stamp_lesser(skew->by, m->shift.by);
     skew->by = change > stamp_span(SKEW_JITTER_MS) ? m->shift.by : skew->by;

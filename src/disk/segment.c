@@ -101,7 +101,7 @@ static void put_shift(const struct mark *m, struct buffer *out)
     const struct stamp_shift *shift = &m->shift;
     uint64_t flags = (shift->keeps_expiries ? SHIFT_KEEPS_EXPIRIES : 0) | m->skew * SHIFT_SKEW_UNIT;
     uint8_t *at = buffer_reserve(out, MARK_SHIFT_BYTES);
-    if (at == NULL)
+    if (at == nullptr)
         return;
     put_u64(at, shift->after);
     put_u64(at + 8, shift->by | flags);
@@ -124,7 +124,7 @@ void mark_encode(const struct mark *m, const struct vector *vector, const struct
 {
     size_t begun = buffer_size(out);
     uint8_t *at = buffer_reserve(out, MARK_AT_VECTORS);
-    if (at == NULL)
+    if (at == nullptr)
         return;
     put_u16(at + 8, 0);
     at[MARK_AT_FLAGS] = MARK_FLAGS;

@@ -88,14 +88,14 @@ static void snapshot_begin(struct storage *s, struct moment now)
     /* If the previous segment is not synced yet, the current one has just begun, and the snapshot
      * begins with it. Under high load, there may be no better moment. If files were lost, the current
      * segment is the first one that is there again. */
-    bool begun = s->ended.file != NULL || s->lost.stage == STORAGE_REWRITING;
+    bool begun = s->ended.file != nullptr || s->lost.stage == STORAGE_REWRITING;
     int error = begun ? 0 : storage_rotate(s);
     if (error == -EBUSY) {
         /* Wait for the next segment. A node that is stopping does not create one. */
-        p->wanted = !s->stopping || s->next != NULL || s->creation.busy;
+        p->wanted = !s->stopping || s->next != nullptr || s->creation.busy;
         return;
     }
-    CHECK(error != 0 || (s->current.file != NULL && s->outbox->records == 0));
+    CHECK(error != 0 || (s->current.file != nullptr && s->outbox->records == 0));
     if (error == 0)
         error = replica_note_log_again(s->replica);
     if (error != 0) {
@@ -231,12 +231,12 @@ static void snapshot_published(struct storage *s, struct moment now)
 static struct storage_file *next_covered(const struct storage *s)
 {
     size_t count;
-    struct storage_file *files = storage_files(s, &count), *found = NULL;
+    struct storage_file *files = storage_files(s, &count), *found = nullptr;
     for (size_t i = 0; i < count; i++) {
         struct storage_file *f = &files[i];
         if (f->number >= s->snapshot.number)
             continue;
-        if (found == NULL || (f->kind == STORAGE_JOURNAL && found->kind == STORAGE_SNAPSHOT) ||
+        if (found == nullptr || (f->kind == STORAGE_JOURNAL && found->kind == STORAGE_SNAPSHOT) ||
             (f->kind == found->kind && f->number < found->number))
             found = f;
     }
@@ -247,9 +247,9 @@ static struct storage_file *next_covered(const struct storage *s)
 static bool may_clean(const struct storage *s)
 {
     const struct storage_file *f = next_covered(s);
-    bool synced = f == NULL || f->kind != STORAGE_JOURNAL || s->ended.file == NULL ||
+    bool synced = f == nullptr || f->kind != STORAGE_JOURNAL || s->ended.file == nullptr ||
                   f->number != s->ended.number;
-    return !s->removal.busy && synced && (f == NULL || !storage_history_awaits(s, f));
+    return !s->removal.busy && synced && (f == nullptr || !storage_history_awaits(s, f));
 }
 
 static void snapshot_clean(struct storage *s)
@@ -258,7 +258,7 @@ static void snapshot_clean(struct storage *s)
     struct storage_file *f = next_covered(s);
     if (!may_clean(s))
         return;
-    if (f == NULL) {
+    if (f == nullptr) {
         s->snapshot.cleaning = false;
         return;
     }
@@ -267,7 +267,7 @@ static void snapshot_clean(struct storage *s)
         snprintf(aside, sizeof aside, "%.100s.damaged", f->name);
         disk_begin(s->disk, &s->removal, DISK_RENAME, f->name, aside);
     } else {
-        disk_begin(s->disk, &s->removal, DISK_REMOVE, f->name, NULL);
+        disk_begin(s->disk, &s->removal, DISK_REMOVE, f->name, nullptr);
     }
     /* Forget the file even if this fails: the next start tries again. */
     size_t count;

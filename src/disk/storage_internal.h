@@ -9,7 +9,7 @@
 static inline bool storage_may_change_files(const struct storage *s)
 {
     return s->recovery.stage == RECOVERY_DONE && !s->fatal &&
-           (s->recovery.tidied || s->current.file != NULL);
+           (s->recovery.tidied || s->current.file != nullptr);
 }
 
 /* files.c */

@@ -30,14 +30,14 @@ FILE *aof_list_open(struct aof_list *l, const char *path)
     struct stat status;
     int fd = openat(l->directory, path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
     bool opened = fd >= 0 && fstat(fd, &status) == 0;
-    FILE *file = opened && S_ISREG(status.st_mode) ? fdopen(fd, "rb") : NULL;
-    if (file != NULL)
+    FILE *file = opened && S_ISREG(status.st_mode) ? fdopen(fd, "rb") : nullptr;
+    if (file != nullptr)
         return file;
     aof_list_refuse(l, "cannot read %s: %s", path,
                     opened && !S_ISREG(status.st_mode) ? "it is no regular file" : strerror(errno));
     if (fd >= 0)
         close(fd);
-    return NULL;
+    return nullptr;
 }
 
 static bool add_path(struct aof_list *l, const char *directory, struct bytes name)
@@ -64,18 +64,19 @@ static struct bytes value_of(const struct resp_reader *line, const char *field)
         if (bytes_equal(words[i], bytes_text(field)))
             return words[i + 1];
     }
-    return bytes_of(NULL, 0);
+    return bytes_of(nullptr, 0);
 }
 
 static bool is_file_name(struct bytes name)
 {
     return name.size > 0 && name.size < OPTIONS_TEXT_MAX &&
-           memchr(name.data, '/', name.size) == NULL && memchr(name.data, 0, name.size) == NULL;
+           memchr(name.data, '/', name.size) == nullptr &&
+           memchr(name.data, 0, name.size) == nullptr;
 }
 
 static bool is_type(struct bytes type)
 {
-    return type.size == 1 && type.data[0] != 0 && strchr("bhi", type.data[0]) != NULL;
+    return type.size == 1 && type.data[0] != 0 && strchr("bhi", type.data[0]) != nullptr;
 }
 
 /* Adds the file of a line if it has this type. */
@@ -102,7 +103,7 @@ static bool take_lines(struct aof_list *l, FILE *manifest, uint8_t wanted)
 {
     char line[MANIFEST_LINE_BYTES];
     bool taken = fseeko(manifest, 0, SEEK_SET) == 0;
-    for (unsigned number = 1; taken && fgets(line, sizeof line, manifest) != NULL; number++) {
+    for (unsigned number = 1; taken && fgets(line, sizeof line, manifest) != nullptr; number++) {
         if (line[0] != '#' && !take_line(l, line, wanted, number))
             return false;
     }
@@ -113,7 +114,7 @@ static bool take_lines(struct aof_list *l, FILE *manifest, uint8_t wanted)
 static void read_manifest(struct aof_list *l, const char *path)
 {
     FILE *manifest = aof_list_open(l, path);
-    if (manifest == NULL)
+    if (manifest == nullptr)
         return;
     bool taken = take_lines(l, manifest, 'b');
     if (taken && aof_list_count(l) > 1)

@@ -27,7 +27,7 @@ void aof_reader_close(struct aof_reader *r)
 static int read_more(struct aof_reader *r)
 {
     uint8_t *at = buffer_reserve(&r->in, AOF_READ_BYTES);
-    if (at == NULL)
+    if (at == nullptr)
         return -ENOMEM;
     size_t size = fread(at, 1, AOF_READ_BYTES, r->file);
     buffer_added(&r->in, size);
@@ -44,7 +44,7 @@ static int64_t parse_entry(struct aof_reader *r, struct bytes from)
     if (from.data[0] == '#') {
         bool is_long = from.size >= ANNOTATION_BYTES_MAX;
         const uint8_t *end = memchr(from.data, '\n', is_long ? ANNOTATION_BYTES_MAX : from.size);
-        return end != NULL ? end - from.data + 1 : is_long ? -EBADMSG : 0;
+        return end != nullptr ? end - from.data + 1 : is_long ? -EBADMSG : 0;
     }
     int64_t size = from.data[0] == '*' ? resp_read(&r->command, from, &LIMITS) : -EBADMSG;
     return size > 0 && resp_word_count(&r->command) == 0 ? -EBADMSG : size;

@@ -59,7 +59,7 @@ static const char *name_other_format(struct bytes line)
                "UTF-8";
     if (line_begins(line, SEGMENT_MAGIC, SEGMENT_MAGIC_BYTES))
         return "this is a backup; use restore, not import";
-    return NULL;
+    return nullptr;
 }
 
 /* Returns true if the line goes on. */
@@ -73,7 +73,7 @@ static bool read_line_step(FILE *in, struct buffer *line, struct line_shape *s)
     struct bytes text = bytes_of(step, size);
     if (buffer_size(line) == 0 && line_begins(text, ORDER_MARK, strlen(ORDER_MARK)))
         text = bytes_after(text, strlen(ORDER_MARK));
-    for (size_t i = 0; i < text.size && s->fault == NULL; i++)
+    for (size_t i = 0; i < text.size && s->fault == nullptr; i++)
         follow_byte(s, text.data[i]);
     buffer_append(line, text);
     return c != '\n' && c != EOF && !buffer_failed(line);
@@ -86,7 +86,7 @@ static const char *read_whole_line(FILE *in, struct json_line_limits limits, str
     const size_t base64_bytes_max = (limits.value_bytes + 2) / 3 * 4;
     buffer_truncate(line, 0);
     while (read_line_step(in, line, s)) {
-        if (s->fault != NULL)
+        if (s->fault != nullptr)
             return s->fault;
         if (s->in_string && s->string_bytes > (int64_t)base64_bytes_max)
             return "a text has no end, or is longer than any value can be";
@@ -95,7 +95,7 @@ static const char *read_whole_line(FILE *in, struct json_line_limits limits, str
         if (buffer_size(line) > limits.memory_bytes)
             return "the line has no end, or is too long for the memory limit of this program";
     }
-    return NULL;
+    return nullptr;
 }
 
 int json_line_read(FILE *in, struct json_line_limits limits, struct buffer *line, uint64_t *number,
@@ -107,12 +107,12 @@ int json_line_read(FILE *in, struct json_line_limits limits, struct buffer *line
         *fault = read_whole_line(in, limits, line, &shape);
         if (ferror(in) || buffer_failed(line))
             return ferror(in) ? -EIO : -ENOMEM;
-        const char *other = *number == 1 ? name_other_format(buffer_bytes(line)) : NULL;
-        if (other != NULL)
+        const char *other = *number == 1 ? name_other_format(buffer_bytes(line)) : nullptr;
+        if (other != nullptr)
             *fault = other;
-        if (*fault != NULL)
+        if (*fault != nullptr)
             return -EINVAL;
-        if (shape.has_text || shape.fault != NULL)
+        if (shape.has_text || shape.fault != nullptr)
             return 1;
     }
     return 0;

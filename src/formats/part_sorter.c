@@ -115,7 +115,7 @@ static bool sorter_read_key(struct part_sorter *s)
     s->key = s->ahead;
     buffer_truncate(&s->kept, 0);
     buffer_truncate(&s->texts, 0);
-    if (buffer_reserve(&s->texts, s->key.key.size + 1) == NULL) /* all texts can be empty */
+    if (buffer_reserve(&s->texts, s->key.key.size + 1) == nullptr) /* all texts can be empty */
         return false;
     buffer_append(&s->texts, s->key.key);
     do {

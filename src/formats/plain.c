@@ -29,14 +29,14 @@ int plain_open(struct plain *p, FILE *file, struct allocator *allocator)
     *p = (struct plain){.file = file,
                         .allocator = allocator,
                         .in_bytes = allocator_alloc(allocator, PLAIN_READ_BYTES)};
-    if (p->in_bytes == NULL)
+    if (p->in_bytes == nullptr)
         return -ENOMEM;
     p->in.src = p->in_bytes;
     p->in.size = fread(p->in_bytes, 1, MAGIC_BYTES, file);
     if (p->in.size < MAGIC_BYTES || !is_packed(get_u32(p->in_bytes)))
         return 0;
     p->zstd = ZSTD_createDStream();
-    return p->zstd == NULL ? -ENOMEM : 0;
+    return p->zstd == nullptr ? -ENOMEM : 0;
 }
 
 int plain_open_with_gzip(struct plain *p, FILE *file, struct allocator *allocator)
@@ -97,7 +97,7 @@ size_t plain_read(struct plain *p, uint8_t *at, size_t size)
 {
     size_t begun = p->in.size - p->in.pos;
     CHECK(size >= MAGIC_BYTES);
-    if (p->zstd != NULL || p->is_gzip)
+    if (p->zstd != nullptr || p->is_gzip)
         return unpack(p, at, size);
     memcpy(at, p->in_bytes + p->in.pos, begun);
     p->in.pos = p->in.size;

@@ -59,7 +59,7 @@ static int64_t read_plain(void *context, uint8_t *at, size_t size)
 {
     struct converting *c = context;
     size_t got = plain_read(&c->plain, at, size);
-    if (c->plain.damage != NULL)
+    if (c->plain.damage != nullptr)
         return refuse(c, -EBADMSG, "%s", c->plain.damage);
     if (ferror(c->plain.file))
         return refuse(c, -EIO, "cannot read: %s", strerror(errno));
@@ -87,7 +87,7 @@ static void take_fact(void *context, struct bytes name, struct bytes value)
 {
     struct converting *c = context;
     uint64_t number = 0;
-    if (c->begun || c->d->take != NULL || !bytes_parse_u64(value, &number) || number == 0)
+    if (c->begun || c->d->take != nullptr || !bytes_parse_u64(value, &number) || number == 0)
         return;
     const bool is_base = bytes_equal(name, bytes_text("aof-base"));
     c->d->is_append_only |= is_base || bytes_equal(name, bytes_text("aof-preamble"));
@@ -139,7 +139,7 @@ static void note_length(struct converting *c, struct bytes key, uint64_t bytes)
 
 static int put_record(struct converting *c, const struct record *rec)
 {
-    return c->d->take != NULL ? c->d->take(c->d->context, rec) : new_backup_add(&c->backup, rec);
+    return c->d->take != nullptr ? c->d->take(c->d->context, rec) : new_backup_add(&c->backup, rec);
 }
 
 static int take_record(void *context, struct record *rec)
@@ -176,13 +176,13 @@ static void take_lack(void *context, const struct rdb_key *key, const char *what
     struct converting *c = context;
     char line[LINE_BYTES], text[SHOWN_BYTES], of[SHOWN_BYTES + 4] = "";
     const char *verdict = c->d->skip_unsupported ? "left out" : "not supported";
-    if (key != NULL && key->expires_ms != 0 && key->expires_ms <= c->now_ms)
+    if (key != nullptr && key->expires_ms != 0 && key->expires_ms <= c->now_ms)
         return;
     if (++c->lacks > LACKS_TOLD && !c->d->skip_unsupported)
         return;
     if (name.size > 0)
         snprintf(of, sizeof of, " (%s)", shown(name, text));
-    if (key == NULL)
+    if (key == nullptr)
         snprintf(line, sizeof line, "%s: %s%s", verdict, what, of);
     else
         snprintf(line, sizeof line, "%s: %s%s: key \"%s\" in database %" PRIu64, verdict, what, of,
@@ -196,7 +196,7 @@ static int explain(struct converting *c, int error, const struct rdb_outcome *o)
 {
     if (error == -ENOMEM)
         return refuse(c, error, "out of memory");
-    if (o->why == NULL)
+    if (o->why == nullptr)
         return error; /* it has its reason already */
     if (error == -EILSEQ)
         return refuse(c, error, "this is no dump.rdb, which begins with REDIS or VALKEY");
@@ -249,7 +249,7 @@ static int convert_dump(struct converting *c, struct allocator *allocator)
         error = -EMSGSIZE;
         outcome.why = "commands follow";
     }
-    if (error == -EMSGSIZE && c->d->take != NULL)
+    if (error == -EMSGSIZE && c->d->take != nullptr)
         error = 0;
     c->d->bytes = outcome.offset;
     c->d->records = c->backup.records;
@@ -259,7 +259,7 @@ static int convert_dump(struct converting *c, struct allocator *allocator)
         return -E2BIG;
     if (error == 0)
         error = begin_once(c);
-    if (error == 0 && c->d->extra != NULL)
+    if (error == 0 && c->d->extra != nullptr)
         error = after_writing(c, new_backup_copy(&c->backup, c->d->extra));
     if (error == 0)
         error = after_writing(c, new_backup_end(&c->backup));
@@ -277,7 +277,7 @@ int redis_dump_convert(struct redis_dump *d, FILE *in, FILE *out, struct allocat
     clock_gettime(CLOCK_REALTIME, &now);
     struct converting c = {.d = d,
                            .now_ms = (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000};
-    if (d->take != NULL) /* a later command can extend any expiry */
+    if (d->take != nullptr) /* a later command can extend any expiry */
         c.now_ms = 0;
     new_backup_init(&c.backup, out, allocator);
     c.backup.dump_stamp = d->stamp;

@@ -15,13 +15,13 @@ int segment_file_open(struct segment_file *f, FILE *file, struct allocator *allo
 static int read_next_bytes(struct segment_file *f)
 {
     uint8_t *at = buffer_reserve(&f->in, READ_BYTES);
-    if (at == NULL)
+    if (at == nullptr)
         return -ENOMEM;
     size_t got = plain_read(&f->plain, at, READ_BYTES);
     buffer_added(&f->in, got);
     f->ended = got == 0;
     f->damage = f->plain.damage;
-    return f->damage != NULL ? -EBADMSG : ferror(f->plain.file) ? -EIO : 0;
+    return f->damage != nullptr ? -EBADMSG : ferror(f->plain.file) ? -EIO : 0;
 }
 
 int segment_file_header(struct segment_file *f)
@@ -41,7 +41,7 @@ int segment_file_header(struct segment_file *f)
 static int read_to_end(struct segment_file *f)
 {
     int error = 0;
-    while (error == 0 && f->plain.zstd != NULL && !f->ended) {
+    while (error == 0 && f->plain.zstd != nullptr && !f->ended) {
         buffer_truncate(&f->in, 0);
         error = read_next_bytes(f);
     }

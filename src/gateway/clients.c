@@ -47,7 +47,7 @@ void gateway_client_name_host(struct gateway_client *c, struct moment now, const
 {
     char ours[sizeof c->ours];
     const char *port = strrchr(c->ours, ':');
-    if (port == NULL || !address_host_is_valid(bytes_text(host)))
+    if (port == nullptr || !address_host_is_valid(bytes_text(host)))
         return;
     if ((size_t)snprintf(ours, sizeof ours, "%s%s", host, port) < sizeof ours)
         memcpy(c->ours, ours, sizeof ours);
@@ -114,7 +114,7 @@ void client_hand_over(struct gateway_client *c, struct gateway *to)
 static bool client_is_abandoned(const struct gateway_client *c)
 {
     const struct gateway_config *config = &c->gateway->config;
-    return config->is_abandoned != NULL && config->is_abandoned(c);
+    return config->is_abandoned != nullptr && config->is_abandoned(c);
 }
 
 /* --- a new client ---------------------------------------------------------------------------- */
@@ -318,7 +318,7 @@ bool gateway_client_is_finished(const struct gateway_client *c)
 struct gateway_client *gateway_next_client(struct gateway *g)
 {
     if (list_is_empty(&g->ready))
-        return NULL;
+        return nullptr;
     struct gateway_client *c = container_of(g->ready.next, struct gateway_client, ready);
     list_remove(&c->ready);
     return c;
@@ -331,7 +331,7 @@ static void client_step_cut(struct gateway_client *c, struct moment now)
     struct gateway *g = c->gateway;
     struct passage *p = &c->passage;
     bool goes_on = gateway_has_leader(g) && passage_may_resume(p, g->term);
-    if (goes_on && g->config.has_ended != NULL && g->config.has_ended(c))
+    if (goes_on && g->config.has_ended != nullptr && g->config.has_ended(c))
         passage_give_up(p, OBSTACLE_ENDED);
     else if (goes_on)
         client_open_tunnel(c, now);
@@ -344,7 +344,7 @@ static void client_step_cut(struct gateway_client *c, struct moment now)
 static void clients_receive(struct gateway *g, struct moment now)
 {
     struct tunnel *t;
-    while ((t = tunnels_next_changed(&g->changed)) != NULL) {
+    while ((t = tunnels_next_changed(&g->changed)) != nullptr) {
         struct gateway_client *c = t->owner;
         client_receive(c, now);
         client_wake(c);
@@ -398,7 +398,7 @@ static void client_follow_term(struct gateway_client *c)
 {
     const struct gateway *g = c->gateway;
     struct passage *p = &c->passage;
-    if (p->term == 0 && p->state == PASSAGE_OPEN && g->leader != NULL &&
+    if (p->term == 0 && p->state == PASSAGE_OPEN && g->leader != nullptr &&
         p->tunnel->carrier == &g->leader->tunnels &&
         (p->last.point.position.term == g->term || p->tunnel->progress.term == g->term))
         p->term = g->term;

@@ -18,7 +18,7 @@
 /* True if a tunnel may be opened now. Input that goes to a silent leader would be in doubt. */
 static inline bool gateway_has_leader(const struct gateway *g)
 {
-    return g->leader != NULL && !g->is_silent;
+    return g->leader != nullptr && !g->is_silent;
 }
 
 /* True if a silent leader no longer counts as busy. */
@@ -41,7 +41,7 @@ static inline bool carrier_is_at(const struct gateway_carrier *c, struct bytes h
 static inline bool carriers_share_address(const struct gateway_carrier *c,
                                           const struct gateway_carrier *other)
 {
-    return other != NULL && carrier_is_at(c, bytes_text(other->host), other->port);
+    return other != nullptr && carrier_is_at(c, bytes_text(other->host), other->port);
 }
 
 /* A second carrier to the address of the leader. */

@@ -33,7 +33,7 @@ static bool client_can_resume(const struct gateway_client *c, struct moment now)
 static bool client_has_ended(const struct gateway_client *c)
 {
     const struct gateway_config *config = &c->gateway->config;
-    return c->passage.state == PASSAGE_OPEN && config->has_ended != NULL && config->has_ended(c);
+    return c->passage.state == PASSAGE_OPEN && config->has_ended != nullptr && config->has_ended(c);
 }
 
 static bool client_has_lasting_obstacle(const struct gateway_client *c)
@@ -117,7 +117,7 @@ static bool hold_may_help(struct gateway *g, struct moment now)
 bool move_step(struct gateway *g, struct moment now)
 {
     const bool held = g->ways.holds_input;
-    const bool awaits_ended = g->ways.offer != NULL && try_offer(g, now);
-    g->ways.holds_input = g->ways.offer != NULL && (held || hold_may_help(g, now));
+    const bool awaits_ended = g->ways.offer != nullptr && try_offer(g, now);
+    g->ways.holds_input = g->ways.offer != nullptr && (held || hold_may_help(g, now));
     return awaits_ended || g->ways.holds_input != held;
 }

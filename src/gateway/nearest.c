@@ -49,7 +49,7 @@ const struct gateway_carrier *nearest_find(const struct gateway *g)
         if (is_much_nearer_than_others(&g->carriers[i]))
             return &g->carriers[i];
     }
-    return NULL;
+    return nullptr;
 }
 
 /* One handshake says little: the first one may have waited for ARP. */

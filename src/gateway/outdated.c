@@ -55,7 +55,7 @@ void outdated_check(struct gateway *g, const struct greeting *news)
         }
     }
     if (2 * outdated > given && outdated > g->outdated_count && !g->config.keeps_members &&
-        g->config.shard == NULL)
+        g->config.shard == nullptr)
         notice_add(&g->notices, NOTICE_WARN,
                    "%u of %u addresses in --gateway are no longer members, such as %.80s. After a "
                    "restart, the gateway may not find the cluster; %s",

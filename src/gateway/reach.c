@@ -52,7 +52,7 @@ static void reach_put_report(struct gateway *g, const struct greeting *news, con
     const uint16_t *version = g->config.version;
     const bool has_version = (version[0] | version[1] | version[2]) != 0;
     if ((count == 0 && !has_version) ||
-        (news != NULL && buffer_size(out) / 2 >= GREETING_UNSENT_BYTES))
+        (news != nullptr && buffer_size(out) / 2 >= GREETING_UNSENT_BYTES))
         return;
     const size_t begun = frame_begin(out);
     frame_put_u16(out, (uint16_t)count);
@@ -66,7 +66,7 @@ static void reach_put_report(struct gateway *g, const struct greeting *news, con
         frame_put_u16(out, g->has_said_goodbye ? GREETING_GOODBYE : GREETING_STAYS);
     if (has_version && g->config.says_goodbye && !g->has_said_goodbye) {
         frame_put_u64(out, g->heard_mono_ms - g->config.started_mono_ms);
-        if (g->config.ca_mark != NULL)
+        if (g->config.ca_mark != nullptr)
             frame_put_u32(out, *g->config.ca_mark);
     }
     frame_end(out, begun, FRAME_HEARTBEAT);
@@ -75,7 +75,7 @@ static void reach_put_report(struct gateway *g, const struct greeting *news, con
 void reach_report(struct gateway *g, const struct greeting *news)
 {
     size_t missed[GREETING_PLACES_MAX] = {0}, count = 0;
-    for (size_t i = 0; news != NULL && i < news->place_count; i++) {
+    for (size_t i = 0; news != nullptr && i < news->place_count; i++) {
         if (reach_misses(g, news->places[i].host, news->places[i].port))
             missed[count++] = i;
     }
@@ -85,8 +85,8 @@ void reach_report(struct gateway *g, const struct greeting *news)
 void gateway_say_goodbye(struct gateway *g)
 {
     g->has_said_goodbye = true;
-    if (g->leader != NULL)
-        reach_report(g, NULL);
+    if (g->leader != nullptr)
+        reach_report(g, nullptr);
 }
 
 /* A leader that follows a long time without one expects no gateways. */
@@ -94,5 +94,5 @@ bool gateway_owes_goodbye(const struct gateway *g, struct moment now)
 {
     if (g->is_dismissed || g->is_retired || g->counts.leaders == 0)
         return false;
-    return g->leader != NULL || now.mono_ms - g->leaderless_mono_ms < g->election_ms;
+    return g->leader != nullptr || now.mono_ms - g->leaderless_mono_ms < g->election_ms;
 }

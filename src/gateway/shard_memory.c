@@ -23,7 +23,7 @@ struct bytes gateway_shards_memory(struct gateway_shards *s)
         return first;
     buffer_close(&s->memory);
     buffer_append(&s->memory, first);
-    for (struct gateway_shard *shard = s->list; shard != NULL;
+    for (struct gateway_shard *shard = s->list; shard != nullptr;
          shard = gateway_shards_next(s, shard)) {
         if (shard == s->list || shard->is_listed)
             shard_put_memory(&s->memory, shard, shard == s->list);
@@ -89,7 +89,7 @@ static void shard_recall(struct gateway_shards *s, struct moment now, struct fra
         return;
     }
     struct gateway_shard *shard = shards_add(s, now, name);
-    if (shard == NULL || shard->is_listed)
+    if (shard == nullptr || shard->is_listed)
         return;
     shard_list(shard, now, has_slots);
     shard->is_recalled = gateway_recall(shard->core, now, payload->rest);
@@ -113,7 +113,7 @@ static void shards_recall_ports(struct gateway_shards *s, struct bytes memory)
         if (frames < 2 || type != FRAME_HELLO || payload.failed || !roster_name_is_valid(name))
             continue;
         struct gateway_shard *shard = shards_enter_further(s, name);
-        if (shard != NULL)
+        if (shard != nullptr)
             shard->former_port = port;
     }
 }

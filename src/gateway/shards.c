@@ -18,7 +18,7 @@ void gateway_shards_init(struct gateway_shards *s, struct gateway *first,
 
 void gateway_shards_close(struct gateway_shards *s)
 {
-    for (struct gateway_shard *shard = s->list; shard != NULL;
+    for (struct gateway_shard *shard = s->list; shard != nullptr;
          shard = gateway_shards_next(s, shard))
         gateway_free(shard->core);
     buffer_close(&s->ports);
@@ -51,7 +51,7 @@ static struct gateway_shard *shards_find(struct gateway_shards *s, struct gatewa
         if (bytes_equal(name, bytes_text(shard->name)))
             return shard;
     }
-    return NULL;
+    return nullptr;
 }
 
 /* A removed shard keeps its entry, and so its port, until the table is full. */
@@ -62,17 +62,17 @@ static struct gateway_shard *shards_find_room(struct gateway_shards *s)
         return &s->list[s->count++];
     }
     for (struct gateway_shard *shard = s->list; shard < s->list + s->count; shard++) {
-        if (shard->core == NULL)
+        if (shard->core == nullptr)
             return shard;
     }
-    return NULL;
+    return nullptr;
 }
 
 static struct gateway_shard *shards_enter_from(struct gateway_shards *s, struct gateway_shard *from,
                                                struct bytes name)
 {
     struct gateway_shard *shard = shards_find(s, from, name);
-    if (shard == NULL && (shard = shards_find_room(s)) != NULL)
+    if (shard == nullptr && (shard = shards_find_room(s)) != nullptr)
         snprintf(shard->name, sizeof shard->name, "%.*s", (int)name.size, (const char *)name.data);
     return shard;
 }
@@ -85,15 +85,15 @@ struct gateway_shard *shards_enter_further(struct gateway_shards *s, struct byte
 struct gateway_shard *shards_add(struct gateway_shards *s, struct moment now, struct bytes name)
 {
     struct gateway_shard *shard = shards_enter_from(s, s->list, name);
-    if (shard == NULL || shard->core != NULL)
+    if (shard == nullptr || shard->core != nullptr)
         return shard;
     struct gateway_config config = s->list->core->config;
     config.shard = shard->name;
     /* Each core counts its clients from 1, and a leader may still have receipts of an earlier one. */
     put_u64(config.secret, get_u64(config.secret) + ++s->cores_made);
     shard->core = gateway_new(&config, s->list->core->allocator, now);
-    if (shard->core == NULL)
-        return NULL;
+    if (shard->core == nullptr)
+        return nullptr;
     shard->core->is_spare = true;
     return shard;
 }
@@ -105,7 +105,7 @@ static bool shard_retire(struct gateway_shard *shard, struct moment now)
     bool is_idle = true;
     g->is_retired = true;
     shard->name[0] =
-        g->config.shard == NULL ? 0 : shard->name[0]; /* it may return as a further one */
+        g->config.shard == nullptr ? 0 : shard->name[0]; /* it may return as a further one */
     for (struct gateway_carrier *c = g->carriers; c < g->carriers + g->carrier_count; c++) {
         if (c->state != GATEWAY_CARRIER_IDLE && c->state != GATEWAY_CARRIER_FINISHED)
             carrier_finish(c, now, GATEWAY_FOLLOWS, "");
@@ -116,13 +116,13 @@ static bool shard_retire(struct gateway_shard *shard, struct moment now)
 
 static void shards_drop_unlisted(struct gateway_shards *s, struct moment now)
 {
-    for (struct gateway_shard *shard = s->list; shard != NULL;
+    for (struct gateway_shard *shard = s->list; shard != nullptr;
          shard = gateway_shards_next(s, shard)) {
         if (shard->is_listed || !list_is_empty(&shard->core->clients))
             continue;
         if (shard_retire(shard, now) && shard != s->list) {
             gateway_free(shard->core);
-            shard->core = NULL;
+            shard->core = nullptr;
         }
     }
 }
@@ -162,7 +162,7 @@ static void shards_name_first(struct gateway_shards *s)
     if (!s->list->tells || name[0] == 0)
         return;
     const struct gateway_shard *namesake = shards_find(s, s->list + 1, bytes_text(name));
-    if (namesake != NULL && namesake->core != NULL) {
+    if (namesake != nullptr && namesake->core != nullptr) {
         s->list->name[0] = 0;
         return;
     }
@@ -197,8 +197,8 @@ static bool shards_read_map(struct gateway_shards *s, struct moment now,
         if (!has_slots && !row.has_slots)
             continue;
         struct gateway_shard *shard = shards_add(s, now, row.name);
-        s->is_outdated = s->is_outdated || shard == NULL;
-        if (shard == NULL)
+        s->is_outdated = s->is_outdated || shard == nullptr;
+        if (shard == nullptr)
             continue;
         struct listing *l = &listings[shard - s->list];
         if (!l->has_addresses && shard != s->list)
@@ -238,12 +238,12 @@ static void shards_read_maps(struct gateway_shards *s, struct moment now)
     bool is_complete = false;
     s->is_outdated = false;
     shards_name_first(s);
-    for (struct gateway_shard *shard = s->list; shard != NULL;
+    for (struct gateway_shard *shard = s->list; shard != nullptr;
          shard = gateway_shards_next(s, shard)) {
         if (shard->tells && shards_read_map(s, now, shard, listings))
             is_complete = true;
     }
-    for (struct gateway_shard *shard = s->list; shard != NULL;
+    for (struct gateway_shard *shard = s->list; shard != nullptr;
          shard = gateway_shards_next(s, shard)) {
         const struct listing *l = &listings[shard - s->list];
         if (l->is_listed)
@@ -260,14 +260,14 @@ static void shards_read_maps(struct gateway_shards *s, struct moment now)
 /* In the order of the names, so that a gateway without a members file repeats its choice if two want the same port. */
 static bool shards_open_next_port(struct gateway_shards *s)
 {
-    struct gateway_shard *next = NULL;
+    struct gateway_shard *next = nullptr;
     for (struct gateway_shard *shard = s->list + 1; shard < s->list + s->count; shard++) {
         const bool is_first = strcmp(shard->name, s->list->name) == 0;
         if ((shard->is_listed || is_first) && shard->port == 0 &&
-            (next == NULL || strcmp(shard->name, next->name) < 0))
+            (next == nullptr || strcmp(shard->name, next->name) < 0))
             next = shard;
     }
-    if (next == NULL)
+    if (next == nullptr)
         return false;
     next->port = next->former_port != 0 ? s->open_port(s, next, next->former_port) : 0;
     next->port = next->port != 0 ? next->port : s->open_port(s, next, 0);
@@ -291,7 +291,7 @@ static void shards_tell_ports(struct gateway_shards *s)
         buffer_close(&s->ports);
         s->is_outdated = true;
     }
-    for (struct gateway_shard *shard = s->list; shard != NULL;
+    for (struct gateway_shard *shard = s->list; shard != nullptr;
          shard = gateway_shards_next(s, shard)) {
         shard->core->ports = buffer_bytes(&s->ports);
         shard->core->ports_are_due = true;
@@ -312,7 +312,7 @@ static bool shard_is_given_up(const struct gateway_shard *shard, struct moment n
 /* Returns true if the maps must be read again. */
 static bool shard_has_news(struct gateway_shards *s, struct gateway_shard *shard, struct moment now)
 {
-    const bool tells = shard_tells(shard, now), is_served = shard->core->leader != NULL;
+    const bool tells = shard_tells(shard, now), is_served = shard->core->leader != nullptr;
     const bool is_down = shard_is_given_up(shard, now);
     const bool has_news = shard->core->map_is_new || tells != shard->tells ||
                           is_served != shard->is_served || is_down != shard->is_down ||
@@ -331,7 +331,7 @@ void gateway_shards_step(struct gateway_shards *s, struct moment now)
         return;
     const bool is_tick = now.mono_ms - s->tick_mono_ms >= NODE_TICK_MS;
     bool has_news = is_tick && s->is_outdated;
-    for (struct gateway_shard *shard = s->list; shard != NULL;
+    for (struct gateway_shard *shard = s->list; shard != nullptr;
          shard = gateway_shards_next(s, shard))
         has_news = shard_has_news(s, shard, now) || has_news;
     if (!has_news && !is_tick)

@@ -22,7 +22,7 @@ static struct applicant applicant_at(const struct mesh *mesh, uint32_t i)
     if (i == 0)
         return (struct applicant){&r->log.identity, r->origin, mesh->election.own.answer.flags};
     const struct link *l = mesh->members.list[i - 1]->sender;
-    if (l == NULL || !l->vote.has_caught_up)
+    if (l == nullptr || !l->vote.has_caught_up)
         return (struct applicant){0};
     return (struct applicant){&l->profile.identity, l->origin, l->vote.answer.flags};
 }
@@ -47,7 +47,7 @@ static void list_founders(const struct mesh *mesh, struct moment now, struct ros
     roster_admit(roster, mesh->replica->config.name, 0);
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct vote *v = quorum_vote_of(mesh->members.list[i], now);
-        if (v != NULL && (v->is_adopted || v->has_caught_up))
+        if (v != nullptr && (v->is_adopted || v->has_caught_up))
             roster_admit(roster, mesh->members.list[i]->name, 0);
     }
     roster_settle(roster);
@@ -66,7 +66,7 @@ void changes_first_roster(const struct mesh *mesh, struct moment now, struct ros
 static bool stays_forgotten(const struct roster *roster, const struct applicant *a)
 {
     const struct roster_row *row = roster_find(roster, a->who->names[0]);
-    return row != NULL && row->exit == ROSTER_FORGOTTEN &&
+    return row != nullptr && row->exit == ROSTER_FORGOTTEN &&
            (row->run == a->run || ((a->flags & VOTE_MAY_REJOIN) == 0 &&
                                    roster_size(roster, ROSTER_NEW) >= VOTERS_ENOUGH));
 }
@@ -77,7 +77,8 @@ static void remove_earlier_names(const struct mesh *mesh, struct moment now, str
 {
     for (uint32_t k = 1; k < who->name_count; k++) {
         const struct roster_row *row = roster_find(roster, who->names[k]);
-        if (!is_reachable(mesh, now, who->names[k]) && (row == NULL || row->exit == ROSTER_STAYS))
+        if (!is_reachable(mesh, now, who->names[k]) &&
+            (row == nullptr || row->exit == ROSTER_STAYS))
             roster_remove(roster, who->names[k], ROSTER_RENAMED, 0);
     }
 }
@@ -86,7 +87,7 @@ static void admit_applicants(const struct mesh *mesh, struct moment now, struct 
 {
     for (uint32_t i = 0; i <= mesh->members.count; i++) {
         struct applicant a = applicant_at(mesh, i);
-        if (a.who == NULL || roster_has_voter(roster, a.who) || stays_forgotten(roster, &a))
+        if (a.who == nullptr || roster_has_voter(roster, a.who) || stays_forgotten(roster, &a))
             continue;
         remove_earlier_names(mesh, now, roster, a.who);
         roster_admit(roster, a.who->names[0], a.who->id);
@@ -99,8 +100,9 @@ static bool has_caught_up_majority(const struct mesh *mesh, const struct roster 
     uint32_t present = 0;
     for (uint32_t i = 0; i <= mesh->members.count; i++) {
         const struct identity *who = applicant_at(mesh, i).who;
-        const struct roster_row *row = who == NULL ? NULL : roster_find(roster, who->names[0]);
-        present += row != NULL && row->ids[ROSTER_NEW] == who->id;
+        const struct roster_row *row =
+            who == nullptr ? nullptr : roster_find(roster, who->names[0]);
+        present += row != nullptr && row->ids[ROSTER_NEW] == who->id;
     }
     return is_majority_of(present, roster_size(roster, ROSTER_NEW));
 }
@@ -110,9 +112,9 @@ static void forget_voter(const struct mesh *mesh, struct moment now, struct rost
                          const char *name)
 {
     const struct member *m = members_find(&mesh->members, bytes_text(name));
-    uint64_t run = m == NULL ? 0 : m->run;
+    uint64_t run = m == nullptr ? 0 : m->run;
     roster_remove(roster, name, ROSTER_FORGOTTEN, run);
-    if (m != NULL && m->sender != NULL)
+    if (m != nullptr && m->sender != nullptr)
         remove_earlier_names(mesh, now, roster, &m->sender->profile.identity);
 }
 
@@ -130,7 +132,7 @@ static void apply_forget_orders(const struct mesh *mesh, struct moment now, stru
 {
     for (uint32_t i = 0; i <= mesh->members.count; i++) {
         const struct operator_order *order = orders_of_node(mesh, now, i, ORDER_FORGET);
-        if (order == NULL || is_own_name(mesh, order->name))
+        if (order == nullptr || is_own_name(mesh, order->name))
             continue;
         struct roster without = *roster;
         forget_voter(mesh, now, &without, order->name);
@@ -143,7 +145,7 @@ static bool is_long_silent(const struct mesh *mesh, struct moment now, const cha
 {
     const struct member *m = members_find(&mesh->members, bytes_text(name));
     uint64_t since_ms =
-        stamp_greater(mesh->election.term_mono_ms, m == NULL ? 0 : m->contact_mono_ms);
+        stamp_greater(mesh->election.term_mono_ms, m == nullptr ? 0 : m->contact_mono_ms);
     return !is_reachable(mesh, now, name) &&
            now.mono_ms - since_ms >= mesh->replica->config.leader_timeout_ms;
 }

@@ -125,7 +125,7 @@ static void request_delta_for_gap(struct link *l, struct moment now)
 {
     const struct link *source = l->mesh->delta_source;
     struct vector_entry end = {l->candidacy.gap_end.term, l->candidacy.gap_end.stamp};
-    if (source != NULL && !source->delta_in.scrub && election_hears(source, now))
+    if (source != nullptr && !source->delta_in.scrub && election_hears(source, now))
         return;
     catch_up_hurry(l, &(struct vector){.entries = &end, .count = 1}, now);
     catch_up(l->mesh, now);
@@ -189,7 +189,7 @@ void follower_step(struct mesh *mesh, struct moment now)
 {
     struct link *l = mesh->election.chosen;
     const struct oplog *log = &mesh->replica->log;
-    if (l == NULL || l->state == LINK_CLOSED || log->term != 0 || mesh->replica->request.paused)
+    if (l == nullptr || l->state == LINK_CLOSED || log->term != 0 || mesh->replica->request.paused)
         return;
     const struct vote_request *q = &l->candidacy.request;
     if ((q->flags & CANDIDATE_LEADS) == 0 || q->term < log->now.promised)

@@ -67,7 +67,7 @@ static bool lacks_quorum_of(const struct mesh *mesh, struct moment now,
         if (election_hears(l, now) && counts(l))
             quorum_add_vote(&prompt, &l->vote);
     }
-    return e->self.leader_port != 0 && e->leader != NULL && !quorum_is_reached(e, &prompt);
+    return e->self.leader_port != 0 && e->leader != nullptr && !quorum_is_reached(e, &prompt);
 }
 
 static struct tick_span measure_tick(const struct mesh *mesh, struct moment now,
@@ -192,7 +192,8 @@ struct lateness_report lateness_of(const struct mesh *mesh, const struct member 
 {
     if (m == &mesh->election.self)
         return report_in(lateness_flags(&mesh->election.lateness));
-    struct lateness_report report = report_in(m->sender != NULL ? m->sender->vote.answer.flags : 0);
+    struct lateness_report report =
+        report_in(m->sender != nullptr ? m->sender->vote.answer.flags : 0);
     if (report.late == LATE_NOT && election_hears(m->sender, now) && m->sender->vote.has_late_link)
         report.late = LATE_NETWORK;
     return report;
@@ -200,8 +201,8 @@ struct lateness_report lateness_of(const struct mesh *mesh, const struct member 
 
 bool lateness_bars_relay(const struct member *m)
 {
-    const struct link *l = m != NULL ? m->sender : NULL;
-    if (l == NULL || l->mesh->election.lateness.is_slow)
+    const struct link *l = m != nullptr ? m->sender : nullptr;
+    if (l == nullptr || l->mesh->election.lateness.is_slow)
         return false;
     return l->vote.slow_ms >= l->replica->config.leader_timeout_ms / 4 ||
            report_in(l->vote.answer.flags).late != LATE_NOT;
@@ -295,11 +296,11 @@ void lateness_tick(struct mesh *mesh, struct moment now, struct time_spent spent
     judge_self(mesh, now, &t);
     note_hangs(mesh, now, &t);
     for (uint32_t i = 0; i < mesh->members.count; i++) {
-        if (mesh->members.list[i]->sender != NULL)
+        if (mesh->members.list[i]->sender != nullptr)
             judge_follower(mesh->members.list[i]->sender, now, &t);
     }
-    const struct link *to_leader = e->leader != NULL ? e->leader->sender : NULL;
-    unsigned leader_flags = to_leader != NULL ? to_leader->vote.answer.flags : 0;
+    const struct link *to_leader = e->leader != nullptr ? e->leader->sender : nullptr;
+    unsigned leader_flags = to_leader != nullptr ? to_leader->vote.answer.flags : 0;
     /* With rounds of its own, a follower finds out how it would do as the leader. */
     if (own->is_slow || own->rests != LATE_NOT || (leader_flags & VOTE_SLOW) != 0)
         requests_next_round(e, true);

@@ -14,7 +14,7 @@
 
 static bool may_be_successor(const struct member *m, struct moment now)
 {
-    return m != NULL && m->sender != NULL && m->sender->vote.fit_mono_ms != 0 &&
+    return m != nullptr && m->sender != nullptr && m->sender->vote.fit_mono_ms != 0 &&
            m->sender->vote.seats[ROSTER_NEW].is_own && rank_of_member(m, now) != 0;
 }
 
@@ -22,7 +22,7 @@ static bool is_to_be_forgotten(const struct mesh *mesh, struct moment now, const
 {
     for (uint32_t i = 0; i <= mesh->members.count; i++) {
         const struct operator_order *order = orders_of_node(mesh, now, i, ORDER_FORGET);
-        if (order != NULL && strcmp(order->name, name) == 0)
+        if (order != nullptr && strcmp(order->name, name) == 0)
             return true;
     }
     return false;
@@ -32,13 +32,13 @@ static const struct member *ordered_successor(const struct mesh *mesh, struct mo
 {
     for (uint32_t i = 0; i <= mesh->members.count; i++) {
         const struct operator_order *order = orders_of_node(mesh, now, i, ORDER_FAILOVER);
-        if (order == NULL || order->term != mesh->election.term)
+        if (order == nullptr || order->term != mesh->election.term)
             continue;
         const struct member *m = members_find(&mesh->members, bytes_text(order->name));
         if (may_be_successor(m, now))
             return m;
     }
-    return NULL;
+    return nullptr;
 }
 
 /* --- a better leader ------------------------------------------------------------------------- */
@@ -67,7 +67,7 @@ static void note_better_voters(struct mesh *mesh, struct moment now)
     uint32_t own = merit(e->reach, mesh->replica->config.leader_priority);
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct member *m = mesh->members.list[i];
-        if (m->sender == NULL)
+        if (m->sender == nullptr)
             continue;
         struct vote *v = &m->sender->vote;
         if (merit_of(now, m) <= own)
@@ -94,7 +94,7 @@ static bool has_proved_better(const struct mesh *mesh, struct moment now, const 
 static bool is_failover_ordered(const struct mesh *mesh, struct moment now)
 {
     for (uint32_t i = 0; i <= mesh->members.count; i++) {
-        if (orders_of_node(mesh, now, i, ORDER_FAILOVER) != NULL)
+        if (orders_of_node(mesh, now, i, ORDER_FAILOVER) != nullptr)
             return true;
     }
     return false;
@@ -106,18 +106,18 @@ void leadership_transfer_note_leader(struct mesh *mesh, struct moment now)
     struct election *e = &mesh->election;
     struct last_leader *last = &e->last_leader;
     const struct link *l = e->leader_link;
-    struct member *leader = l != NULL ? l->member : NULL;
-    uint32_t priority = l != NULL ? l->candidacy.request.rank & RANK_PRIORITY
-                                  : mesh->replica->config.leader_priority;
+    struct member *leader = l != nullptr ? l->member : nullptr;
+    uint32_t priority = l != nullptr ? l->candidacy.request.rank & RANK_PRIORITY
+                                     : mesh->replica->config.leader_priority;
     if (leader != last->leader) {
-        if (last->leader != NULL && priority < last->priority &&
+        if (last->leader != nullptr && priority < last->priority &&
             last->leader->lost_leads <= WAIT_DOUBLINGS_MAX && !is_failover_ordered(mesh, now))
             last->leader->lost_leads++;
         last->leader = leader;
         last->began_mono_ms = now.mono_ms;
     }
     last->priority = priority;
-    if (leader != NULL &&
+    if (leader != nullptr &&
         now.mono_ms - last->began_mono_ms >= transfer_delay_ms(mesh, WAIT_DOUBLINGS_MAX))
         leader->lost_leads = 0;
 }
@@ -128,7 +128,7 @@ static const struct member *choose_successor(const struct mesh *mesh, struct mom
 {
     const struct election *e = &mesh->election;
     const struct member *best = ordered_successor(mesh, now);
-    if (best != NULL)
+    if (best != nullptr)
         return best;
     bool must_go = !e->own.seats[ROSTER_NEW].is_taken ||
                    is_to_be_forgotten(mesh, now, mesh->replica->config.name);
@@ -154,10 +154,10 @@ void leadership_transfer_step(struct mesh *mesh, struct moment now)
     if (e->stage != ELECTION_RUNS)
         return;
     note_better_voters(mesh, now);
-    e->successor = changes_are_running(&mesh->replica->log) ? NULL : choose_successor(mesh, now);
+    e->successor = changes_are_running(&mesh->replica->log) ? nullptr : choose_successor(mesh, now);
     if (e->successor != was)
         requests_next_round(e, true);
-    if (e->successor == NULL || (rank_of_member(e->successor, now) & RANK_APPOINTED) == 0 ||
+    if (e->successor == nullptr || (rank_of_member(e->successor, now) & RANK_APPOINTED) == 0 ||
         mesh->replica->request.paused)
         return;
     notice_add(&mesh->replica->notices, NOTICE_INFO, "handing the lead over to %s",

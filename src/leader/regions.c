@@ -66,7 +66,7 @@ struct vital_region regions_vital(const struct mesh *mesh)
         const char *region = regions_node(mesh, i)->region;
         uint32_t voters = region[0] != 0 ? voters_in(mesh, region) : 0;
         if (intersects_every_majority(voters, all) &&
-            (vital.name == NULL || strcmp(region, vital.name) < 0))
+            (vital.name == nullptr || strcmp(region, vital.name) < 0))
             vital = (struct vital_region){region, voters, all};
     }
     return vital;

@@ -41,7 +41,8 @@ void stand_in_discard_refused(struct mesh *mesh)
 {
     const struct election *e = &mesh->election;
     struct replica *r = mesh->replica;
-    bool follows = e->chosen != NULL && (e->chosen->candidacy.request.flags & CANDIDATE_READS) == 0;
+    bool follows =
+        e->chosen != nullptr && (e->chosen->candidacy.request.flags & CANDIDATE_READS) == 0;
     bool has_own_term = r->log.term != 0 || (e->term != 0 && !e->stands_in);
     if (r->outbox.blocked && !follows && !has_own_term && !r->loading && !r->request.paused)
         (void)replica_drop_unwritten_tail(r);
@@ -52,13 +53,14 @@ bool stand_in_is_possible(const struct mesh *mesh, struct moment now)
 {
     const struct election *e = &mesh->election;
     const struct oplog *log = &mesh->replica->log;
-    if (log->term != 0 || e->quorum.rules != QUORUM_ROSTER || rank_best_member(mesh, now) != NULL)
+    if (log->term != 0 || e->quorum.rules != QUORUM_ROSTER ||
+        rank_best_member(mesh, now) != nullptr)
         return false;
     struct vote_count not_ahead = quorum_empty_count(e);
     quorum_add_vote(&not_ahead, &e->own);
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct member *m = mesh->members.list[i];
-        if (election_hears(m->sender, now) && m->receiver != NULL &&
+        if (election_hears(m->sender, now) && m->receiver != nullptr &&
             (m->sender->vote.answer.flags & VOTE_NOT_AHEAD) != 0)
             quorum_add_vote(&not_ahead, &m->sender->vote);
     }
@@ -84,7 +86,7 @@ bool stand_in_step(struct mesh *mesh, struct moment now)
     if (!oplog_is_same(e->shown, mesh->replica->log.merged) || !stand_in_is_possible(mesh, now))
         return false;
     for (uint32_t i = 0; i < mesh->members.count; i++) {
-        if (mesh->members.list[i]->sender != NULL)
+        if (mesh->members.list[i]->sender != nullptr)
             mesh->members.list[i]->sender->vote.is_near = true;
     }
     if (!leader_confirm_rounds(mesh, now))

@@ -34,7 +34,7 @@ uint64_t stuck_after_ms(const struct node_config *config)
 bool stuck_leader(const struct mesh *mesh)
 {
     const struct election *e = &mesh->election;
-    if (e->leader_link != NULL)
+    if (e->leader_link != nullptr)
         return e->leader_link->candidacy.request.is_stuck;
     return election_is_leader(e) &&
            e->commit_wait.waited_ms >= stuck_after_ms(&mesh->replica->config);

@@ -13,7 +13,7 @@ static struct running_value compared_value(const struct options *o, const struct
                                            const struct running_value *running)
 {
     const void *field = (const char *)o + option->offset;
-    for (; running->field != NULL; running++) {
+    for (; running->field != nullptr; running++) {
         if (running->field == field)
             return *running;
     }
@@ -61,6 +61,7 @@ void options_each_compared(const struct options *o, const struct running_value *
         if (option->scope != OPTION_COMPARED || option->kind == OPTION_PATH)
             continue;
         const struct running_value v = compared_value(o, option, running);
-        take(user, option->name, v.text != NULL ? v.text : compared_text(option, v.number, room));
+        take(user, option->name,
+             v.text != nullptr ? v.text : compared_text(option, v.number, room));
     }
 }

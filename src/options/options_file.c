@@ -81,16 +81,16 @@ static char *next_line(char *out, int bytes, void *user)
     struct reader *r = user;
     char text[OPTIONS_FILE_LINE_BYTES_MAX + 1];
     if (r->result != 0 || read_line(r, text) < 0)
-        return NULL;
+        return nullptr;
     cut_comment(text);
     const char *start = r->line == 1 ? value_after_mark(text) : text;
     const bool indented = isspace((unsigned char)start[0]) != 0;
     start += strspn(start, WHITE_SPACE);
     const bool blank = start[0] == '\0' || start[0] == '#';
-    r->continues = indented && !blank && r->in_setting && strchr(start, '=') == NULL;
-    if (!blank && !r->continues && strpbrk(start, start[0] == '[' ? "]" : "=:") == NULL) {
+    r->continues = indented && !blank && r->in_setting && strchr(start, '=') == nullptr;
+    if (!blank && !r->continues && strpbrk(start, start[0] == '[' ? "]" : "=:") == nullptr) {
         malformed(r, start, "option = value");
-        return NULL;
+        return nullptr;
     }
     if (start[0] == '[' && !r->continues)
         r->in_setting = false;
@@ -119,7 +119,7 @@ int options_file_read(const char *path, options_file_set *set, void *user, char 
     r.error = error;
     r.error_bytes = error_bytes;
     r.file = fopen(path, "r");
-    if (r.file == NULL)
+    if (r.file == nullptr)
         return -errno;
     errno = 0;
     int parsed = ini_parse_stream(next_line, &r, take_file_setting, &r);

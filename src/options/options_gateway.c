@@ -105,7 +105,7 @@ static const char *find_gateway_conflict(const struct options *o)
                "without a certificate: expected --bind instead";
     if (o->healthcheck && o->port == 0 && o->http_port == 0)
         return "--healthcheck with --port \"0\": expected the port that the gateway listens on";
-    return NULL;
+    return nullptr;
 }
 
 int options_gateway_finish(struct options *o, bool has_port, char *error, size_t error_bytes)
@@ -115,7 +115,7 @@ int options_gateway_finish(struct options *o, bool has_port, char *error, size_t
     o->leader_port_is_auto = false;
     o->data_dir[0] = o->dump_dir[0] = o->offsite_file[0] = '\0';
     const char *conflict = find_gateway_conflict(o);
-    if (conflict != NULL)
+    if (conflict != nullptr)
         snprintf(error, error_bytes, "%s", conflict);
-    return conflict == NULL ? 0 : -EINVAL;
+    return conflict == nullptr ? 0 : -EINVAL;
 }

@@ -22,7 +22,7 @@ const struct option *option_find(const char *name, size_t name_bytes)
         if (strlen(known) == name_bytes && memcmp(known, name, name_bytes) == 0)
             return &OPTION_TABLE[i];
     }
-    return NULL;
+    return nullptr;
 }
 
 const struct option *option_find_in_any_case(const char *name)
@@ -31,7 +31,7 @@ const struct option *option_find_in_any_case(const char *name)
         if (strcasecmp(OPTION_TABLE[i].name, name) == 0)
             return &OPTION_TABLE[i];
     }
-    return NULL;
+    return nullptr;
 }
 
 static size_t least(size_t a, size_t b)
@@ -70,8 +70,8 @@ static bool adds_file(const char *name, size_t name_bytes, const char *option)
 const struct option *option_nearest(const char *name, size_t name_bytes)
 {
     if (name_bytes > SUGGEST_BYTES_MAX)
-        return NULL;
-    const struct option *nearest = NULL;
+        return nullptr;
+    const struct option *nearest = nullptr;
     size_t best = name_bytes / 3 + 2; /* this many wrong bytes are too many */
     for (size_t i = 0; i < OPTION_COUNT; i++) {
         const struct option *option = &OPTION_TABLE[i];
@@ -98,7 +98,7 @@ void option_variable(const struct option *option, char out[OPTIONS_VARIABLE])
 
 const struct option *option_misspelt(const char *name, size_t name_bytes)
 {
-    const struct option *meant = NULL;
+    const struct option *meant = nullptr;
     for (size_t i = 0; i < OPTION_COUNT && name_bytes <= SUGGEST_BYTES_MAX; i++) {
         size_t wrong = option_distance(name, name_bytes, OPTION_TABLE[i].name);
         if (wrong == 0)

@@ -36,7 +36,7 @@ static int bind_rank(const char *word)
 static bool bind_covers(const char *wide, const char *address)
 {
     return strcmp(wide, address) == 0 ||
-           strcmp(wide, strchr(address, ':') != NULL ? "::" : "0.0.0.0") == 0;
+           strcmp(wide, strchr(address, ':') != nullptr ? "::" : "0.0.0.0") == 0;
 }
 
 static bool bind_is_covered(const struct options *o, const char *address)
@@ -50,7 +50,7 @@ static bool bind_is_covered(const struct options *o, const char *address)
 int redis_bind_take(struct redis_translation *t, const struct redis_line *list)
 {
     struct options *o = t->o;
-    if (list->count == 0 || list->count > 1 + OPTIONS_MORE_BINDS_MAX || list->malformed != NULL)
+    if (list->count == 0 || list->count > 1 + OPTIONS_MORE_BINDS_MAX || list->malformed != nullptr)
         return redis_fail(t, t->origin, "expected 1 to %d addresses for --bind, such as 127.0.0.1",
                           1 + OPTIONS_MORE_BINDS_MAX);
     const char *chosen = list->words[0];

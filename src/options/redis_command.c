@@ -7,15 +7,15 @@
 
 static bool names_redis(const char *path)
 {
-    const char *slash = strrchr(path, '/'), *name = slash != NULL ? slash + 1 : path;
+    const char *slash = strrchr(path, '/'), *name = slash != nullptr ? slash + 1 : path;
     return strcmp(name, "redis-server") == 0 || strcmp(name, "valkey-server") == 0;
 }
 
 /* Any other word gets the error for an unknown option. */
 static bool names_conf(const char *word)
 {
-    return word[0] != '-' &&
-           (strchr(word, '/') != NULL || strstr(word, ".conf") != NULL || access(word, F_OK) == 0);
+    return word[0] != '-' && (strchr(word, '/') != nullptr || strstr(word, ".conf") != nullptr ||
+                              access(word, F_OK) == 0);
 }
 
 static bool begins_option(const char *word)
@@ -25,7 +25,7 @@ static bool begins_option(const char *word)
 
 static bool awaits_value(const char *word)
 {
-    return begins_option(word) && strpbrk(word, "= ") == NULL;
+    return begins_option(word) && strpbrk(word, "= ") == nullptr;
 }
 
 static bool take_dash(struct redis_command *c)
@@ -59,8 +59,8 @@ int redis_command_setting_end(const struct redis_command *c, int i)
     const struct redis_setting *setting = redis_table_find(name, bytes);
     /* In another case, such as --Port, a name of both is a typing mistake in one of ours. */
     const struct option *ours = option_misspelt(name, bytes);
-    const bool is_ours = ours != NULL && option_distance(name, bytes, ours->name) == 0;
-    if (setting == NULL || (is_ours && !c->is_server))
+    const bool is_ours = ours != nullptr && option_distance(name, bytes, ours->name) == 0;
+    if (setting == nullptr || (is_ours && !c->is_server))
         return i;
     /* As in Redis, a password may begin with two dashes. */
     if (++i < c->argc && name[bytes] == '\0' && setting->kind == REDIS_PASSWORD)
@@ -87,7 +87,7 @@ bool redis_command_next(const struct redis_command *c, int *i, struct redis_line
     const char *name = c->argv[(*i)++] + 2;
     const size_t bytes = strcspn(name, "= ");
     const bool joined = name[bytes] == '=';
-    *line = (struct redis_line){.path = NULL};
+    *line = (struct redis_line){.path = nullptr};
     if (strlen(name) >= sizeof line->text || end - *i >= REDIS_CONF_WORDS_MAX / 2)
         line->malformed = "a shorter setting";
     /* Redis also takes "--maxmemory 256mb" as one argument. */

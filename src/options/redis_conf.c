@@ -18,10 +18,10 @@ static char conf_unescape(char **from)
     const char *at = *from + 1, *letter = strchr(LETTERS, at[0]);
     if (at[0] == 'x' && isxdigit((unsigned char)at[1]) && isxdigit((unsigned char)at[2])) {
         *from += 4;
-        return (char)strtol((char[]){at[1], at[2], '\0'}, NULL, 16);
+        return (char)strtol((char[]){at[1], at[2], '\0'}, nullptr, 16);
     }
     *from += 2;
-    if (letter != NULL)
+    if (letter != nullptr)
         return BYTES[letter - LETTERS];
     return at[0];
 }
@@ -31,7 +31,7 @@ static char conf_unescape(char **from)
 static const char *conf_take_word(char **at)
 {
     char *from = *at, *to = *at;
-    while (*from != '\0' && strchr(CONF_BLANKS "\"'", *from) == NULL)
+    while (*from != '\0' && strchr(CONF_BLANKS "\"'", *from) == nullptr)
         *to++ = *from++;
     if (*from == '"' || *from == '\'') {
         const char quote = *from++;
@@ -44,18 +44,18 @@ static const char *conf_take_word(char **at)
                 return "a value without NUL bytes";
             to++;
         }
-        if (*++from != '\0' && strchr(CONF_BLANKS, *from) == NULL)
+        if (*++from != '\0' && strchr(CONF_BLANKS, *from) == nullptr)
             return "a blank after the closing quote";
     }
     *at = *from == '\0' ? from : from + 1;
     *to = '\0';
-    return NULL;
+    return nullptr;
 }
 
 void redis_conf_split(struct redis_line *line)
 {
     char *at = line->text;
-    while (line->malformed == NULL && *(at += strspn(at, CONF_BLANKS)) != '\0') {
+    while (line->malformed == nullptr && *(at += strspn(at, CONF_BLANKS)) != '\0') {
         if (line->count == REDIS_CONF_WORDS_MAX) {
             line->malformed = "fewer values";
             return;
@@ -80,7 +80,7 @@ static bool conf_read_line(FILE *file, struct redis_line *line)
         return false;
     line->number++;
     line->count = 0;
-    line->malformed = NULL;
+    line->malformed = nullptr;
     line->text[0] = '\0';
     for (; byte != EOF && byte != '\n' && byte != '\r'; byte = fgetc(file)) {
         if (byte == '\0') {
@@ -107,11 +107,11 @@ int redis_conf_read(const char *path, redis_conf_take *take, void *user)
 {
     struct redis_line line = {.path = path};
     FILE *file = fopen(path, "re");
-    if (file == NULL)
+    if (file == nullptr)
         return -errno;
     int result = 0;
     while (result == 0 && conf_read_line(file, &line)) {
-        if ((line.count > 0 || line.malformed != NULL) && take(user, &line) != 0)
+        if ((line.count > 0 || line.malformed != nullptr) && take(user, &line) != 0)
             result = -ECANCELED;
     }
     if (result == 0 && ferror(file))

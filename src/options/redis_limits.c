@@ -37,7 +37,7 @@ static bool take_class(struct redis_translation *t, const char *name, struct unr
 
 int redis_limits_take(struct redis_translation *t, const struct redis_line *list)
 {
-    bool is_valid = list->count > 0 && list->count % LIMIT_WORDS == 0 && list->malformed == NULL;
+    bool is_valid = list->count > 0 && list->count % LIMIT_WORDS == 0 && list->malformed == nullptr;
     for (size_t i = 0; is_valid && i < list->count; i += LIMIT_WORDS) {
         struct unread_limit limit;
         is_valid = parse_limit(list->words + i, &limit) && take_class(t, list->words[i], limit);

@@ -26,9 +26,9 @@ struct conf_rewrite {
     const char *append_only;
     char *reason;
     size_t reason_bytes;
-    char path[sizeof((struct options *)NULL)->config_path + 8]; /* of the new file */
+    char path[sizeof((struct options *)nullptr)->config_path + 8]; /* of the new file */
     struct options next, forced; /* of the next start; the same with a value on the command line */
-    char arguments[sizeof((struct options *)NULL)->arguments];
+    char arguments[sizeof((struct options *)nullptr)->arguments];
     uint8_t text[REWRITE_FILE_BYTES_MAX]; /* of the old file */
     size_t text_bytes;
     struct stat status;
@@ -119,12 +119,12 @@ static void rewrite_print(const struct conf_rewrite *r, FILE *out)
     while (text.size > 0) {
         const struct bytes old = rewrite_take_line(&text, &name);
         const enum setting_id id = setting_find(name);
-        if (r->append_only != NULL &&
+        if (r->append_only != nullptr &&
             bytes_equal_ignoring_case(name, bytes_text(REWRITE_APPEND_ONLY))) {
             if (!includes && !has_append_only)
                 fprintf(out, REWRITE_APPEND_ONLY " %s\n", r->append_only);
             has_append_only = !includes;
-        } else if (id == SETTING_IDS || r->values[id] == NULL) {
+        } else if (id == SETTING_IDS || r->values[id] == nullptr) {
             fwrite(old.data, 1, old.size, out);
             line_is_open = old.data[old.size - 1] != '\n';
         } else if (!includes && !is_written[id]) {
@@ -135,10 +135,10 @@ static void rewrite_print(const struct conf_rewrite *r, FILE *out)
     }
     if (line_is_open)
         fputc('\n', out);
-    if (r->append_only != NULL && !has_append_only)
+    if (r->append_only != nullptr && !has_append_only)
         fprintf(out, REWRITE_APPEND_ONLY " %s\n", r->append_only);
     for (enum setting_id id = 0; id < SETTING_IDS; id++) {
-        if (r->values[id] == NULL || is_written[id])
+        if (r->values[id] == nullptr || is_written[id])
             continue;
         if (id == SETTING_SAVE && includes && r->values[id][0] != '\0')
             fputs("save \"\"\n", out); /* the rules of several lines add up */
@@ -160,7 +160,7 @@ static int rewrite_parse(struct conf_rewrite *r, struct options *o, char *extra)
             return rewrite_fail(r, E2BIG, "the command line is too long; change the file by hand");
         argv[argc++] = r->arguments + at;
     }
-    if (extra != NULL)
+    if (extra != nullptr)
         argv[argc++] = extra;
     if (options_parse(o, argc, argv, r->env, error, sizeof error) == 0)
         return 0;
@@ -179,7 +179,7 @@ static int rewrite_try_value(struct conf_rewrite *r, enum setting_id id)
     /* options_parse() zeroes the padding. */
     if (bytes_equal(bytes_of(&r->next, offsetof(struct options, ignored)),
                     bytes_of(&r->forced, offsetof(struct options, ignored))) &&
-        strstr(r->forced.notes, note) == NULL)
+        strstr(r->forced.notes, note) == nullptr)
         return 0;
     return rewrite_fail(r, EINVAL, "the command line overrides %s of the file; change it there",
                         SETTING_ROWS[id].name);
@@ -187,17 +187,17 @@ static int rewrite_try_value(struct conf_rewrite *r, enum setting_id id)
 
 static int rewrite_try(struct conf_rewrite *r)
 {
-    int error = rewrite_parse(r, &r->next, NULL);
+    int error = rewrite_parse(r, &r->next, nullptr);
     if (error == 0 && r->o->data_dir[0] != '\0' && r->next.data_dir[0] == '\0')
         return rewrite_fail(r, EINVAL,
                             "with save \"\", the node would start without its data; add "
                             "appendonly yes to the file");
-    if (error == 0 && r->append_only != NULL &&
+    if (error == 0 && r->append_only != nullptr &&
         (r->next.append_only == OPTIONS_APPEND_YES) != (strcmp(r->append_only, "yes") == 0))
         return rewrite_fail(r, EINVAL,
                             "the command line overrides appendonly of the file; change it there");
     for (enum setting_id id = 0; error == 0 && id < SETTING_IDS; id++)
-        error = r->values[id] == NULL ? 0 : rewrite_try_value(r, id);
+        error = r->values[id] == nullptr ? 0 : rewrite_try_value(r, id);
     return error;
 }
 
@@ -210,7 +210,7 @@ static int rewrite_read_old(struct conf_rewrite *r)
     if (!S_ISREG(r->status.st_mode))
         return rewrite_fail(r, EINVAL, "the redis.conf is not a regular file; change its source");
     FILE *file = fopen(r->o->config_path, "re");
-    if (file == NULL)
+    if (file == nullptr)
         return rewrite_fail_io(r, errno);
     r->text_bytes = fread(r->text, 1, sizeof r->text, file);
     const int error = ferror(file) ? EIO : r->text_bytes == sizeof r->text ? EFBIG : 0;
@@ -235,7 +235,7 @@ static bool rewrite_copy_acl(const struct conf_rewrite *r, int fd)
 static int rewrite_write_new(struct conf_rewrite *r, int fd)
 {
     FILE *out = fdopen(fd, "w");
-    if (out == NULL) {
+    if (out == nullptr) {
         close(fd);
         return rewrite_fail_io(r, ENOMEM);
     }
@@ -291,7 +291,7 @@ int options_rewrite(const struct options *o, char **env, struct options_changes 
                     char *reason, size_t size)
 {
     struct conf_rewrite *r = calloc(1, sizeof *r);
-    if (r == NULL) {
+    if (r == nullptr) {
         snprintf(reason, size, "out of memory");
         return -ENOMEM;
     }

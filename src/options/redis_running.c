@@ -8,11 +8,11 @@
 /* list: as redis_setting.values; NULL = empty. */
 static bool running_is_listed(const char *list, struct bytes value)
 {
-    while (list != NULL) {
+    while (list != nullptr) {
         const size_t bytes = strcspn(list, "|");
         if (bytes_equal_ignoring_case(value, bytes_of(list, bytes)))
             return true;
-        list = list[bytes] == '\0' ? NULL : list + bytes + 1;
+        list = list[bytes] == '\0' ? nullptr : list + bytes + 1;
     }
     return false;
 }
@@ -20,18 +20,18 @@ static bool running_is_listed(const char *list, struct bytes value)
 const char *options_no_effect(struct bytes name, struct bytes value)
 {
     const struct redis_setting *s = redis_table_find((const char *)name.data, name.size);
-    if (s == NULL)
-        return NULL;
-    if (s->kind == REDIS_NO_EFFECT && (s->values == NULL || running_is_listed(s->values, value)))
+    if (s == nullptr)
+        return nullptr;
+    if (s->kind == REDIS_NO_EFFECT && (s->values == nullptr || running_is_listed(s->values, value)))
         return s->text;
     if (s->kind == REDIS_LACKING && running_is_listed(s->values, value))
         return "";
     if (s->kind != REDIS_KEPT || !running_is_listed("no", value))
-        return NULL;
+        return nullptr;
     if (s->slot == REDIS_SLOT_APPENDONLY)
         return "a node with --data-dir journals every write";
     /* A node that refuses far clients does not ask. */
-    return s->slot == REDIS_SLOT_PROTECTED ? "" : NULL;
+    return s->slot == REDIS_SLOT_PROTECTED ? "" : nullptr;
 }
 
 static void running_describe_binds(const struct options *o, char *text, size_t size)

@@ -41,33 +41,33 @@ static const struct redis_setting REDIS_TABLE[] = {
 
     /* CONFIG GET does not show the others, except as features that the node lacks. */
     {"io-threads", AT_MOST(SAME, IO_THREADS, "1=0")},
-    {"shutdown-timeout", AT_MOST(SECONDS, SHUTDOWN_TIMEOUT, NULL)},
+    {"shutdown-timeout", AT_MOST(SECONDS, SHUTDOWN_TIMEOUT, nullptr)},
     {"log-format", BECOMES(SAME, LOG_FORMAT, "legacy=text|logfmt=text")},
 
-    {"unixsocket", KEPT(SOCKET, NULL)},
-    {"unixsocketperm", KEPT(SOCKET_MODE, NULL)},
+    {"unixsocket", KEPT(SOCKET, nullptr)},
+    {"unixsocketperm", KEPT(SOCKET_MODE, nullptr)},
     {"protected-mode", KEPT(PROTECTED, "yes|no")},
-    {"cluster-announce-ip", KEPT(ANNOUNCE_IP, NULL)},
-    {"cluster-announce-hostname", KEPT(ANNOUNCE_HOSTNAME, NULL)},
-    {"cluster-announce-port", KEPT(ANNOUNCE_PORT, NULL)},
-    {"cluster-announce-tls-port", KEPT(ANNOUNCE_TLS_PORT, NULL)},
-    {"cluster-announce-client-ipv4", KEPT(CLIENT_IPV4, NULL)},
-    {"cluster-announce-client-ipv6", KEPT(CLIENT_IPV6, NULL)},
-    {"cluster-announce-client-port", KEPT(CLIENT_PORT, NULL)},
-    {"cluster-announce-client-tls-port", KEPT(CLIENT_TLS_PORT, NULL)},
+    {"cluster-announce-ip", KEPT(ANNOUNCE_IP, nullptr)},
+    {"cluster-announce-hostname", KEPT(ANNOUNCE_HOSTNAME, nullptr)},
+    {"cluster-announce-port", KEPT(ANNOUNCE_PORT, nullptr)},
+    {"cluster-announce-tls-port", KEPT(ANNOUNCE_TLS_PORT, nullptr)},
+    {"cluster-announce-client-ipv4", KEPT(CLIENT_IPV4, nullptr)},
+    {"cluster-announce-client-ipv6", KEPT(CLIENT_IPV6, nullptr)},
+    {"cluster-announce-client-port", KEPT(CLIENT_PORT, nullptr)},
+    {"cluster-announce-client-tls-port", KEPT(CLIENT_TLS_PORT, nullptr)},
     {"cluster-preferred-endpoint-type", KEPT(ENDPOINT_TYPE, "ip|hostname|unknown-endpoint")},
-    {"appenddirname", KEPT(APPEND_DIR, NULL)},
-    {"appendfilename", KEPT(APPEND_NAME, NULL)},
-    {"tls-port", KEPT(TLS_PORT, NULL)},
-    {"tls-cert-file", KEPT(TLS_CERT, NULL)},
-    {"tls-key-file", KEPT(TLS_KEY, NULL)},
-    {"tls-ca-cert-file", KEPT(TLS_CA, NULL)},
-    {"tls-ca-cert-dir", KEPT(TLS_CA_DIR, NULL)},
+    {"appenddirname", KEPT(APPEND_DIR, nullptr)},
+    {"appendfilename", KEPT(APPEND_NAME, nullptr)},
+    {"tls-port", KEPT(TLS_PORT, nullptr)},
+    {"tls-cert-file", KEPT(TLS_CERT, nullptr)},
+    {"tls-key-file", KEPT(TLS_KEY, nullptr)},
+    {"tls-ca-cert-file", KEPT(TLS_CA, nullptr)},
+    {"tls-ca-cert-dir", KEPT(TLS_CA_DIR, nullptr)},
     {"tls-auth-clients", KEPT(TLS_CLIENTS, "yes|no|optional")},
-    {"maxmemory-clients", KEPT(CLIENTS_MEMORY, NULL)},
+    {"maxmemory-clients", KEPT(CLIENTS_MEMORY, nullptr)},
     {"daemonize", KEPT(DAEMONIZE, "yes|no")},
-    {"logfile", KEPT(LOG_FILE, NULL)},
-    {"pidfile", KEPT(PID_FILE, NULL)},
+    {"logfile", KEPT(LOG_FILE, nullptr)},
+    {"pidfile", KEPT(PID_FILE, nullptr)},
 
     {"tls-ciphers", INTO(TEXT, tls.ciphers)},
     {"tls-ciphersuites", INTO(TEXT, tls.suites)},
@@ -84,8 +84,10 @@ static const struct redis_setting REDIS_TABLE[] = {
     LACKING("replicaof slaveof", "no one",
             "every node takes writes; join nodes with --peers, and "
             "copy the data of a Redis as docs/guide/from-redis.md shows"),
-    LACKING("sentinel", NULL, "the nodes choose a leader and answer SENTINEL; see --leader-port"),
-    LACKING("loadmodule", NULL, "there are no modules; remove it if no application uses this one"),
+    LACKING("sentinel", nullptr,
+            "the nodes choose a leader and answer SENTINEL; see --leader-port"),
+    LACKING("loadmodule", nullptr,
+            "there are no modules; remove it if no application uses this one"),
     LACKING("rdma-port", "0", "clients connect with TCP; see --bind and --port"),
     LACKING("tls-auth-clients-user", "off", "clients log in with a password; see --acl-file"),
     LACKING("preload-file", "",
@@ -225,17 +227,17 @@ const struct redis_setting *redis_table_find(const char *name, size_t name_bytes
             at += bytes;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 const char *options_advice(const char *name, size_t name_bytes)
 {
     const struct redis_setting *s = redis_table_find(name, name_bytes);
-    if (s == NULL)
-        return NULL;
+    if (s == nullptr)
+        return nullptr;
     if (s->kind == REDIS_KEPT && s->slot == REDIS_SLOT_APPENDONLY)
         return "a node journals every write if it was started with --data-dir, and none otherwise";
-    return s->text != NULL
+    return s->text != nullptr
                ? s->text
                : "set it in the redis.conf or on the command line, and restart the node";
 }

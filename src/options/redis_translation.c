@@ -34,7 +34,7 @@ void redis_note(struct redis_translation *t, const char *format, ...)
     va_start(arguments, format);
     vsnprintf(note + start, sizeof note - start, format, arguments);
     va_end(arguments);
-    if (strstr(notes, note) == NULL)
+    if (strstr(notes, note) == nullptr)
         snprintf(notes + used, sizeof t->o->notes - used, "%s\n", note);
 }
 
@@ -42,7 +42,7 @@ void redis_ignore(struct redis_translation *t, const char *name, const char *why
 {
     char sentence[NOTE_BYTES_MAX], *ignored = t->o->ignored;
     snprintf(sentence, sizeof sentence, "Redis setting %.150s has no effect: %s", name, why);
-    if (strstr(ignored, sentence) == NULL)
+    if (strstr(ignored, sentence) == nullptr)
         notice_join(ignored, sizeof t->o->ignored, sentence);
 }
 
@@ -128,7 +128,7 @@ static int finish_socket(struct redis_translation *t)
 {
     const struct redis_kept *name = &t->kept[REDIS_SLOT_SOCKET];
     const struct redis_kept *mode = &t->kept[REDIS_SLOT_SOCKET_MODE];
-    const unsigned long bits = strtoul(mode->value, NULL, 8);
+    const unsigned long bits = strtoul(mode->value, nullptr, 8);
     char path[2 * OPTIONS_TEXT_MAX];
     if (name->value[0] == '\0')
         return 0;
@@ -263,7 +263,7 @@ static const struct redis_kept *first_given(const struct redis_translation *t,
         if (!kept_is(t, slots[i], "") && !kept_is(t, slots[i], "0"))
             return &t->kept[slots[i]];
     }
-    return NULL;
+    return nullptr;
 }
 
 static const struct redis_kept *announced_host(struct redis_translation *t)
@@ -291,10 +291,10 @@ static int announce(struct redis_translation *t, const struct redis_kept *host,
     struct options_address *to = &t->o->leader_publish;
     char address[OPTIONS_TEXT_MAX + sizeof ":1"];
     uint64_t number = 0;
-    if (port != NULL && (value_parse_number(port->value, &number) != 0 || number > UINT16_MAX))
+    if (port != nullptr && (value_parse_number(port->value, &number) != 0 || number > UINT16_MAX))
         return redis_fail(t, port->origin, "\"%.100s\": expected a TCP port from 0 to 65535",
                           port->value);
-    if (host != NULL && value_parse_bind(host->value, to->host, sizeof to->host) != 0) {
+    if (host != nullptr && value_parse_bind(host->value, to->host, sizeof to->host) != 0) {
         snprintf(address, sizeof address, "%s:1", host->value);
         if (value_parse_address(address, strlen(address), to->host, sizeof to->host, &to->port) !=
             0)
@@ -317,9 +317,9 @@ static int finish_announcement(struct redis_translation *t)
     const struct redis_kept *host = announced_host(t),
                             *port =
                                 first_given(t, ports[o->tls_cert[0] != '\0' && o->plain_port == 0]);
-    if (host == NULL && port == NULL)
+    if (host == nullptr && port == nullptr)
         return 0;
-    const char *origin = host != NULL ? host->origin : port->origin;
+    const char *origin = host != nullptr ? host->origin : port->origin;
     if (o->shards_file[0] != '\0')
         redis_ignore(t, origin, "clients get the addresses in the file of --shards");
     else if (!o->cluster_enabled)
@@ -420,7 +420,7 @@ static int finish_disk(struct redis_translation *t)
                       "BGREWRITEAOF before it copies append-only files");
     keep_append_only(t);
     const struct redis_kept *dump = &t->kept[REDIS_SLOT_DUMP_NAME];
-    if ((dump->value[0] == '.' || strchr(dump->value, '/') != NULL) &&
+    if ((dump->value[0] == '.' || strchr(dump->value, '/') != nullptr) &&
         is_in_data_dir(t->o, dump->value))
         return redis_fail(t, dump->origin,
                           "the node would not see the data in \"%s/%s\"; rename it to dump.rdb",

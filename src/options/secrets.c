@@ -12,14 +12,14 @@ static char **copy_arguments(int argc, char **argv)
     for (int i = 0; i < argc; i++)
         bytes += strlen(argv[i]) + 1;
     char **copy = (char **)malloc(bytes);
-    if (copy == NULL)
-        return NULL;
+    if (copy == nullptr)
+        return nullptr;
     char *at = (char *)(copy + argc + 1);
     for (int i = 0; i < argc; i++) {
         copy[i] = at;
         at = stpcpy(at, argv[i]) + 1;
     }
-    copy[argc] = NULL;
+    copy[argc] = nullptr;
     return copy;
 }
 
@@ -32,7 +32,7 @@ static void hide_rest(char *text)
 static void hide_login_of_url(char *word)
 {
     char *login = strstr(word, "://"), *end = strrchr(word, '@');
-    if (login != NULL && end != NULL && end > login)
+    if (login != nullptr && end != nullptr && end > login)
         memset(login + 3, '*', (size_t)(end - login) - 3);
 }
 
@@ -54,8 +54,8 @@ char **secrets_hide(int argc, char **argv)
 {
     struct redis_command command;
     char **copy = copy_arguments(argc, argv);
-    if (copy == NULL)
-        return NULL;
+    if (copy == nullptr)
+        return nullptr;
     redis_command_init(&command, argc, copy);
     for (int i = command.first; i < argc;) {
         const int end = redis_command_setting_end(&command, i);

@@ -99,7 +99,7 @@ static bool is_ipv6(const char *text)
 
 static bool is_host_name(const char *text)
 {
-    return text[0] != '\0' && strchr(ALPHANUMERIC, text[0]) != NULL &&
+    return text[0] != '\0' && strchr(ALPHANUMERIC, text[0]) != nullptr &&
            text[strspn(text, HOST_NAME)] == '\0';
 }
 
@@ -145,7 +145,7 @@ int value_parse_srv(const char *text, size_t text_bytes, char *name, size_t name
     if (text_bytes <= skipped || strncmp(text, "srv:", skipped) != 0 ||
         !value_copy(copied, sizeof copied, text + skipped, text_bytes - skipped))
         return -EINVAL;
-    if (copied[strspn(copied, HOST_NAME)] != '\0' || strchr(copied, '.') == NULL)
+    if (copied[strspn(copied, HOST_NAME)] != '\0' || strchr(copied, '.') == nullptr)
         return -EINVAL;
     return value_copy(name, name_bytes, copied, strlen(copied)) ? 0 : -EINVAL;
 }

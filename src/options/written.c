@@ -16,7 +16,7 @@ struct written {
 
 static bool written_is_blank(char c)
 {
-    return c != '\0' && strchr(BLANKS, c) != NULL;
+    return c != '\0' && strchr(BLANKS, c) != nullptr;
 }
 
 static const char *find_quoted(struct written *w)
@@ -24,12 +24,12 @@ static const char *find_quoted(struct written *w)
     w->end = strchr(w->start + 1, w->start[0]);
     w->quoted = true;
     w->start++;
-    if (w->end == NULL)
+    if (w->end == nullptr)
         return "expected a closing quote";
     w->comment = w->end + 1 + strspn(w->end + 1, BLANKS);
     if (*w->comment != '\0' && (*w->comment != '#' || w->comment == w->end + 1))
         return "expected only a comment after the closing quote";
-    return NULL;
+    return nullptr;
 }
 
 static void find_plain(struct written *w)
@@ -49,7 +49,7 @@ static const char *find_doubt(const struct option *option, const char *text,
                               const struct written *w)
 {
     if (option->kind != OPTION_PATH)
-        return NULL;
+        return nullptr;
     bool tight = w->comment[0] == '#' && w->comment[1] != '\0' && !written_is_blank(w->comment[1]);
     if (tight || (w->start[0] == '#' && !w->quoted))
         return "expected a blank after the # of a comment, or quotes around a path that contains #";
@@ -57,7 +57,7 @@ static const char *find_doubt(const struct option *option, const char *text,
     if (!whole && access(text, F_OK) == 0)
         return "there is a file of this whole name: expected quotes around it if it is meant, or "
                "another name for it";
-    return NULL;
+    return nullptr;
 }
 
 /* True for a path such as /srv/kv" or “data”, unless it exists. */
@@ -67,7 +67,7 @@ static bool has_stray_quote(const char *path)
     for (size_t i = 0; i < sizeof quotes / sizeof quotes[0]; i++) {
         const char *first = strstr(path, quotes[i]), *last = first;
         size_t count = 0, bytes = strlen(quotes[i]);
-        for (const char *at = first; at != NULL; at = strstr(at + bytes, quotes[i])) {
+        for (const char *at = first; at != nullptr; at = strstr(at + bytes, quotes[i])) {
             last = at;
             count++;
         }
@@ -80,22 +80,22 @@ static bool has_stray_quote(const char *path)
 char *written_value(const struct option *option, const char *text, const char **reason)
 {
     struct written w = {.start = text + strspn(text, BLANKS)};
-    *reason = NULL;
+    *reason = nullptr;
     if (w.start[0] == '"' || w.start[0] == '\'')
         *reason = find_quoted(&w);
     else
         find_plain(&w);
-    if (*reason == NULL)
+    if (*reason == nullptr)
         *reason = find_doubt(option, text, &w);
-    if (*reason != NULL)
-        return NULL;
+    if (*reason != nullptr)
+        return nullptr;
     char *value = strndup(w.start, (size_t)(w.end - w.start));
-    if (value == NULL) {
+    if (value == nullptr) {
         *reason = "out of memory";
     } else if (option->kind == OPTION_PATH && !w.quoted && has_stray_quote(value)) {
         *reason = "expected straight quotes at both ends of the path, or none";
         free(value);
-        value = NULL;
+        value = nullptr;
     }
     return value;
 }

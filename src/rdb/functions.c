@@ -36,12 +36,12 @@ static const char *read_libraries(struct bytes payload, struct buffer *list,
                                   struct rdb_libraries_size *size)
 {
     struct rdb_reader r;
-    rdb_reader_init(&r, list == NULL ? NULL : list->allocator);
+    rdb_reader_init(&r, list == nullptr ? nullptr : list->allocator);
     r.rest = bytes_of(payload.data, payload.size - RDB_NO_LIBRARIES_BYTES);
     while (r.error == 0 && r.rest.size > 0) {
         if (rdb_take_fixed(&r, 1) != LIBRARY_MARK) {
             rdb_fail(&r, -EBADMSG, "given type is not a function");
-        } else if (list != NULL) {
+        } else if (list != nullptr) {
             library_list_add(list, rdb_take_string(&r));
         } else {
             uint64_t bytes = rdb_skip_string(&r);
@@ -58,10 +58,10 @@ const char *rdb_measure_libraries(struct bytes payload, struct rdb_libraries_siz
     *size = (struct rdb_libraries_size){0};
     if (!rdb_payload_is_intact(payload))
         return "DUMP payload version or checksum are wrong";
-    return read_libraries(payload, NULL, size);
+    return read_libraries(payload, nullptr, size);
 }
 
 const char *rdb_read_libraries(struct bytes payload, struct buffer *list)
 {
-    return read_libraries(payload, list, NULL);
+    return read_libraries(payload, list, nullptr);
 }

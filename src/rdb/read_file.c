@@ -90,12 +90,12 @@ static void read_key(struct reading *f, uint8_t type)
     if (!fits)
         f->key.name.size = RECORD_KEY_BYTES_MAX;
     else if (r->error == 0)
-        rdb_fail(r, f->visitor->key(r->sink.context, &f->key), NULL);
+        rdb_fail(r, f->visitor->key(r->sink.context, &f->key), nullptr);
     r->now_ms = *f->visitor->now_ms;
     rdb_read_value(r, type);
     if (!fits)
-        tell_lack(f, &f->key, "a key of more than 65535 bytes", bytes_of(NULL, 0));
-    else if (r->lacks != NULL)
+        tell_lack(f, &f->key, "a key of more than 65535 bytes", bytes_of(nullptr, 0));
+    else if (r->lacks != nullptr)
         tell_lack(f, &f->key, r->lacks, module_name(r->module, module));
     f->key.expires_ms = 0;
 }
@@ -119,7 +119,7 @@ static void skip_data_of_module(struct reading *f)
     uint64_t id = rdb_take_length(&f->r);
     rdb_skip_lengths(&f->r, 2);
     rdb_skip_module(&f->r);
-    tell_lack(f, NULL, "data of a module", module_name(id, name));
+    tell_lack(f, nullptr, "data of a module", module_name(id, name));
 }
 
 static void read_library(struct reading *f)
@@ -127,9 +127,9 @@ static void read_library(struct reading *f)
     struct library l;
     struct bytes code = rdb_take_string(&f->r);
     if (!library_read(&l, code))
-        tell_lack(f, NULL, "a library with this first line", bytes_take_until(&code, '\n'));
-    else if (f->r.error == 0 && f->visitor->library != NULL)
-        rdb_fail(&f->r, f->visitor->library(f->visitor->sink.context, &l.record), NULL);
+        tell_lack(f, nullptr, "a library with this first line", bytes_take_until(&code, '\n'));
+    else if (f->r.error == 0 && f->visitor->library != nullptr)
+        rdb_fail(&f->r, f->visitor->library(f->visitor->sink.context, &l.record), nullptr);
 }
 
 static void read_file_entry(struct reading *f, uint8_t type)

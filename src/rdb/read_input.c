@@ -108,9 +108,9 @@ static bool read_more(struct rdb_reader *r)
     r->offset = rdb_offset(r);
     buffer_consume(&r->window, taken_bytes(r));
     uint8_t *at = buffer_reserve(&r->window, READ_BYTES);
-    int64_t got = at == NULL ? -ENOMEM : r->source->read(r->source->context, at, READ_BYTES);
+    int64_t got = at == nullptr ? -ENOMEM : r->source->read(r->source->context, at, READ_BYTES);
     if (got < 0)
-        rdb_fail(r, (int)got, NULL);
+        rdb_fail(r, (int)got, nullptr);
     else
         buffer_added(&r->window, (size_t)got);
     r->rest = buffer_bytes(&r->window);
@@ -120,7 +120,7 @@ static bool read_more(struct rdb_reader *r)
 bool rdb_has(struct rdb_reader *r, size_t size)
 {
     while (r->error == 0 && r->rest.size < size) {
-        if (r->source == NULL || !read_more(r))
+        if (r->source == nullptr || !read_more(r))
             return false;
     }
     return r->error == 0;
@@ -130,7 +130,7 @@ struct bytes rdb_take(struct rdb_reader *r, size_t size)
 {
     if (!rdb_has(r, size)) {
         rdb_fail(r, -EBADMSG, "the file ends too early");
-        return bytes_of(NULL, 0);
+        return bytes_of(nullptr, 0);
     }
     struct bytes taken = bytes_of(r->rest.data, size);
     r->rest = bytes_after(r->rest, size);
@@ -207,13 +207,13 @@ static struct bytes take_compressed(struct rdb_reader *r, bool is_packed)
 {
     size_t size;
     struct bytes packed = take_lzf(r, &size);
-    if (r->error == 0 && r->sink.admit != NULL)
-        rdb_fail(r, r->sink.admit(r->sink.context, size, is_packed), NULL);
+    if (r->error == 0 && r->sink.admit != nullptr)
+        rdb_fail(r, r->sink.admit(r->sink.context, size, is_packed), nullptr);
     if (r->error != 0)
-        return bytes_of(NULL, 0);
+        return bytes_of(nullptr, 0);
     uint8_t *at = buffer_reserve(&r->unpacked, size);
-    if (at == NULL)
-        rdb_fail(r, -ENOMEM, NULL);
+    if (at == nullptr)
+        rdb_fail(r, -ENOMEM, nullptr);
     else if (lzf_decompress(packed.data, (unsigned)packed.size, at, (unsigned)size) != size)
         rdb_malformed(r);
     return bytes_of(at, r->error == 0 ? size : 0);
@@ -254,7 +254,7 @@ struct bytes rdb_copy_string(struct rdb_reader *r, struct buffer *into)
     buffer_truncate(into, 0);
     buffer_append(into, rdb_take_string(r));
     if (buffer_failed(into))
-        rdb_fail(r, -ENOMEM, NULL);
+        rdb_fail(r, -ENOMEM, nullptr);
     return buffer_bytes(into);
 }
 
@@ -275,5 +275,5 @@ void rdb_emit(struct rdb_reader *r, enum record_kind kind, struct bytes part, st
         return;
     }
     r->records++;
-    rdb_fail(r, r->sink.take(r->sink.context, &rec), NULL);
+    rdb_fail(r, r->sink.take(r->sink.context, &rec), nullptr);
 }

@@ -69,7 +69,7 @@ static struct bytes listpack_content(struct rdb_packed *p, struct rdb_element *e
     if (first <= 0xF4)
         return cut_number(p, widths[first - 0xF1], e);
     rdb_malformed(p->reader);
-    return bytes_of(NULL, 0);
+    return bytes_of(nullptr, 0);
 }
 
 static struct bytes listpack_next(struct rdb_packed *p, struct rdb_element *e)
@@ -112,7 +112,7 @@ static struct bytes ziplist_next(struct rdb_packed *p, struct rdb_element *e)
         return cut_number(p, 8, e);
     default:
         rdb_malformed(p->reader);
-        return bytes_of(NULL, 0);
+        return bytes_of(nullptr, 0);
     }
 }
 
@@ -124,7 +124,7 @@ bool rdb_packed_has_more(const struct rdb_packed *p)
 struct bytes rdb_packed_next(struct rdb_packed *p, struct rdb_element *e)
 {
     if (p->reader->error != 0)
-        e->text = bytes_of(NULL, 0);
+        e->text = bytes_of(nullptr, 0);
     else if (p->packing == RDB_INTSET)
         e->text = cut_number(p, p->width, e);
     else

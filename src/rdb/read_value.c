@@ -13,7 +13,7 @@
 
 #define SCORE_TEXT_BYTES 256u
 
-static const struct bytes NONE = {NULL, 0};
+static const struct bytes NONE = {nullptr, 0};
 
 /* --- elements ------------------------------------------------------------------------------ */
 
@@ -224,9 +224,9 @@ static const struct form FORMS[] = {
 static const struct type *plain_type(uint8_t number)
 {
     const struct type *type = TYPE_TABLE;
-    while (type->name != NULL && type->rdb_type != number)
+    while (type->name != nullptr && type->rdb_type != number)
         type++;
-    return type->name != NULL ? type : NULL;
+    return type->name != nullptr ? type : nullptr;
 }
 
 bool rdb_knows_type(const struct rdb_reader *r, uint8_t type)
@@ -235,8 +235,8 @@ bool rdb_knows_type(const struct rdb_reader *r, uint8_t type)
         (r->valkey ? type > TYPE_OF_VALKEY : type == TYPE_OF_VALKEY))
         return false;
     const struct form *f = &FORMS[type];
-    return f->whole != NULL || f->each != NULL || f->packed != RECORD_KEY || f->xstream != 0 ||
-           plain_type(type) != NULL;
+    return f->whole != nullptr || f->each != nullptr || f->packed != RECORD_KEY ||
+           f->xstream != 0 || plain_type(type) != nullptr;
 }
 
 void rdb_read_value(struct rdb_reader *r, uint8_t type)
@@ -244,9 +244,9 @@ void rdb_read_value(struct rdb_reader *r, uint8_t type)
     const struct form *f = &FORMS[type];
     const struct type *plain = plain_type(type);
     r->records = r->module = 0;
-    r->lacks = NULL;
+    r->lacks = nullptr;
     r->too_large = false;
-    if (f->whole != NULL) {
+    if (f->whole != nullptr) {
         f->whole(r);
     } else if (f->xstream != 0) {
         rdb_read_xstream(r, f->xstream);
@@ -254,9 +254,9 @@ void rdb_read_value(struct rdb_reader *r, uint8_t type)
         read_packed(r, f->packing, f->packed);
     } else {
         /* Each element takes at least a byte, so a false count ends with the input. */
-        uint64_t left = plain != NULL && plain->kind == RECORD_KEY ? 1 : rdb_take_length(r);
+        uint64_t left = plain != nullptr && plain->kind == RECORD_KEY ? 1 : rdb_take_length(r);
         for (; left > 0 && r->error == 0; left--) {
-            if (plain != NULL)
+            if (plain != nullptr)
                 read_plain(r, plain);
             else
                 f->each(r);
@@ -276,7 +276,7 @@ int rdb_read_payload(struct bytes payload, struct allocator *allocator, const st
                      const char **why)
 {
     struct rdb_reader r;
-    *why = NULL;
+    *why = nullptr;
     if (payload.size <= PAYLOAD_TAIL_BYTES)
         return -EBADMSG;
     size_t size = payload.size - PAYLOAD_TAIL_BYTES;
@@ -288,7 +288,7 @@ int rdb_read_payload(struct bytes payload, struct allocator *allocator, const st
         rdb_read_value(&r, payload.data[0]);
     else
         rdb_malformed(&r);
-    if (r.lacks != NULL)
+    if (r.lacks != nullptr)
         rdb_fail(&r, r.too_large ? -E2BIG : -ENOTSUP, r.lacks);
     if (r.rest.size > 0 || r.records == 0)
         rdb_malformed(&r);

@@ -60,7 +60,7 @@ static uint64_t not_negative(struct rdb_reader *r, uint64_t number)
 static void emit_value(struct rdb_reader *r, enum record_kind kind, struct bytes name)
 {
     if (buffer_failed(&r->value))
-        rdb_fail(r, -ENOMEM, NULL);
+        rdb_fail(r, -ENOMEM, nullptr);
     rdb_emit(r, kind, name, buffer_bytes(&r->value));
 }
 
@@ -128,7 +128,7 @@ static void read_state(struct xreading *x)
         uint64_t added = not_negative(r, rdb_take_length(r));
         state.removed = added > x->length ? added - x->length : 0;
     }
-    rdb_emit(r, RECORD_XSTATE, bytes_of(NULL, 0), xstate_write(&state, value));
+    rdb_emit(r, RECORD_XSTATE, bytes_of(nullptr, 0), xstate_write(&state, value));
 }
 
 /* --- groups -------------------------------------------------------------------------------- */
@@ -157,7 +157,7 @@ static void read_pending(struct xreading *x)
         p.deliveries = not_negative(r, rdb_take_length(r));
         buffer_append(&x->pending, bytes_of(&p, sizeof p));
         if (buffer_failed(&x->pending))
-            rdb_fail(r, -ENOMEM, NULL);
+            rdb_fail(r, -ENOMEM, nullptr);
     }
     size_t count;
     struct pending *all = all_pending(x, &count);
@@ -179,7 +179,7 @@ static struct pending *find_pending(const struct xreading *x, struct xid id)
         else
             low = middle + 1;
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Reads the ids that a consumer has, and returns how many there are. */
@@ -191,7 +191,7 @@ static uint64_t read_owned(struct xreading *x, struct bytes consumer)
     memcpy(name, x->group, XGROUP_KEY_BYTES);
     for (uint64_t i = 0; i < count && r->error == 0; i++) {
         struct pending *p = find_pending(x, raw_id(r, rdb_take(r, XID_BYTES)));
-        if (p == NULL || p->emitted) {
+        if (p == nullptr || p->emitted) {
             rdb_malformed(r);
             break;
         }
@@ -212,7 +212,7 @@ static uint64_t read_consumer(struct xreading *x)
     buffer_append(&r->name, bytes_of(x->group, sizeof x->group));
     buffer_append(&r->name, rdb_take_string(r));
     if (buffer_failed(&r->name)) {
-        rdb_fail(r, -ENOMEM, NULL);
+        rdb_fail(r, -ENOMEM, nullptr);
         return 0;
     }
     put_u64(seen, not_negative(r, rdb_take_fixed(r, 8)));
@@ -242,7 +242,7 @@ static void read_group(struct xreading *x)
         owned += read_consumer(x);
     /* XNACK releases an entry from its consumer. Redis shows it with an empty name, too. */
     if (x->generation >= 5)
-        owned += read_owned(x, bytes_of(NULL, 0));
+        owned += read_owned(x, bytes_of(nullptr, 0));
     all_pending(x, &count);
     if (owned != count)
         rdb_malformed(r);

@@ -145,9 +145,9 @@ void rdb_writer_put_groups(struct buffer *out, const struct rdb_written_stream *
         return;
     }
     struct group_part *all = buffer_failed(&s->group_parts)
-                                 ? NULL
+                                 ? nullptr
                                  : allocator_zalloc(out->allocator, count * sizeof *all);
-    if (all == NULL) {
+    if (all == nullptr) {
         out->failed = true;
         return;
     }

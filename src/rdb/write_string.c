@@ -31,7 +31,7 @@ static bool put_as_lzf(struct buffer *out, struct bytes string)
     const unsigned size = (unsigned)string.size, most = size - size / 16 - 3;
     uint8_t *at = buffer_reserve(out, LZF_HEAD_BYTES_MAX + string.size);
     unsigned packed =
-        at == NULL ? 0 : lzf_compress(string.data, size, at + LZF_HEAD_BYTES_MAX, most);
+        at == nullptr ? 0 : lzf_compress(string.data, size, at + LZF_HEAD_BYTES_MAX, most);
     if (packed == 0)
         return false;
     const size_t before = buffer_size(out);

@@ -51,7 +51,7 @@ static const char *cache_read(lua_State *lua, void *context, size_t *size)
     while (source->next < 2 && source->pieces[source->next].size == 0)
         source->next++;
     if (source->next == 2)
-        return NULL;
+        return nullptr;
     *size = source->pieces[source->next].size;
     return (const char *)source->pieces[source->next++].data;
 }
@@ -139,7 +139,7 @@ static bool cache_read_shebang(struct bytes *text, int *flags, struct reply *r,
     if (text->size < 2 || memcmp(text->data, "#!", 2) != 0)
         return true;
     const uint8_t *end = memchr(text->data, '\n', text->size);
-    if (end == NULL) {
+    if (end == nullptr) {
         reply_error(r, "Invalid script shebang");
         return false;
     }
@@ -264,13 +264,13 @@ bool cache_load(lua_State *lua, const char *sha, struct bytes text, struct reply
 
 const struct script_copy *cache_copy(const struct session *s, const char *sha)
 {
-    return s->route == NULL ? NULL : script_copies_find_sha(&s->clients->mesh->scripts, sha);
+    return s->route == nullptr ? nullptr : script_copies_find_sha(&s->clients->mesh->scripts, sha);
 }
 
 void cache_note_use(struct session *s, const char *sha, const struct bytes *text,
                     enum script_shelf shelf)
 {
-    if (s->route == NULL)
+    if (s->route == nullptr)
         return;
     script_copies_use(s->clients->mesh, sha, text, shelf);
     state_news_of_script(s, script_copy_id(sha));
@@ -280,7 +280,7 @@ void cache_note_use(struct session *s, const char *sha, const struct bytes *text
 static bool cache_make_from_copy(lua_State *lua, const char *sha, struct reply *r)
 {
     const struct script_copy *copy = cache_copy(scripts_of(lua)->run.call->session, sha);
-    if (copy == NULL) {
+    if (copy == nullptr) {
         errors_reply_unknown(r);
         return false;
     }
@@ -305,7 +305,7 @@ static bool cache_get_any(lua_State *lua, const char *sha, const struct bytes *t
         scripts_of(lua)->old--;
     } else {
         lua_pop(lua, 1);
-        if (text == NULL)
+        if (text == nullptr)
             return cache_make_from_copy(lua, sha, r);
         if (!cache_make(lua, *text, r))
             return false;
@@ -374,7 +374,7 @@ bool scripts_sha_may_write(const struct command_call *call)
 {
     struct scripts *s = call->clients->scripts;
     struct cache_question q = {.flags = 0};
-    if (s == NULL || s->lua == NULL || call->clients->script_session != NULL ||
+    if (s == nullptr || s->lua == nullptr || call->clients->script_session != nullptr ||
         call->words[1].size != SCRIPT_SHA_BYTES)
         return true;
     bytes_lower(call->words[1], q.sha);

@@ -296,7 +296,7 @@ static void convert_table(struct result *r)
     int top = lua_gettop(r->lua);
     if (convert_field(r, "err", LUA_TSTRING)) {
         lua_pop(r->lua, 1);
-        errors_reply(r->lua, r->reply, NULL);
+        errors_reply(r->lua, r->reply, nullptr);
     } else if (convert_field(r, "ok", LUA_TSTRING)) {
         convert_status_text(r, "+");
     } else if (convert_field(r, "double", LUA_TNUMBER)) {

@@ -14,14 +14,14 @@ void errors_push(lua_State *lua, struct bytes text)
     const char *begin = (const char *)text.data, *end = begin + text.size;
     bool dashed = text.size > 0 && *begin == '-';
     begin += dashed;
-    const char *space = dashed ? memchr(begin, ' ', (size_t)(end - begin)) : NULL;
-    const char *reason = space != NULL ? space + 1 : begin;
+    const char *space = dashed ? memchr(begin, ' ', (size_t)(end - begin)) : nullptr;
+    const char *reason = space != nullptr ? space + 1 : begin;
     while (reason < end && is_line_end(*reason))
         reason++;
     while (reason < end && is_line_end(end[-1]))
         end--;
     lua_createtable(lua, 0, 2);
-    if (space != NULL)
+    if (space != nullptr)
         lua_pushlstring(lua, begin, (size_t)(space - begin));
     else
         lua_pushliteral(lua, "ERR");
@@ -102,7 +102,7 @@ static void errors_count(struct error_counts *counts, struct bytes text)
     char code[ERROR_CODE_BYTES] = "";
     const uint8_t *space =
         memchr(text.data, ' ', text.size < CODE_SPACE_BYTES ? text.size : CODE_SPACE_BYTES);
-    for (size_t i = 0; space != NULL && text.data + i < space && i + 1 < sizeof code; i++) {
+    for (size_t i = 0; space != nullptr && text.data + i < space && i + 1 < sizeof code; i++) {
         char c = (char)text.data[i];
         code[i] = c > ' ' && c <= '~' && c != ':' && c != '#' ? c : '_';
     }
@@ -119,7 +119,7 @@ void errors_reply_text(struct reply *r, struct bytes text, bool counted)
         return;
     }
     r->errors++;
-    if (r->counts != NULL && !counted)
+    if (r->counts != nullptr && !counted)
         errors_count(r->counts, text);
     errors_append_line(r->out, "-", text);
 }
@@ -146,7 +146,7 @@ void errors_reply(lua_State *lua, struct reply *r, const char *sha)
                         lua_isstring(lua, error) ? lua_tostring(lua, error) : "execution failure");
     } else if (!errors_field(lua, error, "err")) {
         lua_pushliteral(lua, "ERR the script raised an error without a text");
-    } else if (sha != NULL && errors_field(lua, error, "source") &&
+    } else if (sha != nullptr && errors_field(lua, error, "source") &&
                errors_field(lua, error, "line")) {
         lua_pushfstring(lua, "%s script: %s, on %s:%s.", lua_tostring(lua, error + 1), sha,
                         lua_tostring(lua, -2), lua_tostring(lua, -1));

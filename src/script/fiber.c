@@ -52,9 +52,9 @@ struct fiber {
 #define THREAD_CURRENT()  __tsan_get_current_fiber()
 #define THREAD_SWITCH(to) __tsan_switch_to_fiber((to)->thread, 0)
 #else
-#define THREAD_NEW()      NULL
+#define THREAD_NEW()      nullptr
 #define THREAD_FREE(t)    ((void)(t))
-#define THREAD_CURRENT()  NULL
+#define THREAD_CURRENT()  nullptr
 #define THREAD_SWITCH(to) ((void)(to))
 #endif
 
@@ -64,7 +64,7 @@ struct fiber {
  * the first one. */
 static void fiber_switch(struct stack *from, struct stack *to, bool begins)
 {
-    void *save = NULL;
+    void *save = nullptr;
     LEAVE(&save, to);
     if (_setjmp(from->place) == 0) {
         THREAD_SWITCH(to);
@@ -79,7 +79,7 @@ static void fiber_switch(struct stack *from, struct stack *to, bool begins)
 static void fiber_begin(unsigned high, unsigned low)
 {
     struct fiber *f = (struct fiber *)((uintptr_t)high << 32 | low);
-    ARRIVE(NULL, &f->caller);
+    ARRIVE(nullptr, &f->caller);
     for (;;) {
         f->function(f->argument);
         f->returned = true;
@@ -90,23 +90,23 @@ static void fiber_begin(unsigned high, unsigned low)
 /* Returns the lowest address of a new stack, or NULL. An allocator cannot give it a guard. */
 static void *fiber_map_stack(void)
 {
-    uint8_t *guard = mmap(NULL, GUARD_BYTES + FIBER_STACK_BYTES, PROT_NONE,
+    uint8_t *guard = mmap(nullptr, GUARD_BYTES + FIBER_STACK_BYTES, PROT_NONE,
                           MAP_PRIVATE | MAP_ANONYMOUS | MAP_STACK, -1, 0);
     if (guard == MAP_FAILED)
-        return NULL;
+        return nullptr;
     if (mprotect(guard + GUARD_BYTES, FIBER_STACK_BYTES, PROT_READ | PROT_WRITE) == 0)
         return guard + GUARD_BYTES;
     munmap(guard, GUARD_BYTES + FIBER_STACK_BYTES);
-    return NULL;
+    return nullptr;
 }
 
 struct fiber *fiber_new(struct allocator *allocator)
 {
     struct fiber *f = allocator_zalloc(allocator, sizeof *f);
-    void *memory = f == NULL ? NULL : fiber_map_stack();
-    if (memory == NULL) {
+    void *memory = f == nullptr ? nullptr : fiber_map_stack();
+    if (memory == nullptr) {
         allocator_free(allocator, f);
-        return NULL;
+        return nullptr;
     }
     f->allocator = allocator;
     f->own = (struct stack){.bottom = memory, .size = FIBER_STACK_BYTES, .thread = THREAD_NEW()};
@@ -120,7 +120,7 @@ struct fiber *fiber_new(struct allocator *allocator)
 
 void fiber_free(struct fiber *f)
 {
-    if (f == NULL)
+    if (f == nullptr)
         return;
     THREAD_FREE(f->own.thread);
     munmap((uint8_t *)f->own.context.uc_stack.ss_sp - GUARD_BYTES, GUARD_BYTES + FIBER_STACK_BYTES);

@@ -44,7 +44,7 @@ static void functions_on_fiber(void *context)
 static bool functions_ask(struct question q)
 {
     struct scripts *s = scripts_get(q.call);
-    if (s == NULL)
+    if (s == nullptr)
         return false;
     bool has_ended = fiber_run(s->fiber, functions_on_fiber, &q);
     CHECK(has_ended); /* a library never pauses while it loads */
@@ -361,7 +361,7 @@ static bool functions_reply_stats(lua_State *lua, const struct question *q)
     struct reply *r = q->call->reply;
     reply_map(r, 2);
     reply_value_text(r, "running_script");
-    if (s->clients->script_session == NULL)
+    if (s->clients->script_session == nullptr)
         reply_missing(r);
     else
         functions_reply_running(q->call, &s->run);
@@ -380,7 +380,7 @@ void cmd_function_stats(struct command_call *call)
 {
     const struct scripts *s = call->clients->scripts;
     struct question q = {.call = call, .answer = functions_reply_stats};
-    if (call->clients->script_session == NULL || (s->run.how & SCRIPT_FUNCTION) == 0)
+    if (call->clients->script_session == nullptr || (s->run.how & SCRIPT_FUNCTION) == 0)
         functions_ask(q);
     else if (buffer_failed(&s->run.job->words))
         reply_error(call->reply, "out of memory");
@@ -398,7 +398,7 @@ static bool functions_only_reads(lua_State *lua, const struct question *q)
 
 bool functions_may_write(const struct command_call *call)
 {
-    if (call->session->transaction != NULL) /* the library can change before EXEC */
+    if (call->session->transaction != nullptr) /* the library can change before EXEC */
         return true;
     return !functions_ask_quietly(call, (struct question){.answer = functions_only_reads});
 }

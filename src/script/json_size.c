@@ -60,7 +60,7 @@ static uint64_t json_number_bytes(const struct json_size *j, double number)
         !(number > -1e308 && number < 1e308)) /* cjson has its own words for infinity */
         return JSON_NUMBER_BYTES_MAX;
     if (!json_is_index(number) || number > INT32_MAX)
-        return (uint64_t)snprintf(NULL, 0, "%.14g", number);
+        return (uint64_t)snprintf(nullptr, 0, "%.14g", number);
     uint64_t digits = 0;
     for (uint32_t rest = (uint32_t)number; rest > 0; rest /= 10)
         digits++;

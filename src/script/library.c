@@ -175,7 +175,7 @@ static int library_run(lua_State *lua, uint64_t limit_us)
     pause_check_regularly(lua);
     lua_pushvalue(lua, chunk);
     int error = lua_pcall(lua, 0, 0, 0);
-    lua_sethook(lua, NULL, 0, 0);
+    lua_sethook(lua, nullptr, 0, 0);
     s->load.is_running = false;
     lua_pushvalue(lua, globals);
     lua_setfield(lua, meta, "__index"); /* allocates nothing, so it cannot fail */

@@ -80,10 +80,10 @@ static bool memory_allows(const struct scripts *s, size_t before, size_t size)
 /* Returns NULL if out of memory, and then keeps the old block. size: not 0. */
 static void *memory_move(struct scripts *s, void *pointer, size_t before, size_t size)
 {
-    if (pointer != NULL && !spares_is_small(before) && !spares_is_small(size))
+    if (pointer != nullptr && !spares_is_small(before) && !spares_is_small(size))
         return allocator_resize(s->allocator, pointer, size);
     void *memory = spares_take(&s->spares, s->allocator, size);
-    if (memory != NULL && pointer != NULL) {
+    if (memory != nullptr && pointer != nullptr) {
         memcpy(memory, pointer, size < before ? size : before);
         spares_give(&s->spares, s->allocator, pointer, before);
     }
@@ -102,18 +102,18 @@ static __attribute__((noinline)) void *memory_resize(struct scripts *s, void *po
                                                      size_t before, size_t size)
 {
     size_t wanted_bytes = s->bytes - before + size;
-    bool collects = size > before && s->lua != NULL && memory_collection_is_due(s, wanted_bytes);
+    bool collects = size > before && s->lua != nullptr && memory_collection_is_due(s, wanted_bytes);
     if (collects)
         memory_ask_for_collection(s);
     bool is_allowed = memory_allows(s, before, size) || s->ignores_limit;
-    void *memory = is_allowed ? memory_move(s, pointer, before, size) : NULL;
+    void *memory = is_allowed ? memory_move(s, pointer, before, size) : nullptr;
     if (size <= before) {
         memory_note_shrunk(s, before - size);
-        return memory == NULL ? pointer : memory; /* Lua relies on it that shrinking works */
+        return memory == nullptr ? pointer : memory; /* Lua relies on it that shrinking works */
     }
-    if (memory != NULL)
+    if (memory != nullptr)
         s->bytes = wanted_bytes;
-    if (memory != NULL && collects)
+    if (memory != nullptr && collects)
         s->bytes_least = s->bytes;
     return memory;
 }
@@ -123,11 +123,11 @@ void *memory_allocate(void *owner, void *pointer, size_t before, size_t size)
     struct scripts *s = owner;
     if (size > 0)
         return memory_resize(s, pointer, before, size);
-    if (pointer != NULL) {
+    if (pointer != nullptr) {
         memory_note_shrunk(s, before);
         spares_give(&s->spares, s->allocator, pointer, before);
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Lua has no function for this. */

@@ -306,13 +306,13 @@ void msgpack_register(lua_State *lua)
                                          {"unpack", msgpack_unpack},
                                          {"unpack_one", msgpack_unpack_one},
                                          {"unpack_limit", msgpack_unpack_limit},
-                                         {NULL, NULL}};
+                                         {nullptr, nullptr}};
     static const char *const texts[][2] = {
         {"_NAME", "cmsgpack"},
         {"_VERSION", "lua-cmsgpack 0.4.0"},
         {"_COPYRIGHT", "Copyright (C) 2012, Salvatore Sanfilippo"},
         {"_DESCRIPTION", "MessagePack C implementation for Lua"}};
-    luaL_register(lua, NULL, functions);
+    luaL_register(lua, nullptr, functions);
     for (size_t i = 0; i < sizeof texts / sizeof *texts; i++) {
         lua_pushstring(lua, texts[i][1]);
         lua_setfield(lua, -2, texts[i][0]);

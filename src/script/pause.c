@@ -31,7 +31,7 @@ static struct script_job *pause_job_of(const struct job *j)
 
 static void pause_step_job(struct job *j, struct session *s, struct moment now)
 {
-    j->done = pause_job_of(j)->scripts == NULL;
+    j->done = pause_job_of(j)->scripts == nullptr;
     if (j->done)
         job_answer(s, now);
 }
@@ -49,8 +49,8 @@ static void pause_close_job(struct job *j, struct session *s)
 {
     struct script_job *script = pause_job_of(j);
     (void)s;
-    script->session = NULL;
-    if (script->scripts == NULL)
+    script->session = nullptr;
+    if (script->scripts == nullptr)
         pause_free_job(script);
     else if (!script->scripts->run.wrote)
         script->scripts->run.ended_by = "Script ended: its client has gone";
@@ -67,7 +67,7 @@ static bool pause_begin_job(struct scripts *s)
     struct script_run *run = &s->run;
     struct session *session = run->call->session;
     struct script_job *j = allocator_zalloc(s->allocator, sizeof *j);
-    if (j == NULL)
+    if (j == nullptr)
         return false;
     j->session = session;
     j->scripts = s;
@@ -80,8 +80,8 @@ static bool pause_begin_job(struct scripts *s)
     job_begin(session, &j->job, &PAUSE_JOB);
     run->job = j;
     run->reply = &j->reply;
-    run->call = NULL;
-    run->session.caller = NULL;
+    run->call = nullptr;
+    run->session.caller = nullptr;
     s->clients->script_session = &run->session;
     return true;
 }
@@ -90,7 +90,7 @@ static bool pause_begin_job(struct scripts *s)
 static void pause_note_late(struct scripts *s)
 {
     char theirs[64] = "", ours[64];
-    if (s->run.job->session != NULL)
+    if (s->run.job->session != nullptr)
         session_addresses(s->run.job->session, theirs, ours, sizeof ours);
     notice_add(
         &s->clients->replica->notices, NOTICE_WARN,
@@ -105,7 +105,7 @@ static void pause_if_due(struct scripts *s)
     struct script_run *run = &s->run;
     const struct node_host *host = &s->clients->host;
     uint64_t limit_us = s->clients->replica->config.script_timeout_ms * 1000;
-    if (host->monotonic_us == NULL || limit_us == 0)
+    if (host->monotonic_us == nullptr || limit_us == 0)
         return;
     uint64_t now_us = host->monotonic_us(host->owner);
     if (run->begin_us == 0)
@@ -115,7 +115,7 @@ static void pause_if_due(struct scripts *s)
     if (run->in_exec && late && !run->wrote)
         run->ended_by = "Script ended: within MULTI, it must end before --script-timeout";
     if (run->in_exec || (!late && now_us - run->slice_us < SLICE_US) ||
-        (run->job == NULL && !pause_begin_job(s)))
+        (run->job == nullptr && !pause_begin_job(s)))
         return;
     if (late && !s->clients->script_is_late)
         pause_note_late(s);
@@ -148,8 +148,8 @@ static void pause_check_load(lua_State *lua)
 {
     struct script_load *load = &scripts_of(lua)->load;
     const struct node_host *host = &scripts_of(lua)->clients->host;
-    uint64_t now_us = host->monotonic_us == NULL ? load->checked_us + ASSUMED_CHECK_US
-                                                 : host->monotonic_us(host->owner);
+    uint64_t now_us = host->monotonic_us == nullptr ? load->checked_us + ASSUMED_CHECK_US
+                                                    : host->monotonic_us(host->owner);
     uint64_t used_us = load->checked_us == 0 ? 0 : now_us - load->checked_us;
     used_us = used_us < SLICE_US ? used_us : SLICE_US;
     if (used_us >= load->left_us)
@@ -166,9 +166,9 @@ void pause_check(lua_State *lua)
         pause_check_load(lua);
         return;
     }
-    if (run->ended_by == NULL)
+    if (run->ended_by == nullptr)
         pause_if_due(s);
-    if (run->ended_by == NULL)
+    if (run->ended_by == nullptr)
         return;
     /* From now on, each line raises the error again: the script cannot catch it and go on. */
     lua_sethook(lua, pause_on_count, LUA_MASKLINE, 0);

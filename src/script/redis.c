@@ -41,7 +41,7 @@ static bool redis_collect(lua_State *lua, struct command_call *call)
         if (lua_type(lua, i) == LUA_TNUMBER)
             redis_print_number(lua, i);
         word.data = (const uint8_t *)lua_tolstring(lua, i, &word.size);
-        if (word.data == NULL) {
+        if (word.data == nullptr) {
             errors_push(lua,
                         bytes_text("Lua redis lib command arguments must be strings or integers"));
             return false;
@@ -74,14 +74,14 @@ static const char *redis_refusal(struct script_run *run, struct command_call *ca
                                  char text[REFUSAL_BYTES])
 {
     const struct command *c = call->command;
-    const struct command *row = command_is_offered(call, c) ? command_row_of(call) : NULL;
-    if (row == NULL)
+    const struct command *row = command_is_offered(call, c) ? command_row_of(call) : nullptr;
+    if (row == nullptr)
         return "Unknown Redis command called from script";
     if (!command_arity_fits(row->arity, call->word_count))
         return "Wrong number of args calling Redis command from script";
     if ((c->flags & COMMAND_NO_SCRIPT) != 0)
         return "This Redis command is not allowed from script";
-    struct verdict verdict = call->session->user != NULL && call->session->user->unlimited
+    struct verdict verdict = call->session->user != nullptr && call->session->user->unlimited
                                  ? (struct verdict){0}
                                  : access_judge(call);
     if (verdict.refusal != ACCESS_GRANTED) {
@@ -94,7 +94,7 @@ static const char *redis_refusal(struct script_run *run, struct command_call *ca
         return "Write commands are not allowed from read-only scripts.";
     if (run->keeps_to_slot && !shards_keep_to_slot(call, &run->slot))
         return "Script attempted to access keys that do not hash to the same slot";
-    return NULL;
+    return nullptr;
 }
 
 /* Runs the command, which replies to s->reply. */
@@ -128,7 +128,7 @@ static bool redis_command(lua_State *lua)
         return true;
     char text[REFUSAL_BYTES];
     const char *refusal = redis_refusal(&s->run, &call, text);
-    if (refusal != NULL) {
+    if (refusal != nullptr) {
         error_counts_add(&s->clients->errors, "ERR");
         errors_push(lua, bytes_text(refusal));
         lua_pushboolean(lua, 1);
@@ -174,7 +174,7 @@ static int redis_acl_check_cmd(lua_State *lua)
     struct command_call call;
     if (!redis_collect(lua, &call))
         return lua_error(lua);
-    if (call.command == NULL)
+    if (call.command == nullptr)
         return errors_raise(lua, "Invalid command passed to redis.acl_check_cmd()");
     struct verdict v = user_check(call.session->user, call.command, call.words, call.word_count);
     lua_pushboolean(lua, v.refusal == ACCESS_GRANTED);
@@ -307,7 +307,7 @@ void redis_register(lua_State *lua)
                                          {"replicate_commands", redis_replicate_commands},
                                          {"breakpoint", redis_breakpoint},
                                          {"debug", redis_debug},
-                                         {NULL, NULL}};
+                                         {nullptr, nullptr}};
     static const struct {
         const char *name;
         int value;
@@ -321,7 +321,7 @@ void redis_register(lua_State *lua)
                    {"REPL_REPLICA", 2},
                    {"REPL_ALL", 3},
                    {"REDIS_VERSION_NUM", VERSION_NUMBER}};
-    luaL_register(lua, NULL, functions);
+    luaL_register(lua, nullptr, functions);
     for (size_t i = 0; i < sizeof numbers / sizeof *numbers; i++) {
         lua_pushinteger(lua, numbers[i].value);
         lua_setfield(lua, -2, numbers[i].name);

@@ -76,7 +76,7 @@ static void sandbox_seal(lua_State *lua)
 /* Lua calls this for an error that nothing catches. Without it, Lua would end the process in silence. */
 static int sandbox_panic(lua_State *lua)
 {
-    bool protected_call = lua == NULL;
+    bool protected_call = lua == nullptr;
     CHECK(protected_call);
     return 0;
 }
@@ -140,14 +140,14 @@ bool sandbox_open(struct scripts *s)
     memory_set_limit(s);
     s->catalog = (struct script_catalog){0};
     s->lua = lua_newstate(memory_allocate, s);
-    if (s->lua == NULL)
+    if (s->lua == nullptr)
         return false;
     lua_atpanic(s->lua, sandbox_panic);
-    if (lua_cpcall(s->lua, sandbox_fill, NULL) == 0) {
+    if (lua_cpcall(s->lua, sandbox_fill, nullptr) == 0) {
         lua_settop(s->lua, 0);
         return true;
     }
     lua_close(s->lua);
-    s->lua = NULL;
+    s->lua = nullptr;
     return false;
 }

@@ -51,7 +51,7 @@ static inline void *spares_take(struct spares *s, struct allocator *allocator, s
         return allocator_alloc(allocator, size);
     size_t step = spares_step(size), bytes = spares_step_bytes(step);
     struct spare *block = s->first[step];
-    if (block == NULL)
+    if (block == nullptr)
         return allocator_alloc(allocator, bytes);
     s->first[step] = block->next;
     __builtin_prefetch(block->next); /* it may have left the cache since the last collection */
@@ -76,7 +76,7 @@ static inline void spares_give(struct spares *s, struct allocator *allocator, vo
 static inline void spares_close(struct spares *s, struct allocator *allocator)
 {
     for (size_t step = 0; step < SPARES_STEPS; step++) {
-        while (s->first[step] != NULL)
+        while (s->first[step] != nullptr)
             allocator_free(allocator, spares_take(s, allocator, spares_step_bytes(step)));
     }
 }

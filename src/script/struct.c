@@ -101,7 +101,7 @@ static void struct_control(lua_State *lua, struct format *f)
 
 static bool struct_is_integer(char option)
 {
-    return option != 0 && strchr("bBhHlLTiI", option) != NULL;
+    return option != 0 && strchr("bBhHlLTiI", option) != nullptr;
 }
 
 /* Copies a number to or from the bytes of its value. */
@@ -214,7 +214,7 @@ static size_t struct_push_string(lua_State *lua, const struct format *f, struct 
     size_t size = f->size;
     if (f->option == 's') {
         const char *end = memchr(begin, 0, data.size - at);
-        if (end == NULL)
+        if (end == nullptr)
             luaL_error(lua, "unfinished string in data");
         size = (size_t)(end - begin);
         lua_pushlstring(lua, begin, size);
@@ -284,7 +284,9 @@ static int struct_measure(lua_State *lua)
 
 void struct_register(lua_State *lua)
 {
-    static const luaL_Reg functions[] = {
-        {"pack", struct_pack}, {"unpack", struct_unpack}, {"size", struct_measure}, {NULL, NULL}};
-    luaL_register(lua, NULL, functions);
+    static const luaL_Reg functions[] = {{"pack", struct_pack},
+                                         {"unpack", struct_unpack},
+                                         {"size", struct_measure},
+                                         {nullptr, nullptr}};
+    luaL_register(lua, nullptr, functions);
 }

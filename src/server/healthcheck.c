@@ -79,7 +79,7 @@ static int connect_to_node(struct check *c)
 {
     const struct addrinfo hints = {.ai_socktype = SOCK_STREAM,
                                    .ai_flags = AI_NUMERICHOST | AI_NUMERICSERV};
-    struct addrinfo *address = NULL;
+    struct addrinfo *address = nullptr;
     char port[8];
     snprintf(port, sizeof port, "%u", (unsigned)c->port);
     int result = getaddrinfo(c->host, port, &hints, &address);
@@ -136,7 +136,7 @@ static int healthcheck_judge(struct check *c, const char *answer)
     if (strncmp(answer, CLOSED, strlen(CLOSED)) == 0)
         return 0;
     /* The check has no certificate, so it can only see that the node runs. */
-    if (strstr(answer, HEALTHCHECK_NEEDS_CERTIFICATE) != NULL)
+    if (strstr(answer, HEALTHCHECK_NEEDS_CERTIFICATE) != nullptr)
         return 0;
     if (strncmp(answer, ERROR, strlen(ERROR)) != 0)
         return unhealthy(c, "expected +PONG, got \"%s\"", show(shown, answer));
@@ -162,7 +162,7 @@ static int healthcheck_ask(struct check *c, const char *question, char answer[AN
 static const char *reachable(const char *bind)
 {
     /* An IPv6 address of zeros and colons only is the unspecified address, such as :: or 0::0. */
-    if (strchr(bind, ':') != NULL && bind[strspn(bind, "0:")] == '\0')
+    if (strchr(bind, ':') != nullptr && bind[strspn(bind, "0:")] == '\0')
         return "::1";
     return strcmp(bind, "0.0.0.0") == 0 ? "127.0.0.1" : bind;
 }

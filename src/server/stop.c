@@ -28,14 +28,14 @@ static void close_handles(struct server *s)
     discover_close(&s->discover);
     listeners_close(&s->loop);
     http_close(&s->http);
-    uv_close((uv_handle_t *)&s->turn, NULL);
-    uv_close((uv_handle_t *)&s->tick, NULL);
-    uv_close((uv_handle_t *)&s->alarm, NULL);
+    uv_close((uv_handle_t *)&s->turn, nullptr);
+    uv_close((uv_handle_t *)&s->tick, nullptr);
+    uv_close((uv_handle_t *)&s->alarm, nullptr);
     fine_alarm_close(&s->fine_alarm);
-    uv_close((uv_handle_t *)&s->busy, NULL);
-    uv_close((uv_handle_t *)&s->hangup, NULL);
+    uv_close((uv_handle_t *)&s->busy, nullptr);
+    uv_close((uv_handle_t *)&s->hangup, nullptr);
     for (size_t i = 0; i < 2; i++)
-        uv_close((uv_handle_t *)&s->signals[i], NULL);
+        uv_close((uv_handle_t *)&s->signals[i], nullptr);
 }
 
 void server_end_loop(struct server *s, int status)

@@ -42,7 +42,7 @@ static void set_alarm(struct server *s)
 {
     const struct storage *storage = s->loop.node->storage;
     uint64_t due = node_next_turn(s->loop.node), now_ms = uv_now(&s->loop.uv);
-    if (storage != NULL)
+    if (storage != nullptr)
         fine_alarm_set(&s->fine_alarm, group_commit_alarm_us(storage));
     if (due == MOMENT_NEVER)
         uv_timer_stop(&s->alarm);
@@ -55,7 +55,7 @@ static void dial_due(struct server *s, struct moment now)
 {
     struct address *due;
     while (!s->loop.stopping && !s->loop.node->replica.loading && !s->loop.tls.waits &&
-           (due = members_next_dial(&s->loop.node->mesh.members, now.mono_ms)) != NULL)
+           (due = members_next_dial(&s->loop.node->mesh.members, now.mono_ms)) != nullptr)
         dial_start(&s->loop, due);
 }
 
@@ -109,7 +109,7 @@ static bool is_busy(struct server *s)
     const struct storage *storage = s->loop.node->storage;
     return node_is_busy(s->loop.node) || !list_is_empty(&s->loop.node->clients.ready) ||
            (s->loop.node->replica.loading && !s->loop.stopping) ||
-           (storage != NULL && storage_is_busy(storage)) || periodic_is_busy(&s->periodic) ||
+           (storage != nullptr && storage_is_busy(storage)) || periodic_is_busy(&s->periodic) ||
            tls_is_busy(&s->loop.tls) || is_trimming(s) || rdb_saver_is_busy(&s->saver) ||
            bus_links_are_busy(&s->loop) || (has_io_threads(s) && !io_may_wait(&s->loop.io));
 }
@@ -119,7 +119,7 @@ static void begin_recording(struct server *s)
     const struct persistence *p = &s->persistence;
     if (s->recorder.looked.mono_ms == 0 && !s->loop.node->replica.loading)
         recorder_begin(&s->recorder, &s->loop.node->replica,
-                       p->storage != NULL && !p->disk.unclaimed ? p->disk.path : NULL);
+                       p->storage != nullptr && !p->disk.unclaimed ? p->disk.path : nullptr);
 }
 
 static void read_input(struct server *s)
@@ -150,7 +150,7 @@ static void send_output(struct server *s)
 {
     send_to_peers(s);
     node_begin_replies(s->loop.node);
-    if (s->loop.node->clients.shards != NULL)
+    if (s->loop.node->clients.shards != nullptr)
         bus_links_turn(&s->loop);
     send_replies(s);
     if (has_io_threads(s))

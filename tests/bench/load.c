@@ -88,7 +88,7 @@ static int receive(int poll, struct connection *c, struct request *requests)
     c->received = 0;
     if (++c->next < c->end)
         return send_request(c, request + 1);
-    return epoll_ctl(poll, EPOLL_CTL_DEL, c->fd, NULL) < 0 ? -errno : 1;
+    return epoll_ctl(poll, EPOLL_CTL_DEL, c->fd, nullptr) < 0 ? -errno : 1;
 }
 
 static int await_replies(int poll, int busy, struct request *requests, int timeout_ms)

@@ -20,7 +20,7 @@ __attribute__((constructor)) static void map_file(void)
     int file = path ? open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600) : -1;
     if (file < 0 || ftruncate(file, sizeof *longest_ns) != 0)
         abort();
-    longest_ns = mmap(NULL, sizeof *longest_ns, PROT_READ | PROT_WRITE, MAP_SHARED, file, 0);
+    longest_ns = mmap(nullptr, sizeof *longest_ns, PROT_READ | PROT_WRITE, MAP_SHARED, file, 0);
     if (longest_ns == MAP_FAILED)
         abort();
     close(file);
@@ -45,5 +45,5 @@ int epoll_pwait(int poll, struct epoll_event *events, int count, int ms, const s
 
 int epoll_wait(int poll, struct epoll_event *events, int count, int ms)
 {
-    return epoll_pwait(poll, events, count, ms, NULL);
+    return epoll_pwait(poll, events, count, ms, nullptr);
 }

@@ -12,16 +12,16 @@
 static void fail(const char *what, const redisContext *c, const redisReply *reply)
 {
     fprintf(stderr, "%s: %s, %s\n", what, c->err ? c->errstr : "no error of the connection",
-            reply == NULL        ? "no reply"
-            : reply->str == NULL ? "a reply without a text"
-                                 : reply->str);
+            reply == nullptr        ? "no reply"
+            : reply->str == nullptr ? "a reply without a text"
+                                    : reply->str);
     exit(1);
 }
 
 static redisContext *connect_to(const char *port)
 {
     redisContext *c = redisConnect("127.0.0.1", atoi(port));
-    if (c == NULL || c->err) {
+    if (c == nullptr || c->err) {
         fprintf(stderr, "cannot connect to port %s\n", port);
         exit(1);
     }
@@ -30,14 +30,14 @@ static redisContext *connect_to(const char *port)
 
 static void expect_text(redisContext *c, redisReply *reply, int type, const char *text)
 {
-    if (reply == NULL || reply->type != type || strcmp(reply->str, text) != 0)
+    if (reply == nullptr || reply->type != type || strcmp(reply->str, text) != 0)
         fail(text, c, reply);
     freeReplyObject(reply);
 }
 
 static void expect_number(redisContext *c, redisReply *reply, long long number)
 {
-    if (reply == NULL || reply->type != REDIS_REPLY_INTEGER || reply->integer != number)
+    if (reply == nullptr || reply->type != REDIS_REPLY_INTEGER || reply->integer != number)
         fail("a number", c, reply);
     freeReplyObject(reply);
 }
@@ -45,14 +45,14 @@ static void expect_number(redisContext *c, redisReply *reply, long long number)
 /* The write arrives at the other node by itself. */
 static void expect_eventually(redisContext *c, const char *key, const char *value, size_t size)
 {
-    time_t end = time(NULL) + DEADLINE_S;
+    time_t end = time(nullptr) + DEADLINE_S;
     for (;;) {
         redisReply *reply = redisCommand(c, "GET %s", key);
-        if (reply == NULL || reply->type == REDIS_REPLY_ERROR)
+        if (reply == nullptr || reply->type == REDIS_REPLY_ERROR)
             fail(key, c, reply);
         int same = reply->type == REDIS_REPLY_STRING && reply->len == size &&
                    memcmp(reply->str, value, size) == 0;
-        if (!same && time(NULL) > end)
+        if (!same && time(nullptr) > end)
             fail("not on the other node", c, reply);
         freeReplyObject(reply);
         if (same)
@@ -65,7 +65,7 @@ static void check_pipeline(redisContext *c)
     for (int i = 0; i < PIPELINE; i++)
         redisAppendCommand(c, "SET many:%d %d", i, i);
     for (int i = 0; i < PIPELINE; i++) {
-        redisReply *reply = NULL;
+        redisReply *reply = nullptr;
         redisGetReply(c, (void **)&reply);
         expect_text(c, reply, REDIS_REPLY_STATUS, "OK");
     }
@@ -74,7 +74,7 @@ static void check_pipeline(redisContext *c)
 static void check_lists(redisContext *c)
 {
     redisReply *reply = redisCommand(c, "MGET greeting nothing");
-    if (reply == NULL || reply->type != REDIS_REPLY_ARRAY || reply->elements != 2 ||
+    if (reply == nullptr || reply->type != REDIS_REPLY_ARRAY || reply->elements != 2 ||
         reply->element[0]->type != REDIS_REPLY_STRING || reply->element[1]->type != REDIS_REPLY_NIL)
         fail("MGET", c, reply);
     freeReplyObject(reply);

@@ -26,7 +26,7 @@ void register_object(void *object) __asm__("__wrap___gcov_init");
 
 void register_object(void *object)
 {
-    if (getenv("KV_WRITE_COVERAGE") != NULL)
+    if (getenv("KV_WRITE_COVERAGE") != nullptr)
         register_really(object);
 }
 
@@ -77,7 +77,7 @@ static void add_up_the_files(void)
 
 __attribute__((constructor)) static void start(void)
 {
-    if (getenv("KV_WRITE_COVERAGE") != NULL) {
+    if (getenv("KV_WRITE_COVERAGE") != nullptr) {
         add_up_the_files();
         exit(0);
     }

@@ -12,7 +12,7 @@
 
 static void check_error(const char *error)
 {
-    CHECK(memchr(error, 0, ACCESS_ERROR_BYTES) != NULL && error[0] != 0);
+    CHECK(memchr(error, 0, ACCESS_ERROR_BYTES) != nullptr && error[0] != 0);
 }
 
 static void check_passwords(const struct passwords *p)
@@ -25,7 +25,7 @@ static void check_passwords(const struct passwords *p)
 
 static void check_users(const struct users *u)
 {
-    for (const struct user *user = u->of_files.oldest; user != NULL; user = user->newer) {
+    for (const struct user *user = u->of_files.oldest; user != nullptr; user = user->newer) {
         CHECK(user->name.size > 0 && users_find(u, user->name) == user);
         CHECK(user == u->standard || user_password_count(user) == 1);
     }
@@ -42,8 +42,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     char error[ACCESS_ERROR_BYTES] = "";
     if (!fuzz_input_begin(&in, data, size))
         return 0;
-    const uint8_t *end = in.rest.size == 0 ? NULL : memchr(in.rest.data, 0, in.rest.size);
-    size_t first = end == NULL ? in.rest.size : (size_t)(end - in.rest.data);
+    const uint8_t *end = in.rest.size == 0 ? nullptr : memchr(in.rest.data, 0, in.rest.size);
+    size_t first = end == nullptr ? in.rest.size : (size_t)(end - in.rest.data);
     if (!passwords_read(&passwords, bytes_of(in.rest.data, first), error)) {
         check_error(error);
         return 0;
@@ -52,7 +52,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     failing_allocator_init(&allocator);
     if ((in.choices & ALLOCATION_FAILS) != 0)
         failing_allocator_arm(&allocator, 1 + random_below(&in.random, 32));
-    struct bytes text = bytes_after(in.rest, end == NULL ? first : first + 1);
+    struct bytes text = bytes_after(in.rest, end == nullptr ? first : first + 1);
     if (commands.row_count == 0)
         command_index_init(&commands, command_tables);
     if (!users_read_file(&users, &allocator.allocator, &commands, text, &notes))

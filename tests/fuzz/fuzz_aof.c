@@ -19,7 +19,7 @@ static void rewrite(const struct resp_reader *command)
     size_t count = given;
     CHECK(given > 0);
     struct bytes *words = malloc(given * sizeof *words);
-    CHECK(words != NULL);
+    CHECK(words != nullptr);
     memcpy(words, resp_words(command), given * sizeof *words);
     aof_forms_rewrite(words, &count);
     CHECK(count > 0 && count <= given);
@@ -55,7 +55,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         failing_allocator_arm(&heap, 1 + random_below(&in.random, 4));
     uint8_t *copy = fuzz_copy(in.rest);
     FILE *file = fmemopen(copy, in.rest.size, "r");
-    CHECK(file != NULL);
+    CHECK(file != nullptr);
     aof_reader_init(&reader, file, 0, &heap.allocator);
     read_commands(&reader, in.rest);
     aof_reader_close(&reader);

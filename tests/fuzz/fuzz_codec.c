@@ -20,7 +20,7 @@ static void decode_record(struct bytes from)
         return;
     CHECK(record_bytes(&rec) == (size_t)size && record_size_at(from.data) == (size_t)size);
     uint8_t *again = malloc((size_t)size);
-    CHECK(again != NULL);
+    CHECK(again != nullptr);
     record_encode(&rec, again);
     CHECK(memcmp(again, from.data, (size_t)size) == 0);
     CHECK(bytes_equal(record_key_at(from.data), rec.key));

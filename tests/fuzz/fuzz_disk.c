@@ -37,13 +37,13 @@ static void add_file(struct stored *t, const struct fuzz_input *in, uint8_t what
     bool fills = (what & 128) != 0 && bytes.size < STORAGE_SEGMENT_BYTES_MIN;
     size_t size = fills ? STORAGE_SEGMENT_BYTES_MIN : bytes.size;
     uint8_t *copy = calloc(1, size == 0 ? 1 : size);
-    CHECK(copy != NULL);
+    CHECK(copy != nullptr);
     if (bytes.size > 0)
         memcpy(copy, bytes.data, bytes.size);
     if ((in->choices & RAW) == 0)
         repair_file(copy, bytes.size, (in->choices & POSITIONS) != 0);
     snprintf(name, sizeof name, "%s-%016x", (what & 64) != 0 ? "snapshot" : "journal", what & 63u);
-    if (memory_disk_find(&t->disk, name) == NULL)
+    if (memory_disk_find(&t->disk, name) == nullptr)
         memory_disk_add(&t->disk, name, bytes_of(copy, size));
     free(copy);
 }
@@ -65,9 +65,9 @@ static int start(struct stored *t)
 {
     t->allocator.limit_bytes = MEMORY_BYTES;
     int outcome = stored_start(t);
-    CHECK(t->node != NULL);
+    CHECK(t->node != nullptr);
     CHECK(outcome >= 0 || t->storage->reason[0] != 0);
-    CHECK(memchr(t->storage->reason, 0, sizeof t->storage->reason) != NULL);
+    CHECK(memchr(t->storage->reason, 0, sizeof t->storage->reason) != nullptr);
     return outcome;
 }
 
@@ -95,7 +95,7 @@ static void try_rewind(struct stored *t, bool inexact)
     struct replica replica = {0};
     struct rewind r;
     t->allocator.limit_bytes = MEMORY_BYTES;
-    rewind_init(&r, allocator, NULL, &t->disk.disk);
+    rewind_init(&r, allocator, nullptr, &t->disk.disk);
     r.inexact = inexact;
     int error = rewind_scan(&r, REWIND_LATEST);
     if (error == 0 && r.at.found) {

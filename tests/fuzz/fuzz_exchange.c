@@ -22,7 +22,7 @@ static int run(int (*exchange)(FILE *, FILE *, FILE *), struct bytes from, struc
     FILE *in = fmemopen((void *)(uintptr_t)from.data, from.size, "r");
     FILE *out = open_memstream(&to->at, &to->size), *said;
     said = open_memstream(&messages.at, &messages.size);
-    CHECK(in != NULL && out != NULL && said != NULL);
+    CHECK(in != nullptr && out != nullptr && said != nullptr);
     int status = exchange(in, out, said);
     fclose(in);
     fclose(out);

@@ -27,7 +27,7 @@ struct texts {
 static void add(struct texts *texts, struct bytes text)
 {
     char *copy = malloc(text.size + 1);
-    CHECK(copy != NULL);
+    CHECK(copy != nullptr);
     if (text.size > 0)
         memcpy(copy, text.data, text.size);
     copy[text.size] = 0;
@@ -42,11 +42,11 @@ static void release(struct texts *texts)
 
 static struct bytes next_text(struct bytes *rest)
 {
-    const uint8_t *end = rest->size == 0 ? NULL : memchr(rest->data, 0, rest->size);
+    const uint8_t *end = rest->size == 0 ? nullptr : memchr(rest->data, 0, rest->size);
     struct bytes text = *rest;
-    if (end != NULL)
+    if (end != nullptr)
         text.size = (size_t)(end - rest->data);
-    *rest = bytes_after(*rest, end == NULL ? rest->size : text.size + 1);
+    *rest = bytes_after(*rest, end == nullptr ? rest->size : text.size + 1);
     return text;
 }
 
@@ -73,7 +73,7 @@ static void check_value(const char *text)
     if (value_parse_address(text, strlen(text), host, sizeof host, &port) == 0)
         CHECK(port > 0 && host[0] != 0 && strlen(host) < strlen(text));
     if (value_parse_bind(text, host, sizeof host) == 0)
-        CHECK(strpbrk(host, "[] ") == NULL);
+        CHECK(strpbrk(host, "[] ") == nullptr);
     if (value_is_name(text, OPTIONS_NAME_BYTES_MAX))
         CHECK(strlen(text) <= OPTIONS_NAME_BYTES_MAX);
 }
@@ -85,7 +85,7 @@ static void check_accepted(const struct options *o)
     if (o->show_help || o->show_version)
         return;
     CHECK(o->ack_timeout_ms >= 1 && o->max_clients >= 1 && o->max_value_bytes >= 1);
-    CHECK(memchr(o->name, 0, sizeof o->name) != NULL && o->cluster[0] != 0);
+    CHECK(memchr(o->name, 0, sizeof o->name) != nullptr && o->cluster[0] != 0);
     for (size_t i = 0; i < o->peer_count; i++)
         CHECK(o->peers[i].host[0] != 0 && strlen(o->peers[i].host) <= 253);
     if (o->discover[0] != 0)
@@ -94,7 +94,7 @@ static void check_accepted(const struct options *o)
 
 static void check_refused(const char *error)
 {
-    CHECK(memchr(error, 0, OPTIONS_ERROR_BYTES) != NULL && error[0] != 0);
+    CHECK(memchr(error, 0, OPTIONS_ERROR_BYTES) != nullptr && error[0] != 0);
     for (; *error != 0; error++)
         CHECK((unsigned char)*error >= ' ' && *error != 0x7f);
 }
@@ -103,7 +103,7 @@ static void parse(struct texts *arguments, struct texts *env)
 {
     struct options o;
     char error[OPTIONS_ERROR_BYTES];
-    arguments->at[arguments->count] = env->at[env->count] = NULL;
+    arguments->at[arguments->count] = env->at[env->count] = nullptr;
     memset(error, 'x', sizeof error);
     int result =
         options_parse(&o, (int)arguments->count, arguments->at, env->at, error, sizeof error);
@@ -138,7 +138,7 @@ static void parse_redis_conf(struct bytes file, struct texts *env)
     int fd = fuzz_file(file, path);
     add(&arguments, bytes_text("simple-kv"));
     add(&arguments, bytes_text(path));
-    if (redis_conf_read(path, stop_at_include, NULL) != -ECANCELED)
+    if (redis_conf_read(path, stop_at_include, nullptr) != -ECANCELED)
         parse(&arguments, env);
     release(&arguments);
     close(fd);

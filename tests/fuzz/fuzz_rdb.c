@@ -25,7 +25,7 @@ static int take_record(void *context, struct record *rec)
         rec->part = bytes_of(position, sizeof position);
     size_t size = record_bytes(rec);
     uint8_t *at = malloc(size);
-    CHECK(at != NULL);
+    CHECK(at != nullptr);
     record_encode(rec, at);
     CHECK(record_decode(&decoded, bytes_of(at, size)) == (int64_t)size);
     free(at);
@@ -61,8 +61,8 @@ static int take_key(void *context, const struct rdb_key *key)
 
 static void take_lack(void *context, const struct rdb_key *key, const char *what, struct bytes name)
 {
-    CHECK(what != NULL);
-    take_fact(context, name, key == NULL ? name : key->name);
+    CHECK(what != nullptr);
+    take_fact(context, name, key == nullptr ? name : key->name);
 }
 
 static void read_as_file(struct fuzz_input *in, struct allocator *allocator)
@@ -73,7 +73,7 @@ static void read_as_file(struct fuzz_input *in, struct allocator *allocator)
     struct rdb_outcome outcome;
     size_t size = in->rest.size;
     int error = rdb_read_file(&source, &visitor, allocator, &outcome);
-    CHECK(outcome.offset <= size && (outcome.why == NULL) == (error == 0 || error == -ENOMEM));
+    CHECK(outcome.offset <= size && (outcome.why == nullptr) == (error == 0 || error == -ENOMEM));
 }
 
 static void read_as_payload(struct bytes bytes, struct allocator *allocator)
@@ -84,7 +84,7 @@ static void read_as_payload(struct bytes bytes, struct allocator *allocator)
     rdb_payload_is_intact(payload);
     int error = rdb_read_payload(payload, allocator, &(struct rdb_sink){take_record}, &why);
     CHECK(error == 0 || error == -EBADMSG || error == -ENOMEM ||
-          ((error == -ENOTSUP || error == -E2BIG) && why != NULL));
+          ((error == -ENOTSUP || error == -E2BIG) && why != nullptr));
     free(copy);
 }
 

@@ -63,7 +63,7 @@ static size_t read_array(struct transcript *t, struct bytes from)
 {
     int64_t taken = resp_read(&t->reader, from, &LIMITS);
     if (taken < 0) {
-        CHECK(memchr(t->reader.error, 0, sizeof t->reader.error) != NULL);
+        CHECK(memchr(t->reader.error, 0, sizeof t->reader.error) != nullptr);
         buffer_printf(&t->text, "%s\n", t->reader.error);
         t->ended = true;
         return 0;
@@ -77,7 +77,7 @@ static size_t read_array(struct transcript *t, struct bytes from)
 static size_t read_inline(struct transcript *t, struct bytes from)
 {
     const uint8_t *end = memchr(from.data, '\n', from.size);
-    if (end == NULL)
+    if (end == nullptr)
         return 0;
     struct bytes line = bytes_of(from.data, (size_t)(end - from.data));
     uint8_t *copy = fuzz_copy(line);

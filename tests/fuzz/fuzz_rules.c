@@ -32,8 +32,8 @@ static void check_verdicts(struct fuzz_input *in, const struct user *a, const st
     CHECK(a->unlimited == b->unlimited && a->may_write == b->may_write);
     for (size_t i = 0; i < commands.row_count; i++) {
         const struct command *row = &commands.rows[i];
-        const struct command *c = row->parent != NULL ? row->parent : row;
-        if (row->name == NULL)
+        const struct command *c = row->parent != nullptr ? row->parent : row;
+        if (row->name == nullptr)
             continue;
         struct bytes words[CALL_WORDS] = {bytes_text(c->name), bytes_text(row->name)};
         for (size_t k = row == c ? 1 : 2; k < CALL_WORDS; k++)
@@ -65,8 +65,8 @@ static void check_user(struct fuzz_input *in, const struct user *u, struct alloc
     buffer_init(&text, allocator);
     user_describe(u, &text);
     struct bytes description = buffer_bytes(&text);
-    CHECK(memchr(description.data, '\n', description.size) == NULL);
-    CHECK(memchr(description.data, 0, description.size) == NULL);
+    CHECK(memchr(description.data, '\n', description.size) == nullptr);
+    CHECK(memchr(description.data, 0, description.size) == nullptr);
     if (random_below(&in->random, 2) == 0)
         user_begin_with_all_channels(again);
     CHECK(user_apply_line(again, &commands, description, &error));

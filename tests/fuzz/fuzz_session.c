@@ -86,7 +86,8 @@ static void take_replies(struct run *r)
 {
     struct buffer *out = session_output(session_of(r));
     const struct session *s = session_of(r);
-    r->is_backup = r->is_backup || (s->job != NULL && strcmp(s->last_command->name, "BACKUP") == 0);
+    r->is_backup =
+        r->is_backup || (s->job != nullptr && strcmp(s->last_command->name, "BACKUP") == 0);
     buffer_append(&r->replies, buffer_bytes(out));
     buffer_consume(out, buffer_size(out));
 }

@@ -68,7 +68,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (to_client && !alters) {
         int fd = certificate_create(path);
         p.shared[1].clients = tls_client_context(path, path, "", &(struct options_tls){0}, reason);
-        CHECK(p.shared[1].clients != NULL);
+        CHECK(p.shared[1].clients != nullptr);
         close(fd);
     }
     tls_pair_begin(&p, to_client && !alters ? TLS_CLIENT : TLS_PEER);

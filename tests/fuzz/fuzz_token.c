@@ -32,17 +32,17 @@ static void use_token(struct setup *s)
     const struct join_token *token = &s->token;
     for (enum join_field field = 0; field < JOIN_FIELDS; field++)
         CHECK((field >= JOIN_CERTIFICATE && field <= JOIN_CA_KEY) ||
-              strchr(token->fields[field], '\n') == NULL);
+              strchr(token->fields[field], '\n') == nullptr);
     for (size_t i = 0; i < token->setting_count; i++)
-        CHECK(strchr(token->settings[i].value, '\n') == NULL);
+        CHECK(strchr(token->settings[i].value, '\n') == nullptr);
     for (struct bytes rest = bytes_text(token->fields[JOIN_PEERS]); rest.size > 0;) {
         struct options_address a = {.port = setup_token_port(s)};
         address_read(address_take(&rest), &a);
     }
     const struct shard_map *map = setup_carried_map(s);
-    if (map == NULL)
+    if (map == nullptr)
         return;
-    setup_parse_map(s, setup_map_text(s, map), NULL);
+    setup_parse_map(s, setup_map_text(s, map), nullptr);
     setup_list_shard(s, map, map->shards, setup_token_port(s), ",");
     setup_set_shard_line(s, join_token_setting(token, "shards")->content, setup_token_shard(s),
                          "10.0.0.9:6379");
@@ -65,7 +65,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     const int fd = fuzz_file(buffer_bytes(&text), path);
     CHECK(lseek(fd, 0, SEEK_SET) == 0 && dup2(fd, STDIN_FILENO) == STDIN_FILENO);
     struct setup *s = calloc(1, sizeof *s);
-    CHECK(s != NULL);
+    CHECK(s != nullptr);
     s->tool = &tool;
     if (join_token_read(s) == 0)
         use_token(s);

@@ -44,7 +44,7 @@ static FILE *feed_replies(struct remote *r, struct bytes replies)
 {
     char path[FUZZ_PATH_BYTES];
     FILE *file = fdopen(fuzz_file(replies, path), "r");
-    CHECK(file != NULL && fseek(file, 0, SEEK_SET) == 0);
+    CHECK(file != nullptr && fseek(file, 0, SEEK_SET) == 0);
     CHECK(upstream_attach(&r->io, file) == 0);
     return file;
 }
@@ -151,7 +151,7 @@ static struct tool tool_of(struct allocator *allocator)
 {
     static const struct subcommand COMMAND = {.name = "fuzz"};
     static struct tool_node node = {.name = "n1", .address = "n1:8080"};
-    static char *words[] = {NULL};
+    static char *words[] = {nullptr};
     return (struct tool){.command = &COMMAND,
                          .arguments = words,
                          .words = words,
@@ -236,7 +236,7 @@ static void tell_story(struct bytes records, size_t in_base, struct allocator *a
     int64_t size = record_read(&rec, records);
     if (size <= 0)
         return;
-    rewind_init(&r, allocator, NULL, NULL);
+    rewind_init(&r, allocator, nullptr, nullptr);
     r.skews = &skews;
     buffer_append(&r.spans, bytes_of(&(struct rewind_span){.newest_ms = REWIND_LATEST},
                                      sizeof(struct rewind_span)));

@@ -16,7 +16,7 @@
 static void feed(struct tunnel_ends *e, struct bytes bytes)
 {
     struct rig_wire *wire = &e->rig.wires[0];
-    struct link *link = NULL;
+    struct link *link = nullptr;
     if (e->end == END_LEADER_OF_PEER)
         link = pair_link(&e->pair, 0, 1, LINK_SENDER);
     else if (e->end == END_FOLLOWER)
@@ -25,7 +25,7 @@ static void feed(struct tunnel_ends *e, struct bytes bytes)
         gateway_carrier_read(&e->rig.gateway->carriers[0], e->pair.now, bytes);
     else if (wire->has_session && session_wants_input(&wire->session))
         session_read(&wire->session, e->pair.now, bytes);
-    if (link != NULL)
+    if (link != nullptr)
         link_read(link, e->pair.now, bytes);
 }
 
@@ -55,7 +55,7 @@ static void repair(const struct tunnel_ends *e, struct bytes from, struct buffer
     const uint8_t *end;
     struct frame frame;
     while (e->end == END_ASKING_GATEWAY && from.size > 0 && frame_header(from, &frame) < 0 &&
-           (end = memchr(from.data, '\n', from.size)) != NULL) {
+           (end = memchr(from.data, '\n', from.size)) != nullptr) {
         buffer_append(out, bytes_of(from.data, (size_t)(end + 1 - from.data)));
         from = bytes_after(from, (size_t)(end + 1 - from.data));
     }

@@ -65,7 +65,7 @@ static uint64_t read_replies(struct bytes all, size_t cut, enum choice choice)
     failing_allocator_init(&heap);
     fuzz_limit(&heap, BYTES_AT_MOST);
     FILE *file = fdopen(fuzz_file(bytes_after(all, cut), path), "r");
-    CHECK(file != NULL && fseek(file, 0, SEEK_SET) == 0);
+    CHECK(file != nullptr && fseek(file, 0, SEEK_SET) == 0);
     remote_init(&r, "fuzz", &heap.allocator);
     CHECK(upstream_attach(&r.io, file) == 0);
     buffer_append(&r.io.replies, bytes_of(all.data, cut));

@@ -28,7 +28,7 @@ bool fuzz_input_begin(struct fuzz_input *in, const uint8_t *data, size_t size)
 uint8_t *fuzz_copy(struct bytes bytes)
 {
     uint8_t *copy = malloc(bytes.size == 0 ? 1 : bytes.size);
-    CHECK(copy != NULL);
+    CHECK(copy != nullptr);
     if (bytes.size > 0)
         memcpy(copy, bytes.data, bytes.size);
     return copy;

@@ -11,10 +11,10 @@
 /* The bytes of a line, its type and its end included. The line is left in `line` without both. */
 static size_t take_line(struct bytes from, struct bytes *line)
 {
-    const uint8_t *end = from.size < 3 ? NULL : memchr(from.data, '\r', from.size - 1);
-    CHECK(end != NULL && end[1] == '\n');
+    const uint8_t *end = from.size < 3 ? nullptr : memchr(from.data, '\r', from.size - 1);
+    CHECK(end != nullptr && end[1] == '\n');
     *line = bytes_of(from.data + 1, (size_t)(end - from.data) - 1);
-    CHECK(line->size == 0 || memchr(line->data, '\n', line->size) == NULL);
+    CHECK(line->size == 0 || memchr(line->data, '\n', line->size) == nullptr);
     return line->size + 3;
 }
 

@@ -27,7 +27,7 @@ void seeds_write(const char *target, uint8_t choices, struct bytes bytes)
     CHECK(mkdir(path, 0777) == 0 || errno == EEXIST);
     snprintf(path, sizeof path, "%s/%s/seed-%03u", directory, target, ++written);
     FILE *file = fopen(path, "wb");
-    CHECK(file != NULL);
+    CHECK(file != nullptr);
     CHECK(fwrite(prefix, 1, sizeof prefix, file) == sizeof prefix);
     CHECK(fwrite(bytes.data, 1, bytes.size, file) == bytes.size);
     CHECK(fclose(file) == 0);
@@ -115,7 +115,7 @@ static void send_delta(struct fixture *f, struct buffer *frames)
     struct record rec = {
         .key = bytes_text("k"), .value = bytes_text("v"), .stamp = 5, .origin = 99};
     struct peer_entry entry = peer_entry_of(&rec);
-    peer_delta_begin(x, PEER_CHECKED, NULL);
+    peer_delta_begin(x, PEER_CHECKED, nullptr);
     note_frame(x, frames);
     peer_delta_records(x, &rec, 1);
     note_frame(x, frames);
@@ -123,7 +123,7 @@ static void send_delta(struct fixture *f, struct buffer *frames)
     note_frame(x, frames);
     peer_mark_listed(x, STORE_PARTITIONS);
     note_frame(x, frames);
-    peer_delta_end(x, NULL, 0);
+    peer_delta_end(x, nullptr, 0);
     note_frame(x, frames);
     peer_members(x, "m", "h", 1);
     note_frame(x, frames);
@@ -136,11 +136,11 @@ static void send_delta(struct fixture *f, struct buffer *frames)
 static void send_requests(struct fixture *f, struct buffer *frames)
 {
     struct peer *x = &f->x;
-    peer_ask(x, NULL);
+    peer_ask(x, nullptr);
     note_frame(x, frames);
     peer_heartbeat_durable(x, &f->node->replica.vector, &f->node->replica.vector);
     note_frame(x, frames);
-    peer_request(x, PEER_SCRUBS, 2, 1, NULL, f->node->replica.store);
+    peer_request(x, PEER_SCRUBS, 2, 1, nullptr, f->node->replica.store);
     note_frame(x, frames);
     peer_vote(x, 0);
     note_frame(x, frames);
@@ -180,7 +180,7 @@ static void append_file(const struct stored *t, const char *kind, unsigned numbe
                         struct buffer *out)
 {
     const struct memory_file *f = stored_file(t, kind, number);
-    if (f == NULL)
+    if (f == nullptr)
         return;
     struct bytes bytes = memory_file_bytes(f);
     while (bytes.size > 0 && bytes.data[bytes.size - 1] == 0)

@@ -193,7 +193,7 @@ static void seed_story(struct bytes commands)
     buffer_init(&records, &p.wire_allocator);
     const struct memory_file *journal =
         memory_disk_find(p.nodes[0].disk, "journal-0000000000000001");
-    CHECK(journal != NULL);
+    CHECK(journal != nullptr);
     struct bytes rest = bytes_after(memory_file_bytes(journal), SEGMENT_HEADER_BYTES);
     for (int64_t size; (size = segment_entry_decode(&e, rest)) > 0 && e.kind != ENTRY_ZEROS;) {
         if (e.kind == ENTRY_RECORD && e.record.kind != RECORD_CLUSTER)

@@ -8,7 +8,7 @@ static void give_map(struct pair *p)
 {
     struct node *n = p->nodes[0].node;
     struct shard_map *map = allocator_zalloc(n->replica.allocator, sizeof *map);
-    CHECK(map != NULL);
+    CHECK(map != nullptr);
     shard_map_init_whole(map, "a");
     shard_map_seal(map);
     migration_use_file(&n->clients, map, p->now);

@@ -65,7 +65,7 @@ void announced_open(struct sim *s, struct sim_node *n)
         return;
     struct key_changes *changes = &n->node->replica.changes;
     struct announced *a = n->announced = malloc(sizeof *a);
-    CHECK(a != NULL);
+    CHECK(a != nullptr);
     *a = (struct announced){.sim = s, .node = n, .listener = *changes};
     hash_set_init(&a->expiries, &s->plain);
     changes->report = note_change;
@@ -74,8 +74,8 @@ void announced_open(struct sim *s, struct sim_node *n)
 
 void announced_close(struct sim_node *n)
 {
-    if (n->announced != NULL)
+    if (n->announced != nullptr)
         hash_set_close(&n->announced->expiries);
     free(n->announced);
-    n->announced = NULL;
+    n->announced = nullptr;
 }

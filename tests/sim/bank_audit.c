@@ -21,7 +21,7 @@ static int64_t amount_of(const struct record *rec)
         return (int64_t)get_u64(rec->value.data);
     memcpy(text, rec->value.data,
            rec->value.size < sizeof text ? rec->value.size : sizeof text - 1);
-    return strtoll(text, NULL, 10);
+    return strtoll(text, nullptr, 10);
 }
 
 int64_t bank_sum(struct store *store)
@@ -50,7 +50,7 @@ static void audit_files(struct sim *s, const struct sim_node *n, struct memory_d
     struct replica other = {0};
     CHECK(replica_init(&other, &n->config, &s->plain, sim_now(s, n)) == 0);
     struct storage *storage = storage_new(&other, &disk->disk, &config);
-    CHECK(storage != NULL);
+    CHECK(storage != nullptr);
     while ((left = storage_recover(storage, sim_now(s, n))) > 0) {
     }
     int64_t sum = bank_sum(other.store);
@@ -117,7 +117,7 @@ void bank_audit(struct sim *s, struct sim_node *n)
         audit_node(s, n);
         go_on_with_backup(s, n);
     }
-    if (n->disk.storage != NULL && !n->mixed.disk && !s->healing &&
+    if (n->disk.storage != nullptr && !n->mixed.disk && !s->healing &&
         (replica_is_paused(&n->node->replica) || random_below(&s->disks, DISK_ONE_IN) == 0))
         audit_disk(s, n);
 }

@@ -37,15 +37,15 @@ static const struct dialogue *first_stale(const struct sim *s)
     const struct dialogues *all = dialogues_of(s);
     for (uint32_t seat = 0; seat < ALL_SEATS; seat++) {
         const struct dialogue *d = all->seats[seat];
-        if (d != NULL && d->left_ms == 0 && d->has_price && d->price < all->price)
+        if (d != nullptr && d->left_ms == 0 && d->has_price && d->price < all->price)
             return d;
     }
-    return NULL;
+    return nullptr;
 }
 
 static bool all_are_fresh(struct sim *s)
 {
-    return first_stale(s) == NULL;
+    return first_stale(s) == nullptr;
 }
 
 void caches_await_fresh(struct sim *s)

@@ -54,7 +54,7 @@ struct issued *issued_find(struct checker *c, uint32_t key, uint64_t stamp, uint
         if (h->records[at].stamp == stamp && h->records[at].origin == origin)
             return &h->records[at];
     }
-    return NULL;
+    return nullptr;
 }
 
 void checker_except_below(struct checker *c, uint32_t key, uint64_t stamp)
@@ -68,7 +68,7 @@ static void issued_insert(struct key_history *h, struct issued x)
     if (h->count == h->capacity) {
         h->capacity = h->capacity == 0 ? 64 : h->capacity * 2;
         h->records = realloc(h->records, h->capacity * sizeof *h->records);
-        CHECK(h->records != NULL);
+        CHECK(h->records != nullptr);
     }
     const struct seen place = seen_issued(&x);
     uint32_t at = position_of(h, &place);
@@ -106,7 +106,7 @@ static bool is_as_issued(struct sim *s, const struct sim_node *n, uint32_t key,
     case WRITE_DELETE:
         return rec->tombstone;
     default: /* of what had been written before, time aside */
-        return x != NULL && (rec->tombstone || hash_key(rec->value) == x->value_hash);
+        return x != nullptr && (rec->tombstone || hash_key(rec->value) == x->value_hash);
     }
 }
 
@@ -116,14 +116,14 @@ static uint64_t lost_delete(struct checker *c, const struct node_view *v, uint32
                             uint64_t stamp)
 {
     const struct issued *x = issued_find(c, key, v->ever[key].stamp, v->ever[key].origin);
-    return v->returned && x != NULL && x->tombstone && x->has_skew && x->stamp > stamp ? x->stamp
-                                                                                       : 0;
+    return v->returned && x != nullptr && x->tombstone && x->has_skew && x->stamp > stamp ? x->stamp
+                                                                                          : 0;
 }
 
 /* Counts a check of a live record against the greatest one of its key, which has this stamp. */
 static bool may_be_back(struct sim *s, const struct issued *x, uint64_t greatest)
 {
-    bool is_lost = x != NULL && x->lost_delete != 0 && x->lost_delete == greatest;
+    bool is_lost = x != nullptr && x->lost_delete != 0 && x->lost_delete == greatest;
     return excused(s, CHECK_BEATEN, is_lost ? EXCUSE_BIT(LOST_SKEW) : 0);
 }
 
@@ -146,7 +146,7 @@ void checker_issued(struct sim *s, const struct sim_node *n, uint32_t key, uint6
                  (unsigned long long)(v->last_issued > v->greatest_seen ? v->last_issued
                                                                         : v->greatest_seen));
     for (uint32_t k = 0; k < s->plan.keys; k++) {
-        if (issued_find(c, k, stamp, origin) != NULL)
+        if (issued_find(c, k, stamp, origin) != nullptr)
             sim_fail(s, 5, "two writes have stamp %llx of %s", (unsigned long long)stamp, n->name);
     }
     v->last_issued = stamp;
@@ -176,10 +176,10 @@ void checker_acked(struct sim *s, const struct sim_node *n, uint64_t stamp, uint
 {
     struct checker *c = s->checker;
     uint32_t holders = 0, key = 0;
-    struct issued *x = NULL;
-    for (; key < s->plan.keys && x == NULL; key++)
+    struct issued *x = nullptr;
+    for (; key < s->plan.keys && x == nullptr; key++)
         x = issued_find(c, key, stamp, n->config.origin);
-    if (x == NULL || peers == 0)
+    if (x == nullptr || peers == 0)
         return;
     key--;
     /* An impostor has the records that it has confirmed, although the checker does not read its store. */
@@ -189,7 +189,7 @@ void checker_acked(struct sim *s, const struct sim_node *n, uint64_t stamp, uint
         const struct node_view *v = &c->views[i];
         const struct sim_node *m = &s->nodes[i];
         /* One that has just ended may have confirmed what had been deleted and dropped on its way there. */
-        const struct vector *claimed = m->node != NULL ? &m->node->replica.vector : &v->before;
+        const struct vector *claimed = m->node != nullptr ? &m->node->replica.vector : &v->before;
         bool claims = vector_covers(claimed, x->origin, stamp);
         holders += i != n->index && (issued_compare(&v->ever[key], x) >= 0 || claims);
     }
@@ -203,7 +203,7 @@ void checker_acked(struct sim *s, const struct sim_node *n, uint64_t stamp, uint
 void checker_open(struct sim *s)
 {
     s->checker = calloc(1, sizeof *s->checker);
-    CHECK(s->checker != NULL);
+    CHECK(s->checker != nullptr);
     for (uint32_t i = 0; i < SIM_NODES_MAX; i++) {
         vector_init(&s->checker->views[i].before, &s->plain);
         vector_init(&s->checker->views[i].durable, &s->plain);
@@ -239,7 +239,7 @@ static struct seen seen_of(struct checker *c, uint32_t key, bool found, const st
     return (struct seen){.present = true,
                          .tombstone = rec->tombstone,
                          .swept = rec->tombstone && rec->expires_ms != 0,
-                         .since = x != NULL ? x->since : rec->stamp,
+                         .since = x != nullptr ? x->since : rec->stamp,
                          .stamp = rec->stamp,
                          .origin = rec->origin};
 }
@@ -264,7 +264,7 @@ static const struct issued *greatest_covered(const struct sim *s, const struct v
         if (vector_covers(by, h->records[i].origin, h->records[i].stamp))
             return &h->records[i];
     }
-    return NULL;
+    return nullptr;
 }
 
 int seen_compare(const struct seen *a, const struct seen *b)
@@ -315,7 +315,7 @@ static void check_origin_of(struct sim *s, const struct sim_node *n, uint32_t ke
                             const struct record *rec)
 {
     struct issued *x = issued_find(s->checker, key, rec->stamp, rec->origin);
-    if (x == NULL)
+    if (x == nullptr)
         sim_fail(s, 4, "%s holds a record of k%u that no client wrote", n->name, key);
     else if (rec->tombstone && !x->tombstone)
         check_made_tombstone(s, n, key, x);
@@ -346,7 +346,7 @@ static void check_growth(struct sim *s, const struct sim_node *n, uint32_t key,
         sim_fail(s, 8, "%s has k%u back, which it had seen beaten", n->name, key);
     bool same = was->present && was->stamp == is->stamp && was->origin == is->origin;
     /* A repair may bring a record that has expired. Clients do not see it, and it is swept soon. */
-    bool live = !is->tombstone && (text == NULL || !has_expired(s, text));
+    bool live = !is->tombstone && (text == nullptr || !has_expired(s, text));
     if (!same && live && vector_covers(&v->before, is->origin, is->stamp))
         sim_fail(s, 8, "%s took in a record of k%u that its vector covered", n->name, key);
     if (is->origin != n->config.origin && !same &&
@@ -364,9 +364,9 @@ static void check_growth(struct sim *s, const struct sim_node *n, uint32_t key,
     if (v->greatest_seen < is->stamp)
         v->greatest_seen = is->stamp;
     const struct issued *x = greatest_covered(s, &v->before, key);
-    v->late[key] = x != NULL && issued_compare(is, x) < 0;
+    v->late[key] = x != nullptr && issued_compare(is, x) < 0;
     struct issued *came = issued_find(s->checker, key, is->stamp, is->origin);
-    if (came != NULL && v->late[key])
+    if (came != nullptr && v->late[key])
         came->came_late = true;
 }
 
@@ -425,9 +425,9 @@ static void check_drop(struct sim *s, const struct sim_node *n, uint32_t key)
     uint64_t stamp_ms = sim_now(s, n).wall_ms + n->node->replica.clock.skew_ms;
     const struct issued *x = issued_find(c, key, was->stamp, was->origin);
     /* An expired record may become a tombstone and be dropped in one go. */
-    if (!was->tombstone && (x == NULL || !has_expired(s, x))) {
+    if (!was->tombstone && (x == nullptr || !has_expired(s, x))) {
         /* So may a record that a comparison has deleted, beyond --tombstone-memory. */
-        bool may_drop_at_once = x != NULL && n->config.tombstone_memory_bytes != 0;
+        bool may_drop_at_once = x != nullptr && n->config.tombstone_memory_bytes != 0;
         if (may_drop_at_once && is_beaten_by_delete(s, key, x))
             note_forced_drop(s, n, key);
         else if (may_drop_at_once && seen_compare(was, &c->dropped[key]) < 0) /* from an old disk */
@@ -450,17 +450,17 @@ static void check_drop(struct sim *s, const struct sim_node *n, uint32_t key)
     for (uint32_t i = 0; i < s->size; i++) {
         const struct sim_node *m = &s->nodes[i];
         const struct member *member = members_find(&n->node->mesh.members, bytes_text(m->name));
-        if (member == NULL || member->origin != m->config.origin) {
+        if (member == nullptr || member->origin != m->config.origin) {
             checker_except_returned(s, m, key);
             continue;
         }
         const struct vector *durable =
-            m->node != NULL ? &m->node->replica.durable : &c->views[i].durable;
+            m->node != nullptr ? &m->node->replica.durable : &c->views[i].durable;
         if (m->keeps_disk && !c->views[i].disk_void &&
             !vector_covers(durable, was->origin, was->stamp))
             sim_fail(s, 9, "%s dropped the tombstone of k%u, which is not on the disk of %s",
                      n->name, key, m->name);
-        if (m->node == NULL)
+        if (m->node == nullptr)
             continue;
         const struct seen *there = &c->views[i].now[key];
         /* The same record, still to expire there, will do so by itself. */
@@ -490,7 +490,7 @@ static void look_at_key(struct sim *s, struct sim_node *n, uint32_t key)
     }
     v->now[key] = is;
     sim_trace(s, is.stamp);
-    if (s->story != NULL)
+    if (s->story != nullptr)
         fprintf(s->story, "                    %s: k%u is now %s %llx/%04llx\n", n->name, key,
                 !found         ? "absent"
                 : is.tombstone ? "deleted"
@@ -506,7 +506,7 @@ static bool was_beaten(const struct sim *s, const struct sim_node *n, uint32_t k
 {
     const struct seen *greatest = &s->checker->views[n->index].greatest[key];
     const struct issued *g = issued_find(s->checker, key, greatest->stamp, greatest->origin);
-    bool dead = greatest->tombstone || (g != NULL && has_expired(s, g));
+    bool dead = greatest->tombstone || (g != nullptr && has_expired(s, g));
     return dead && issued_compare(greatest, x) >= 0;
 }
 
@@ -517,7 +517,7 @@ static bool was_seen(const struct sim *s, const struct sim_node *n, uint32_t key
 {
     const struct seen *is = &s->checker->views[n->index].now[key];
     const struct issued *p = issued_find(s->checker, key, is->stamp, is->origin);
-    return p != NULL && p->deleted_stamp != 0 && !p->came_late &&
+    return p != nullptr && p->deleted_stamp != 0 && !p->came_late &&
            vector_covers(&n->node->replica.vector, p->deleted_origin, p->deleted_stamp);
 }
 
@@ -533,14 +533,14 @@ static void check_covered(struct sim *s, const struct sim_node *n, uint32_t key)
     const struct node_view *v = &s->checker->views[n->index];
     const struct seen *is = &v->now[key];
     const struct issued *x = greatest_covered(s, &n->node->replica.vector, key);
-    if (x == NULL || (is->present && issued_compare(is, x) >= 0))
+    if (x == nullptr || (is->present && issued_compare(is, x) >= 0))
         return;
     bool excused =
         x->since <= s->checker->unseen_below[key] && (v->late[key] || !was_seen(s, n, key));
     /* What comes back from a disk may have expired, and not have been swept yet. */
     const struct issued *pending_text = issued_find(s->checker, key, is->stamp, is->origin);
     bool live =
-        is->present && !is->tombstone && (pending_text == NULL || !has_expired(s, pending_text));
+        is->present && !is->tombstone && (pending_text == nullptr || !has_expired(s, pending_text));
     if (live && !excused && !may_be_back(s, pending_text, x->stamp))
         sim_fail(s, x->tombstone ? 8 : 10, "%s holds an older k%u than its vector says", n->name,
                  key);
@@ -553,7 +553,7 @@ static void checker_see_covered(struct sim *s, const struct sim_node *n, uint32_
 {
     struct node_view *v = &s->checker->views[n->index];
     const struct issued *x = greatest_covered(s, &v->before, key);
-    if (x != NULL && issued_compare(&v->greatest[key], x) < 0)
+    if (x != nullptr && issued_compare(&v->greatest[key], x) < 0)
         v->greatest[key] = seen_issued(x);
 }
 
@@ -624,9 +624,9 @@ static void look_at_impostor(struct sim *s, const struct sim_node *n)
 
 void checker_look_at_keys(struct sim *s, struct sim_node *n)
 {
-    if (n->node != NULL && n->stranger == STRANGER_NAME)
+    if (n->node != nullptr && n->stranger == STRANGER_NAME)
         look_at_impostor(s, n);
-    if (n->stranger || n->node == NULL)
+    if (n->stranger || n->node == nullptr)
         return;
     note_forced(s, n);
     for (uint32_t k = 0; k < s->plan.keys; k++)
@@ -636,7 +636,7 @@ void checker_look_at_keys(struct sim *s, struct sim_node *n)
 void checker_look(struct sim *s, struct sim_node *n)
 {
     checker_look_at_keys(s, n);
-    if (n->stranger || n->node == NULL)
+    if (n->stranger || n->node == nullptr)
         return;
     note_turn(s, n);
     CHECK(vector_copy(&s->checker->views[n->index].before, &n->node->replica.vector) == 0);
@@ -650,7 +650,7 @@ void checker_look(struct sim *s, struct sim_node *n)
     check_vectors(s, n);
     if (s->checker->looks % RELOAD_ONE_IN == 0)
         checker_reload(s, n);
-    if (++s->checker->looks % DEEP_LOOK_ONE_IN != 0 && n->node->mesh.delta_source == NULL &&
+    if (++s->checker->looks % DEEP_LOOK_ONE_IN != 0 && n->node->mesh.delta_source == nullptr &&
         !caught_up)
         return;
     for (uint32_t k = 0; k < s->plan.keys; k++)
@@ -668,7 +668,7 @@ void checker_link_ended(struct sim *s, const char *reason)
                                          "not a frame", "expanded",          "getting one",
                                          "are allowed", "for digests"};
     for (size_t i = 0; i < sizeof faults / sizeof faults[0]; i++) {
-        if (strstr(reason, faults[i]) != NULL && strstr(reason, "--max-clock-drift") == NULL)
+        if (strstr(reason, faults[i]) != nullptr && strstr(reason, "--max-clock-drift") == nullptr)
             sim_fail(s, 13, "a link ended since %s", reason);
     }
 }

@@ -63,7 +63,7 @@ void check_vectors(struct sim *s, const struct sim_node *n)
     for (uint32_t i = 0; i < SIM_NODES_MAX; i++) {
         const struct sim_node *m = &s->nodes[i];
         uint64_t ms =
-            m->node == NULL ? own_ms : sim_now(s, m).wall_ms + m->node->replica.clock.skew_ms;
+            m->node == nullptr ? own_ms : sim_now(s, m).wall_ms + m->node->replica.clock.skew_ms;
         *latest_ms = ms > *latest_ms ? ms : *latest_ms;
     }
     const struct vector *vectors[] = {&r->vector, &r->durable, &r->dropped};
@@ -79,7 +79,7 @@ void check_stranger(struct sim *s, const struct sim_node *n)
 {
     const struct sim_node *stranger = &s->nodes[SIM_NODES_MAX - 1];
     if (stranger->exists && stranger->stranger != STRANGER_NAME &&
-        members_find(&n->node->mesh.members, bytes_text(stranger->name)) != NULL)
+        members_find(&n->node->mesh.members, bytes_text(stranger->name)) != nullptr)
         sim_fail(s, 16, "%s counts a stranger among its members", n->name);
 }
 
@@ -130,13 +130,13 @@ void checker_read(struct sim *s, const struct sim_node *n, uint32_t key, struct 
 {
     struct record rec;
     struct bytes value = bytes_of(reply.data, reply.size - 1);
-    const struct issued *x = NULL;
+    const struct issued *x = nullptr;
     if (look_up(s, n, key, &rec) && !rec.tombstone)
         x = issued_find(s->checker, key, rec.stamp, rec.origin);
-    if (x != NULL && x->expires_ms != 0 && x->expires_ms <= sim_now(s, n).wall_ms)
-        x = NULL;
-    if (x == NULL && !bytes_equal(value, bytes_text("NOT_FOUND")))
+    if (x != nullptr && x->expires_ms != 0 && x->expires_ms <= sim_now(s, n).wall_ms)
+        x = nullptr;
+    if (x == nullptr && !bytes_equal(value, bytes_text("NOT_FOUND")))
         sim_fail(s, 8, "a client of %s reads k%u, which is deleted or has expired", n->name, key);
-    else if (x != NULL && hash_key(value) != x->value_hash)
+    else if (x != nullptr && hash_key(value) != x->value_hash)
         sim_fail(s, 2, "a client of %s reads another k%u than is there", n->name, key);
 }

@@ -23,7 +23,7 @@ void checker_promised(struct sim *s, const struct sim_node *n, uint64_t stamp)
 {
     for (uint32_t k = 0; k < s->plan.keys; k++) {
         struct issued *x = issued_find(s->checker, k, stamp, n->config.origin);
-        if (x == NULL || x->promised)
+        if (x == nullptr || x->promised)
             continue;
         x->promised = true;
         x->promised_by = n->index;
@@ -54,7 +54,7 @@ void checker_disk_void(struct sim *s, const struct sim_node *n)
 /* What peers may have been told by now. */
 void checker_note_durable(struct sim *s, const struct sim_node *n)
 {
-    if (n->disk.storage != NULL)
+    if (n->disk.storage != nullptr)
         CHECK(vector_copy(&view_of(s, n)->durable, &n->node->replica.durable) == 0);
 }
 
@@ -79,8 +79,8 @@ static bool is_news(const struct sim *s, const struct sim_node *n, const struct 
     for (uint32_t i = 0; i < s->size; i++) {
         const struct sim_node *m = &s->nodes[i];
         const struct vector *seen =
-            m->node != NULL ? &m->node->replica.vector : &s->checker->views[i].durable;
-        if (m != n && (m->node != NULL || m->keeps_disk) &&
+            m->node != nullptr ? &m->node->replica.vector : &s->checker->views[i].durable;
+        if (m != n && (m->node != nullptr || m->keeps_disk) &&
             !vector_covers(seen, x->origin, x->stamp))
             return true;
     }
@@ -95,7 +95,7 @@ void checker_except_returned(struct sim *s, const struct sim_node *n, uint32_t k
     const struct node_view *v = &c->views[n->index];
     const struct seen *is = &v->now[key];
     struct issued *x = issued_find(c, key, is->stamp, is->origin);
-    if (!v->returned || n->node == NULL || x == NULL || is->tombstone ||
+    if (!v->returned || n->node == nullptr || x == nullptr || is->tombstone ||
         issued_compare(&c->dropped[key], x) <= 0 || !is_news(s, n, x))
         return;
     x->came_late = true;

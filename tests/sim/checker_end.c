@@ -18,7 +18,7 @@ static bool is_live(const struct sim *s, uint32_t node, uint32_t key)
     if (!is->present || is->tombstone)
         return false;
     const struct issued *x = issued_find(s->checker, key, is->stamp, is->origin);
-    return x == NULL || !has_expired(s, x);
+    return x == nullptr || !has_expired(s, x);
 }
 
 /* Whether two nodes read the same for a key, value and all. */
@@ -37,20 +37,20 @@ static bool reads_equal(struct sim *s, uint32_t a, uint32_t b, uint32_t key)
 /* A disk that takes writes again is written to again, by itself. */
 static bool takes_writes(const struct node *n)
 {
-    return n->storage == NULL || n->storage->error == 0;
+    return n->storage == nullptr || n->storage->error == 0;
 }
 
 static bool is_linked(const struct sim *s)
 {
     for (uint32_t i = 0; i < s->size; i++) {
         const struct node *n = s->nodes[i].node;
-        if (n == NULL || n->replica.joining || !takes_writes(n) ||
-            mesh_linked_count(&n->mesh) != s->size - 1 || n->mesh.delta_source != NULL ||
+        if (n == nullptr || n->replica.joining || !takes_writes(n) ||
+            mesh_linked_count(&n->mesh) != s->size - 1 || n->mesh.delta_source != nullptr ||
             n->mesh.deltas_out > 0)
             return false;
         for (uint32_t k = 0; k < s->size; k++) {
             const struct node *m = s->nodes[k].node;
-            if (m != NULL &&
+            if (m != nullptr &&
                 vector_get(&n->replica.vector, m->replica.origin) < m->replica.last_write)
                 return false;
         }
@@ -78,7 +78,7 @@ bool checker_is_converged(struct sim *s)
 static bool has_expired_early(struct sim *s, uint32_t key, const struct seen *tombstone)
 {
     const struct issued *x = issued_find(s->checker, key, tombstone->stamp, tombstone->origin);
-    return x != NULL && has_expired(s, x) && x->expires_ms > SIM_START_WALL_MS + s->now_ms;
+    return x != nullptr && has_expired(s, x) && x->expires_ms > SIM_START_WALL_MS + s->now_ms;
 }
 
 bool checker_is_swept(struct sim *s)
@@ -87,7 +87,8 @@ bool checker_is_swept(struct sim *s)
         const struct sim_node *n = &s->nodes[i];
         for (uint32_t k = 0; k < s->plan.keys; k++) {
             const struct seen *is = &s->checker->views[i].now[k];
-            if (n->node != NULL && is->present && is->tombstone && !has_expired_early(s, k, is) &&
+            if (n->node != nullptr && is->present && is->tombstone &&
+                !has_expired_early(s, k, is) &&
                 vector_covers(&n->node->replica.vector, is->origin, is->stamp))
                 return false;
         }
@@ -106,7 +107,7 @@ static void check_greatest(struct sim *s, uint32_t key)
             greatest = *g;
     }
     const struct issued *x = issued_find(c, key, greatest.stamp, greatest.origin);
-    if (x == NULL)
+    if (x == nullptr)
         return;
     bool dead = x->tombstone || x->killed || has_expired(s, x);
     for (uint32_t i = 0; i < s->size; i++) {
@@ -141,7 +142,7 @@ static void check_digests(struct sim *s, const struct sim_node *n)
         return;
     uint64_t *sums = calloc(STORE_PARTITIONS, sizeof *sums);
     uint64_t live = 0;
-    for (uint32_t k = 0; sums != NULL && k < s->plan.keys; k++) {
+    for (uint32_t k = 0; sums != nullptr && k < s->plan.keys; k++) {
         struct record rec;
         if (!look_up(s, n, k, &rec) || rec.tombstone)
             continue;
@@ -149,7 +150,7 @@ static void check_digests(struct sim *s, const struct sim_node *n)
         sums[store_partition(rec.key)] +=
             hash_mix(hash_key(rec.key), hash_mix(rec.origin, rec.stamp));
     }
-    for (uint32_t p = 0; sums != NULL && p < STORE_PARTITIONS; p++) {
+    for (uint32_t p = 0; sums != nullptr && p < STORE_PARTITIONS; p++) {
         if (sums[p] != store_partition_digest(n->node->replica.store, p) && !parts_are_in(p))
             sim_fail(s, 12, "%s has a false digest of partition %u", n->name, p);
     }
@@ -195,7 +196,7 @@ static void check_laws(struct sim *s, uint32_t key)
                                      .tombstone = x->tombstone};
     }
     struct store *a = store_new(&s->plain, 1), *b = store_new(&s->plain, 2);
-    if (count > 0 && a != NULL && b != NULL) {
+    if (count > 0 && a != nullptr && b != nullptr) {
         struct record of_a, of_b;
         merge_shuffled(s, a, records, count);
         merge_shuffled(s, b, records, count);

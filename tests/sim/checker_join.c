@@ -46,7 +46,8 @@ static bool has_forgotten(const struct sim_node *n, const struct sim_node *m)
     for (uint32_t i = 0; i < members->address_count; i++) {
         const struct address *a = members->addresses[i];
         if (strcmp(a->host, m->host) == 0)
-            return address_is_forgotten(a) || (a->member != NULL && !member_is_active(a->member));
+            return address_is_forgotten(a) ||
+                   (a->member != nullptr && !member_is_active(a->member));
     }
     return false;
 }
@@ -66,7 +67,7 @@ void checker_join_started(struct sim *s, const struct sim_node *n)
     v->joining = true;
     for (uint32_t i = 0; i < s->size; i++) {
         const struct sim_node *m = &s->nodes[i];
-        bool there = m != n && m->node != NULL && !m->node->replica.refilling;
+        bool there = m != n && m->node != nullptr && !m->node->replica.refilling;
         CHECK(vector_copy(&v->owed[i], there ? &m->node->replica.vector : &s->checker->nothing) ==
               0);
         there = there && !m->node->replica.joining;
@@ -98,7 +99,7 @@ static bool is_troubled(const struct sim *s, const struct sim_node *n, uint64_t 
     uint64_t until_ms = later(s->checker->views[n->index].upset_ms, n->paused_until_ms);
     until_ms = later(until_ms, later(n->failing_until_ms, n->disk.failing_until_ms));
     bool clock = c->frozen_ms != 0 || llabs(c->offset_ms) > 2000 || llabs(c->drift_ppm) > 1000;
-    return clock || n->node == NULL || is_impersonated(s, n) ||
+    return clock || n->node == nullptr || is_impersonated(s, n) ||
            (until_ms != 0 && until_ms + AFTERMATH_MS > since_ms);
 }
 
@@ -114,7 +115,7 @@ static bool has_forgotten_any(const struct sim *s, const struct sim_node *n)
 static bool is_linked_to(const struct sim_node *n, const struct sim_node *m)
 {
     const struct member *member = members_find(&n->node->mesh.members, bytes_text(m->name));
-    return member != NULL && (member->sender != NULL || member->receiver != NULL);
+    return member != nullptr && (member->sender != nullptr || member->receiver != nullptr);
 }
 
 /* It may have been given the address of one peer that is down, and so have heard of no other. */
@@ -123,7 +124,7 @@ static bool can_hear_of(const struct sim *s, const struct sim_node *n, const str
     bool can = knows(n, m), alone = has_forgotten_any(s, n);
     for (uint32_t i = 0; i < s->size && !can && !alone; i++) {
         const struct sim_node *other = &s->nodes[i];
-        can = other->node != NULL && is_linked_to(n, other) && knows(other, m) &&
+        can = other->node != nullptr && is_linked_to(n, other) && knows(other, m) &&
               s->checker->views[i].told_by_ms[m->index] <= s->now_ms && !has_forgotten(other, m);
     }
     return can;
@@ -145,12 +146,12 @@ static void check_owed(struct sim *s, const struct sim_node *n, const struct sim
     const struct node_view *v = &s->checker->views[n->index];
     const struct key_history *h = &s->checker->keys[key];
     const struct seen *is = &v->now[key];
-    const struct issued *x = NULL;
-    for (uint32_t i = 0; i < h->count && x == NULL; i++) {
+    const struct issued *x = nullptr;
+    for (uint32_t i = 0; i < h->count && x == nullptr; i++) {
         if (vector_covers(&v->owed[m->index], h->records[i].origin, h->records[i].stamp))
             x = &h->records[i];
     }
-    if (x == NULL || x->since <= s->checker->unseen_below[key] ||
+    if (x == nullptr || x->since <= s->checker->unseen_below[key] ||
         (is->present && issued_compare(is, x) >= 0))
         return;
     bool live = is->present && !is->tombstone;
@@ -174,7 +175,7 @@ static bool follows_forgetter(const struct sim *s, const struct sim_node *n,
 {
     for (uint32_t i = 0; i < s->size; i++) {
         const struct sim_node *other = &s->nodes[i];
-        if (other->node != NULL && !other->node->replica.joining && is_linked_to(n, other) &&
+        if (other->node != nullptr && !other->node->replica.joining && is_linked_to(n, other) &&
             has_forgotten(other, m))
             return true;
     }
@@ -201,7 +202,7 @@ static void check_empty(struct sim *s, const struct sim_node *n, const struct si
     const struct replica *r = &n->node->replica;
     /* Its keys may have been deleted or have expired since. Or n had tombstones, and has dropped them. Or n has caught
      * up with an impostor of m, and refuses m. */
-    if (v->keys[m->index] == 0 || m->node == NULL ||
+    if (v->keys[m->index] == 0 || m->node == nullptr ||
         store_live_count(m->node->replica.store) == 0 || w->started_ms > v->started_ms ||
         store_tombstone_count(r->store) > 0 || has_record(r->store) ||
         r->counters.records_received + r->counters.tombstones_dropped > 0 ||
@@ -219,7 +220,8 @@ static void note_empty_peers(struct sim *s, const struct sim_node *n)
     struct node_view *v = &s->checker->views[n->index];
     for (uint32_t i = 0; i < s->size && !n->node->mesh.is_new; i++) {
         const struct sim_node *m = &s->nodes[i];
-        if (m->node == NULL || !is_linked_to(n, m) || store_live_count(m->node->replica.store) != 0)
+        if (m->node == nullptr || !is_linked_to(n, m) ||
+            store_live_count(m->node->replica.store) != 0)
             continue;
         v->keys[i] = 0;
         if (!m->node->replica.joining)
@@ -242,7 +244,7 @@ static bool has_part(const struct sim_node *n)
 /* Whether m has data, or will have it again once it runs. */
 static bool keeps_data(const struct sim_node *m)
 {
-    if (m->node == NULL)
+    if (m->node == nullptr)
         return m->exists && m->keeps_disk;
     return !m->node->mesh.is_new && store_live_count(m->node->replica.store) > 0 && !has_part(m);
 }
@@ -260,11 +262,11 @@ static void check_part(struct sim *s, const struct sim_node *n)
 /* Whether a peer is sending it something. On a slow line, one value can take minutes. */
 static bool is_fed(const struct mesh *mesh)
 {
-    if (mesh->delta_source != NULL && mesh->delta_source->delta_in.begun)
+    if (mesh->delta_source != nullptr && mesh->delta_source->delta_in.begun)
         return true;
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct link *l = mesh->members.list[i]->receiver;
-        if (l != NULL && buffer_size(&l->in) > 0)
+        if (l != nullptr && buffer_size(&l->in) > 0)
             return true;
     }
     return false;
@@ -276,7 +278,8 @@ static bool has_returned_damaged(const struct sim *s, const struct sim_node *m)
     const struct node_view *views = s->checker->views;
     for (uint32_t i = 0; i < s->size && views[m->index].refilling; i++) {
         const struct node *other = s->nodes[i].node;
-        if (other != NULL && other->mesh.is_new && views[i].started_ms < views[m->index].started_ms)
+        if (other != nullptr && other->mesh.is_new &&
+            views[i].started_ms < views[m->index].started_ms)
             return true;
     }
     return false;

@@ -39,7 +39,7 @@ static void compare_stores(struct sim *s, const struct sim_node *n, struct store
 static bool is_written(const struct sim_node *n)
 {
     const struct storage *storage = n->disk.storage;
-    return storage != NULL && !storage->fatal && storage->error == 0 && !n->disk.harmed &&
+    return storage != nullptr && !storage->fatal && storage->error == 0 && !n->disk.harmed &&
            storage->recovery.pass != RECOVERY_SALVAGE && n->node->replica.outbox.records == 0 &&
            !replica_is_paused(&n->node->replica) && !n->node->replica.log.is_open;
 }
@@ -58,7 +58,7 @@ void checker_reload(struct sim *s, const struct sim_node *n)
     memory_disk_crash(&copy, MEMORY_KILL);
     CHECK(replica_init(&other, &n->config, &s->plain, sim_now(s, n)) == 0);
     struct storage *storage = storage_new(&other, &copy.disk, &config);
-    CHECK(storage != NULL);
+    CHECK(storage != nullptr);
     while ((left = storage_recover(storage, sim_now(s, n))) > 0) {
     }
     if (left != 0)

@@ -20,7 +20,7 @@ static uint64_t way_of(const struct sim *s)
 static bool each_port_has_answered(struct sim *s)
 {
     for (uint32_t i = 0; i < s->size; i++) {
-        if (s->nodes[i].node != NULL && s->leader->nodes[i].callers[0].answered_ms == 0)
+        if (s->nodes[i].node != nullptr && s->leader->nodes[i].callers[0].answered_ms == 0)
             return false;
     }
     return true;
@@ -36,7 +36,7 @@ static void expect_answers(struct sim *s, const char *form, uint64_t ms)
     s->leader->form = form;
     if (!callers_await(s, each_port_has_answered, ms))
         sim_fail(s, 39, "a leader port does not answer %s for %u ms", form, (unsigned)ms);
-    s->leader->form = NULL;
+    s->leader->form = nullptr;
 }
 
 static void fill_disks(struct sim *s)
@@ -72,7 +72,7 @@ static bool watched_has_stepped_down(struct sim *s)
 static void expect_rest(struct sim *s)
 {
     s->leader->watched = limits_leader(s);
-    if (s->leader->watched == NULL || callers_await(s, watched_has_stepped_down, TRANSFER_MS))
+    if (s->leader->watched == nullptr || callers_await(s, watched_has_stepped_down, TRANSFER_MS))
         sim_fail(s, 40, "the network stays as it is, and the lead does not come to rest");
 }
 
@@ -92,7 +92,7 @@ static bool next_term_is_promised(struct sim *s)
 
 static bool another_leads(struct sim *s)
 {
-    return limits_leader(s) != NULL && !watched_leads(s);
+    return limits_leader(s) != nullptr && !watched_leads(s);
 }
 
 /* The leader's disk is the first to fill. The others follow at some point of the election. */
@@ -118,7 +118,7 @@ static void tell_full_and_dead(struct sim *s, struct sim_node *leader)
 {
     leader_hush(s);
     fill_disks(s);
-    for (uint32_t i = 0; i < 2 && leader != NULL; i++) {
+    for (uint32_t i = 0; i < 2 && leader != nullptr; i++) {
         operator_restart(s, leader, MEMORY_KILL, LONG_MS);
         expect_answers(s, "GET value", ELECTION_MS);
         callers_pass(s, 1000);
@@ -272,6 +272,6 @@ static const struct operator_story STORIES[] = {{"disks fill", tell_disks_fill, 
 
 const struct operator_story *choice_story_at(uint64_t place)
 {
-    bool exists = place < sizeof STORIES / sizeof STORIES[0] && STORIES[place].tell != NULL;
-    return exists ? &STORIES[place] : NULL;
+    bool exists = place < sizeof STORIES / sizeof STORIES[0] && STORIES[place].tell != nullptr;
+    return exists ? &STORIES[place] : nullptr;
 }

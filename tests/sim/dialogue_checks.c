@@ -23,8 +23,9 @@ static struct parsed_reply parse_reply(struct bytes from)
     struct parsed_reply r = {0};
     size_t at = 0;
     for (int64_t left = 1; left > 0; left--) {
-        const uint8_t *end = at < from.size ? memchr(from.data + at, '\n', from.size - at) : NULL;
-        if (end == NULL)
+        const uint8_t *end =
+            at < from.size ? memchr(from.data + at, '\n', from.size - at) : nullptr;
+        if (end == nullptr)
             return (struct parsed_reply){0};
         uint8_t type = from.data[at];
         struct bytes item = bytes_of(from.data + at, (size_t)(end - from.data) - at);
@@ -40,7 +41,7 @@ static struct parsed_reply parse_reply(struct bytes from)
             item = bytes_of(from.data + at, (size_t)size);
             at += item.size + 2;
         }
-        r.first = r.first.data == NULL ? item : r.first;
+        r.first = r.first.data == nullptr ? item : r.first;
         r.error = type == '-' ? item : r.error;
         r.last = item;
     }
@@ -125,7 +126,7 @@ static void check_audience(struct sim *s, uint32_t number, uint64_t audience)
     note_published(all, number);
     for (uint32_t seat = 0; seat < ALL_SEATS && audience == 0; seat++) {
         const struct dialogue *d = all->seats[seat];
-        if (d != NULL && d->must_stay && d->subscribed_beat != 0 &&
+        if (d != nullptr && d->must_stay && d->subscribed_beat != 0 &&
             d->subscribed_beat < all->messages[number].sent_beat)
             sim_fail(s, 52, "PUBLISH of message %u does not count dialogue %u", number, d->number);
     }
@@ -173,7 +174,7 @@ static void check_id(struct sim *s, struct dialogue *d, uint64_t id)
     d->id = id;
     for (uint32_t seat = 0; seat < ALL_SEATS; seat++) {
         const struct dialogue *other = all->seats[seat];
-        if (other != NULL && other != d && other->id == id)
+        if (other != nullptr && other != d && other->id == id)
             sim_fail(s, 51, "dialogues %u and %u have one client id", other->number, d->number);
     }
 }
@@ -191,7 +192,7 @@ static uint64_t greatest_term(const struct sim *s)
 {
     uint64_t term = 0;
     for (uint32_t i = 0; i < s->size; i++) {
-        if (s->nodes[i].node != NULL)
+        if (s->nodes[i].node != nullptr)
             term = stamp_greater(term, s->nodes[i].node->replica.log.now.promised);
     }
     return term;
@@ -338,7 +339,7 @@ void dialogues_check_run(struct sim *s, const struct command_call *call)
 static bool entries_rise(const char *text)
 {
     unsigned long last = 0;
-    for (char *end = NULL; *text >= '0' && *text <= '9'; text = end + 1) {
+    for (char *end = nullptr; *text >= '0' && *text <= '9'; text = end + 1) {
         unsigned long entry = strtoul(text, &end, 10);
         if (entry <= last)
             return false;
@@ -386,7 +387,7 @@ static void audit_queue(struct sim *s, struct sim_node *n, struct dialogue *d)
 void dialogues_audit(struct sim *s, struct sim_node *n)
 {
     struct dialogues *all = dialogues_of(s);
-    for (uint32_t i = 1; all != NULL && i <= all->count; i++) {
+    for (uint32_t i = 1; all != nullptr && i <= all->count; i++) {
         for (uint32_t k = 0; k < DIARIES; k++)
             audit_diary(s, n, all->all[i], k);
         audit_queue(s, n, all->all[i]);

@@ -37,7 +37,7 @@ static void note_sent(const struct sim *s, struct dialogue *d, const char *text)
     d->sent.first_ms = d->sent.first_ms != 0 ? d->sent.first_ms : stamp_greater(s->now_ms, 1);
     d->sent.publishes = strncmp(text, "PUBLISH", strlen("PUBLISH")) == 0;
     d->sent.is_refusable = is_refusable(text);
-    d->sent.names_diary = strstr(text, "diary") != NULL;
+    d->sent.names_diary = strstr(text, "diary") != nullptr;
 }
 
 __attribute__((format(printf, 3, 4))) static void say(struct sim *s, struct dialogue *d,
@@ -115,9 +115,9 @@ static void await_nil(struct sim *s, struct dialogue *d, char type)
 void dialogue_say(struct sim *s, struct dialogue *d, const char *commands, const char *reply)
 {
     say(s, d, "%s", commands);
-    for (const char *end = strchr(commands, ';'); end != NULL; end = strchr(end + 1, ';'))
+    for (const char *end = strchr(commands, ';'); end != nullptr; end = strchr(end + 1, ';'))
         await(s, d, AWAITS_ANY, 0);
-    if (reply != NULL)
+    if (reply != nullptr)
         await_bytes(s, d, bytes_text(reply));
     else
         await(s, d, AWAITS_ANY, 0);
@@ -246,7 +246,7 @@ static struct dialogue *draw_other(struct sim *s)
 {
     const struct dialogues *all = dialogues_of(s);
     uint32_t at_nodes = s->size * SEATS, seat = leader_draw(s, at_nodes + GATEWAYS * SEATS);
-    return all->victim != NULL
+    return all->victim != nullptr
                ? all->victim
                : all->seats[seat < at_nodes ? seat : seat - at_nodes + GATEWAY_SEAT];
 }
@@ -255,9 +255,9 @@ static void ask_push(struct sim *s, struct dialogue *d)
 {
     struct dialogues *all = dialogues_of(s);
     const struct dialogue *consumer = draw_other(s);
-    for (uint32_t i = 0; i < 4 && (consumer == NULL || consumer->pops_open == 0); i++)
+    for (uint32_t i = 0; i < 4 && (consumer == nullptr || consumer->pops_open == 0); i++)
         consumer = draw_other(s);
-    if (consumer == NULL || d->diary != 0 || all->job_count == ITEMS_MAX) {
+    if (consumer == nullptr || d->diary != 0 || all->job_count == ITEMS_MAX) {
         ask_write(s, d);
         return;
     }
@@ -409,9 +409,9 @@ static void ask_outside(struct sim *s, struct dialogue *d)
 static struct dialogue *choose_victim(struct sim *s, const struct dialogue *d, bool needs_login)
 {
     struct dialogue *victim = draw_other(s);
-    if (victim == NULL || victim == d || victim->is_victim ||
+    if (victim == nullptr || victim == d || victim->is_victim ||
         !(needs_login ? victim->is_logged_in : victim->id != 0))
-        return NULL;
+        return nullptr;
     victim->is_victim = true;
     victim->must_stay = false;
     return victim;
@@ -420,7 +420,7 @@ static struct dialogue *choose_victim(struct sim *s, const struct dialogue *d, b
 static void ask_kill(struct sim *s, struct dialogue *d)
 {
     const struct dialogue *victim = choose_victim(s, d, false);
-    if (victim == NULL)
+    if (victim == nullptr)
         return;
     say(s, d, "CLIENT KILL ID %" PRIu64, victim->id);
     await(s, d, AWAITS_END, victim->number);
@@ -429,7 +429,7 @@ static void ask_kill(struct sim *s, struct dialogue *d)
 static void ask_delete_user(struct sim *s, struct dialogue *d)
 {
     const struct dialogue *victim = choose_victim(s, d, true);
-    if (victim == NULL)
+    if (victim == nullptr)
         return;
     say(s, d, "ACL DELUSER user%u", victim->number);
     await(s, d, AWAITS_END, victim->number);
@@ -438,7 +438,7 @@ static void ask_delete_user(struct sim *s, struct dialogue *d)
 static void ask_change_password(struct sim *s, struct dialogue *d)
 {
     const struct dialogue *victim = choose_victim(s, d, true);
-    if (victim == NULL)
+    if (victim == nullptr)
         return;
     say(s, d, "ACL SETUSER user%u resetpass >other", victim->number);
     await(s, d, AWAITS_PASSWORD, victim->number);

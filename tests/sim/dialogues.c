@@ -15,11 +15,11 @@ void dialogues_open(struct sim *s)
     if (s->plan.parts != PARTS_FAILOVER)
         return;
     struct dialogues *all = s->leader->dialogues = calloc(1, sizeof *all);
-    CHECK(all != NULL);
+    CHECK(all != nullptr);
     all->asks = leader_draw(s, 2) == 0 ? ALL_ASKS : leader_draw(s, ALL_ASKS) | ASK_BIT(WRITE);
     if (!plan_has(&s->plan, FAULT_BIG_VALUES))
         all->asks &= ~(ASK_BIT(LONG_ECHO) | ASK_BIT(LONG_VALUE));
-    all->asks = operator_story_of(&s->plan) != NULL ? 0 : all->asks;
+    all->asks = operator_story_of(&s->plan) != nullptr ? 0 : all->asks;
     all->think_ms = 200u << leader_draw(s, 3);
     all->pipeline = 1u << leader_draw(s, 4);
     gateways_open(s);
@@ -28,10 +28,10 @@ void dialogues_open(struct sim *s)
 void dialogues_close(struct sim *s)
 {
     struct dialogues *all = dialogues_of(s);
-    if (all == NULL)
+    if (all == nullptr)
         return;
     for (uint32_t seat = 0; seat < ALL_SEATS; seat++) {
-        if (all->seats[seat] != NULL)
+        if (all->seats[seat] != nullptr)
             dialogue_close(s, all->seats[seat]);
     }
     gateways_close(s);
@@ -40,7 +40,7 @@ void dialogues_close(struct sim *s)
 void dialogues_free(struct sim *s)
 {
     struct dialogues *all = dialogues_of(s);
-    for (uint32_t i = 1; all != NULL && i <= all->count; i++) {
+    for (uint32_t i = 1; all != nullptr && i <= all->count; i++) {
         for (uint32_t k = 0; k < DIARIES; k++)
             buffer_close(&all->all[i]->diaries[k].text);
         free(all->all[i]);
@@ -53,7 +53,7 @@ void dialogues_free(struct sim *s)
 static bool seat_is_served(struct sim *s, uint32_t seat)
 {
     if (seat >= GATEWAY_SEAT)
-        return gateways_awake(s, seat_gateway(seat)) != NULL;
+        return gateways_awake(s, seat_gateway(seat)) != nullptr;
     const struct sim_node *n = &s->nodes[seat / SEATS];
     return n->index < s->size && leader_is_awake(s, n) && n->config.leader_port != 0 &&
            !s->leader->nodes[n->index].stops;
@@ -62,18 +62,18 @@ static bool seat_is_served(struct sim *s, uint32_t seat)
 static struct dialogue *dialogue_of(const struct sim *s, const struct session *session)
 {
     const struct dialogues *all = dialogues_of(s);
-    for (uint32_t seat = 0; all != NULL && seat < GATEWAY_SEAT; seat++) {
-        if (all->seats[seat] != NULL && &all->seats[seat]->session == session)
+    for (uint32_t seat = 0; all != nullptr && seat < GATEWAY_SEAT; seat++) {
+        if (all->seats[seat] != nullptr && &all->seats[seat]->session == session)
             return all->seats[seat];
     }
-    return NULL;
+    return nullptr;
 }
 
 static bool has_ended(void *owner, const struct session *session)
 {
     const struct dialogue *d =
         dialogue_of(container_of(owner, struct leader_run, clock_us)->sim, session);
-    return d != NULL && d->left_ms != 0;
+    return d != nullptr && d->left_ms != 0;
 }
 
 static const struct resume_counts *counts_of(const struct dialogue *d)
@@ -85,13 +85,13 @@ static const struct resume_counts *counts_of(const struct dialogue *d)
 struct dialogue *dialogue_begin(struct sim *s, uint32_t seat)
 {
     struct dialogues *all = dialogues_of(s);
-    if (all->seats[seat] != NULL)
+    if (all->seats[seat] != nullptr)
         dialogue_close(s, all->seats[seat]);
     if (!seat_is_served(s, seat))
-        return NULL;
+        return nullptr;
     CHECK(all->count + 1 < DIALOGUES_MAX);
     struct dialogue *d = all->all[++all->count] = all->seats[seat] = calloc(1, sizeof *d);
-    CHECK(d != NULL);
+    CHECK(d != nullptr);
     d->number = all->count;
     d->seat = seat;
     d->is_open = true;
@@ -104,7 +104,7 @@ struct dialogue *dialogue_begin(struct sim *s, uint32_t seat)
         d->diaries[i].most = SIZE_MAX;
     }
     struct sim_node *n = dialogue_node(s, d);
-    if (n == NULL) {
+    if (n == nullptr) {
         sim_tell(s, "dialogue %u: begins at gateway%u", d->number, seat_gateway(seat) + 1);
         gateway_client_open(&d->client, gateways_awake(s, seat_gateway(seat)), "10.1.0.1:1",
                             "10.1.0.2:6379");
@@ -144,7 +144,7 @@ void dialogue_close(struct sim *s, struct dialogue *d)
     buffer_close(&d->unread);
     buffer_close(&d->arrived);
     buffer_close(&d->awaited);
-    all->seats[d->seat] = NULL;
+    all->seats[d->seat] = nullptr;
     all->vacant_ms[d->seat] = s->now_ms + 1 + leader_draw(s, RECONNECT_MS);
 }
 
@@ -160,10 +160,10 @@ void dialogue_leave(struct sim *s, struct dialogue *d, uint32_t ms)
 void dialogues_begin_stop(struct sim *s, const struct sim_node *n)
 {
     struct dialogues *all = dialogues_of(s);
-    if (all == NULL)
+    if (all == nullptr)
         return;
     for (uint32_t seat = n->index * SEATS; seat < (n->index + 1) * SEATS; seat++) {
-        if (all->seats[seat] == NULL)
+        if (all->seats[seat] == nullptr)
             continue;
         all->seats[seat]->must_stay = false;
         session_stop_waiting(&all->seats[seat]->session);
@@ -174,10 +174,10 @@ void dialogues_begin_stop(struct sim *s, const struct sim_node *n)
 void dialogues_stopped(struct sim *s, const struct sim_node *n)
 {
     struct dialogues *all = dialogues_of(s);
-    if (all == NULL)
+    if (all == nullptr)
         return;
     for (uint32_t seat = n->index * SEATS; seat < (n->index + 1) * SEATS; seat++) {
-        if (all->seats[seat] != NULL)
+        if (all->seats[seat] != nullptr)
             dialogue_close(s, all->seats[seat]);
     }
     all->has_dead_leader |= all->refusers[n->index].leads;
@@ -202,8 +202,8 @@ static void take_output(struct sim *s, struct dialogue *d, struct buffer *out)
 bool dialogues_reply(struct sim *s, struct sim_node *n, struct session *session)
 {
     struct dialogue *d = dialogue_of(s, session);
-    if (d == NULL)
-        return dialogues_of(s) != NULL && gateways_reply(s, n, session);
+    if (d == nullptr)
+        return dialogues_of(s) != nullptr && gateways_reply(s, n, session);
     d->woken = true;
     if (buffer_size(&d->unread) > 0)
         return true;
@@ -256,12 +256,12 @@ void dialogue_serve(struct sim *s, struct dialogue *d)
 void dialogues_turn(struct sim *s, struct sim_node *n)
 {
     struct dialogues *all = dialogues_of(s);
-    if (all == NULL)
+    if (all == nullptr)
         return;
     dialogues_note_trouble(s, n);
     for (uint32_t seat = n->index * SEATS; seat < (n->index + 1) * SEATS; seat++) {
         struct dialogue *d = all->seats[seat];
-        if (d == NULL || !d->woken)
+        if (d == nullptr || !d->woken)
             continue;
         d->woken = false;
         read_output(s, d);
@@ -274,7 +274,7 @@ void dialogues_turn(struct sim *s, struct sim_node *n)
 static void give_turn(struct sim *s, struct dialogue *d)
 {
     struct sim_node *n = dialogue_node(s, d);
-    if (n != NULL)
+    if (n != nullptr)
         sim_turn(s, n);
     else
         gateways_turn(s, seat_gateway(d->seat));
@@ -292,7 +292,7 @@ void dialogue_send(struct sim *s, struct dialogue *d, size_t size)
     while (size > 0 && is_read(d) && seat_is_served(s, d->seat)) {
         struct bytes piece = buffer_bytes(&d->unsent);
         piece.size = size < READ_BYTES ? size : READ_BYTES;
-        if (n != NULL)
+        if (n != nullptr)
             session_read(&d->session, sim_now(s, n), piece);
         else
             gateway_client_read(&d->client, gateways_now(s), piece);
@@ -352,7 +352,7 @@ static void dialogue_step(struct sim *s, struct dialogue *d)
 {
     const struct sim_node *n = dialogue_node(s, d);
     d->next_ms = s->now_ms + 1 + leader_draw(s, dialogues_of(s)->think_ms);
-    s->allocator.fail_one_in = n != NULL && n->failing_until_ms > s->now_ms ? 50 : 0;
+    s->allocator.fail_one_in = n != nullptr && n->failing_until_ms > s->now_ms ? 50 : 0;
     if (buffer_size(&d->unread) > 0 && d->reads_ms <= s->now_ms)
         read_again(s, d);
     else if (d->left_ms == 0)
@@ -369,19 +369,19 @@ static uint64_t seat_step(struct sim *s, uint32_t seat)
     bool begins = !all->is_tame && all->asks != 0 && all->count + SPARE < DIALOGUES_MAX;
     if (!seat_is_served(s, seat))
         return MOMENT_NEVER;
-    if (all->seats[seat] == NULL && begins && all->vacant_ms[seat] <= s->now_ms)
+    if (all->seats[seat] == nullptr && begins && all->vacant_ms[seat] <= s->now_ms)
         dialogue_begin(s, seat);
-    if (all->seats[seat] != NULL && all->seats[seat]->next_ms <= s->now_ms)
+    if (all->seats[seat] != nullptr && all->seats[seat]->next_ms <= s->now_ms)
         dialogue_step(s, all->seats[seat]);
-    return all->seats[seat] != NULL ? all->seats[seat]->next_ms
-           : begins                 ? all->vacant_ms[seat]
-                                    : MOMENT_NEVER;
+    return all->seats[seat] != nullptr ? all->seats[seat]->next_ms
+           : begins                    ? all->vacant_ms[seat]
+                                       : MOMENT_NEVER;
 }
 
 uint64_t dialogues_step(struct sim *s)
 {
     uint64_t next_ms = MOMENT_NEVER;
-    if (dialogues_of(s) == NULL)
+    if (dialogues_of(s) == nullptr)
         return next_ms;
     for (uint32_t seat = 0; seat < ALL_SEATS; seat++) {
         uint64_t due_ms = seat_step(s, seat);

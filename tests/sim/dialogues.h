@@ -180,13 +180,13 @@ struct dialogues {
 
 static inline struct dialogues *dialogues_of(const struct sim *s)
 {
-    return s->leader != NULL ? s->leader->dialogues : NULL;
+    return s->leader != nullptr ? s->leader->dialogues : nullptr;
 }
 
 /* NULL = the dialogue is at a gateway. */
 static inline struct sim_node *dialogue_node(struct sim *s, const struct dialogue *d)
 {
-    return d->seat < GATEWAY_SEAT ? &s->nodes[d->seat / SEATS] : NULL;
+    return d->seat < GATEWAY_SEAT ? &s->nodes[d->seat / SEATS] : nullptr;
 }
 
 static inline uint32_t seat_gateway(uint32_t seat)

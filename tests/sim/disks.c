@@ -72,7 +72,7 @@ static void doom(struct sim *s, struct sim_node *n, uint32_t steps)
 
 bool disk_doom(struct sim *s, struct sim_node *n)
 {
-    if (n->disk.storage == NULL || n->disk.dying || draw(s, 2) == 0)
+    if (n->disk.storage == nullptr || n->disk.dying || draw(s, 2) == 0)
         return false;
     doom(s, n, DOOM_STEPS);
     return true;
@@ -82,9 +82,9 @@ static void finish_request(struct sim *s, struct sim_node *n)
 {
     int status;
     struct disk_request *r = memory_disk_finish(&n->disk.memory, &status);
-    if (r != NULL && r->operation == DISK_LINK)
+    if (r != nullptr && r->operation == DISK_LINK)
         keeping_linked(n, status);
-    if (r != NULL)
+    if (r != nullptr)
         storage_done(n->disk.storage, r, status, sim_now(s, n));
 }
 
@@ -100,7 +100,7 @@ static bool has_failed_sync(const struct memory_disk *d)
 void disk_stop(struct sim *s, struct sim_node *n, enum memory_crash how)
 {
     struct sim_disk *d = &n->disk;
-    if (d->storage == NULL)
+    if (d->storage == nullptr)
         return;
     /* What had not been synced is gone then, as if the power had been cut. */
     if (how != MEMORY_KILL || has_failed_sync(&d->memory))
@@ -109,12 +109,12 @@ void disk_stop(struct sim *s, struct sim_node *n, enum memory_crash how)
     bool copied = d->dying && d->memory.copied;
     memory_disk_crash(&d->memory, copied ? MEMORY_KILL : how);
     node_close_storage(n->node);
-    d->storage = NULL;
+    d->storage = nullptr;
     if (copied) {
         memory_disk_copy(&d->memory, &d->copy);
         memory_disk_crash(&d->memory, how);
     }
-    memory_disk_copy_at(&d->memory, 0, NULL);
+    memory_disk_copy_at(&d->memory, 0, nullptr);
     d->dying = false;
 }
 
@@ -173,7 +173,7 @@ static void note_health(struct sim_node *n)
 
 void disk_begin_turn(struct sim *s, struct sim_node *n)
 {
-    if (n->disk.storage == NULL)
+    if (n->disk.storage == nullptr)
         return;
     let_dials_end(s, n);
     tell_time(s, n);
@@ -182,7 +182,7 @@ void disk_begin_turn(struct sim *s, struct sim_node *n)
 bool disk_survives(struct sim *s, struct sim_node *n)
 {
     struct sim_disk *d = &n->disk;
-    if (d->storage == NULL)
+    if (d->storage == nullptr)
         return true;
     note_health(n);
     if (d->storage->fatal && !d->memory.copied) {
@@ -195,7 +195,7 @@ bool disk_survives(struct sim *s, struct sim_node *n)
 
 uint64_t disk_next(const struct sim_node *n)
 {
-    if (n->disk.storage == NULL)
+    if (n->disk.storage == nullptr)
         return MOMENT_NEVER;
     uint64_t due = memory_disk_next(&n->disk.memory);
     if (n->disk.hangs && due < n->disk.failing_until_ms)
@@ -238,7 +238,7 @@ bool disk_stop_cleanly(struct sim *s, struct sim_node *n)
 void disk_end_faults(struct sim_node *n)
 {
     heal(n);
-    memory_disk_copy_at(&n->disk.memory, 0, NULL);
+    memory_disk_copy_at(&n->disk.memory, 0, nullptr);
     n->disk.dying = n->disk.memory.copied = false;
     n->disk.older_taken = false;
 }
@@ -439,7 +439,7 @@ void disk_salvage(struct sim *s, struct sim_node *n)
         d->salvage_ms = s->now_ms + SALVAGE_MS;
     for (uint32_t i = 0; i < s->size; i++) {
         const struct node *other = s->nodes[i].node;
-        if (other != NULL && !other->mesh.is_new && must_repair(&other->replica, n))
+        if (other != nullptr && !other->mesh.is_new && must_repair(&other->replica, n))
             return;
     }
     if (s->now_ms < d->salvage_ms)

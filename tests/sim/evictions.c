@@ -62,7 +62,7 @@ void evictions_step(struct sim *s, struct sim_node *n)
                    life_s);
     if (n->node->replica.last_write == before)
         return;
-    bool failed = strstr((const char *)buffer_bytes(&s->scratch).data, "memory") != NULL;
+    bool failed = strstr((const char *)buffer_bytes(&s->scratch).data, "memory") != nullptr;
     struct user_write w = {user, failed ? 0 : n->node->replica.origin};
     buffer_append(&s->visits, bytes_of(&w, sizeof w));
 }

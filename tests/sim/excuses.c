@@ -62,7 +62,7 @@ bool excuses_is_unawaited(const struct sim *s, const struct sim_node *n)
     for (uint32_t i = 0; i < s->size; i++) {
         const struct sim_node *other = &s->nodes[i];
         const struct member *m = members_find(members, bytes_text(other->name));
-        bool is_awaited = m != NULL ? member_is_active(m) : (n->peers & (1u << i)) != 0;
+        bool is_awaited = m != nullptr ? member_is_active(m) : (n->peers & (1u << i)) != 0;
         if (other != n && other->exists && !is_awaited)
             return true;
     }

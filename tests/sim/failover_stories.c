@@ -16,15 +16,15 @@ static const struct dialogue *first_waiting(const struct sim *s)
 {
     for (uint32_t seat = 0; seat < ALL_SEATS; seat++) {
         const struct dialogue *d = dialogues_of(s)->seats[seat];
-        if (d != NULL && (dialogue_awaits(d) > 0 || d->left_ms != 0))
+        if (d != nullptr && (dialogue_awaits(d) > 0 || d->left_ms != 0))
             return d;
     }
-    return NULL;
+    return nullptr;
 }
 
 static bool none_waits(struct sim *s)
 {
-    return first_waiting(s) == NULL;
+    return first_waiting(s) == nullptr;
 }
 
 void await_replies(struct sim *s)
@@ -35,7 +35,7 @@ void await_replies(struct sim *s)
 
 static void ask(struct sim *s, struct dialogue *d, enum ask what)
 {
-    if (d == NULL || !d->is_open || d->left_ms != 0)
+    if (d == nullptr || !d->is_open || d->left_ms != 0)
         return;
     dialogue_ask(s, d, what);
     dialogue_send(s, d, buffer_size(&d->unsent));
@@ -53,17 +53,17 @@ static const struct dialogue *first_deaf(const struct sim *s)
     uint32_t last = all->message_count - 1;
     for (uint32_t seat = 0; seat < ALL_SEATS && all->message_count > 0; seat++) {
         const struct dialogue *d = all->seats[seat];
-        if (d != NULL && d->subscribed_beat != 0 && all->messages[last].known_beat != 0 &&
+        if (d != nullptr && d->subscribed_beat != 0 && all->messages[last].known_beat != 0 &&
             d->subscribed_beat < all->messages[last].sent_beat &&
             (d->heard[last / 8] >> last % 8 & 1) == 0)
             return d;
     }
-    return NULL;
+    return nullptr;
 }
 
 static bool all_have_heard(struct sim *s)
 {
-    return first_deaf(s) == NULL;
+    return first_deaf(s) == nullptr;
 }
 
 /* The trackers keep what they have read before. */
@@ -71,7 +71,7 @@ static void raise_price(struct sim *s)
 {
     for (uint32_t seat = 0; seat < ALL_SEATS; seat++) {
         struct dialogue *d = dialogues_of(s)->seats[seat];
-        if (d != NULL && !d->tracks)
+        if (d != nullptr && !d->tracks)
             ask(s, d, ASK_WRITE);
     }
     await_replies(s);
@@ -83,7 +83,7 @@ void finish(struct sim *s)
     struct dialogues *all = dialogues_of(s);
     all->asks = 0;
     for (uint32_t seat = 0; seat < ALL_SEATS; seat++) {
-        if (all->seats[seat] != NULL && all->seats[seat]->is_silent)
+        if (all->seats[seat] != nullptr && all->seats[seat]->is_silent)
             ask(s, all->seats[seat], ASK_SILENCE);
     }
     ask_all(s, ASK_STATE);
@@ -97,7 +97,7 @@ void finish(struct sim *s)
     if (!callers_await(s, all_have_heard, FINISH_MS) && !all_have_heard(s))
         sim_fail(s, 52, "dialogue %u has missed the last message", first_deaf(s)->number);
     for (uint32_t seat = 0; seat < ALL_SEATS; seat++) {
-        if (all->seats[seat] != NULL)
+        if (all->seats[seat] != nullptr)
             all->seats[seat]->must_stay = false;
     }
 }
@@ -107,7 +107,7 @@ static bool is_served_anew(struct sim *s, uint32_t seat)
     struct dialogue *d = dialogue_begin(s, seat);
     ask(s, d, ASK_WRITE);
     await_replies(s);
-    return d != NULL && d->diaries[0].confirmed > 0;
+    return d != nullptr && d->diaries[0].confirmed > 0;
 }
 
 static void expect_gateways(struct sim *s)
@@ -124,7 +124,7 @@ static void expect_gateways(struct sim *s)
 
 void failover_end(struct sim *s)
 {
-    if (dialogues_of(s) == NULL)
+    if (dialogues_of(s) == nullptr)
         return;
     gateways_heal(s);
     finish(s);
@@ -145,7 +145,7 @@ struct sim_node *gather(struct sim *s, uint32_t asks)
     callers_pass(s, 2 * (uint64_t)s->leader->timeout_ms);
     for (uint32_t seat = 0; seat < ALL_SEATS; seat++) {
         struct dialogue *d = dialogue_begin(s, seat);
-        if (d == NULL)
+        if (d == nullptr)
             continue;
         d->must_stay = true;
         ask(s, d, ASK_STATE);
@@ -157,14 +157,14 @@ struct sim_node *gather(struct sim *s, uint32_t asks)
     }
     await_replies(s);
     callers_pass(s, REPLY_MS);
-    return limits_leader(s) != NULL ? limits_leader(s) : &s->nodes[0];
+    return limits_leader(s) != nullptr ? limits_leader(s) : &s->nodes[0];
 }
 
 void let_close(struct sim *s, const struct sim_node *n)
 {
     for (uint32_t seat = 0; seat < ALL_SEATS; seat++) {
         struct dialogue *d = dialogues_of(s)->seats[seat];
-        if (d != NULL && (n == NULL || dialogue_node(s, d) == n))
+        if (d != nullptr && (n == nullptr || dialogue_node(s, d) == n))
             d->must_stay = false;
     }
 }
@@ -177,7 +177,7 @@ static void work(struct sim *s, uint32_t asks)
 
 static bool watched_is_replaced(struct sim *s)
 {
-    return limits_leader(s) != NULL && limits_leader(s) != s->leader->watched;
+    return limits_leader(s) != nullptr && limits_leader(s) != s->leader->watched;
 }
 
 void await_successor(struct sim *s, const struct sim_node *leader)
@@ -235,13 +235,13 @@ static void cut_off(struct sim *s, struct sim_node *leader)
     if (leader_draw(s, 2) == 0)
         faults_pause(s, leader, 3 * s->leader->timeout_ms);
     else
-        leader_cut_off(s, leader, NULL);
+        leader_cut_off(s, leader, nullptr);
     if (leader->index == s->size - 1) /* the first gateway is cut off with it */
-        let_close(s, NULL);
+        let_close(s, nullptr);
     await_successor(s, leader);
     callers_pass(s, s->leader->timeout_ms);
     const struct sim_node *next = limits_leader(s);
-    if (next != NULL && gateways_awake(s, GATEWAYS - 1)->term != next->node->mesh.election.term)
+    if (next != nullptr && gateways_awake(s, GATEWAYS - 1)->term != next->node->mesh.election.term)
         sim_fail(s, 54, "a gateway has not left %s for the next leader", leader->name);
     let_close(s, next); /* the old leader can depose it when it returns */
     network_heal(s);
@@ -251,7 +251,7 @@ void crash_twice(struct sim *s, struct sim_node *leader)
 {
     crash(s, leader);
     callers_pass(s, leader_draw(s, 40));
-    if (limits_leader(s) != NULL)
+    if (limits_leader(s) != nullptr)
         crash(s, limits_leader(s));
 }
 
@@ -416,7 +416,7 @@ static void tell_halfway(struct sim *s, struct sim_node *leader)
         all->holds_back = true;
         for (uint32_t seat = 0; seat < ALL_SEATS; seat++) {
             struct dialogue *d = all->seats[seat];
-            if (d == NULL)
+            if (d == nullptr)
                 continue;
             dialogue_ask(s, d, ASK_TRANSACTION);
             dialogue_send(s, d, leader_draw(s, (uint32_t)buffer_size(&d->unsent)));
@@ -451,10 +451,10 @@ static void give_jobs(struct sim *s, struct sim_node *leader)
     struct dialogues *all = dialogues_of(s);
     for (uint32_t seat = 0; seat < ALL_SEATS; seat++) {
         all->victim = all->seats[seat];
-        if (all->victim != NULL)
+        if (all->victim != nullptr)
             ask(s, first_at(s, leader), ASK_PUSH);
     }
-    all->victim = NULL;
+    all->victim = nullptr;
 }
 
 /* More than OPLOG_KEPT_BYTES in this time. */
@@ -540,7 +540,7 @@ static void risk(struct sim *s, uint32_t asks, bool is_tame)
 {
     for (uint32_t round = 0; round < 2 * ROUNDS && s->failed_invariant == 0; round++) {
         struct sim_node *leader = gather(s, STATE_ASKS);
-        let_close(s, NULL);
+        let_close(s, nullptr);
         dialogues_of(s)->is_tame = is_tame;
         work(s, asks);
         fail_somehow(s, leader);
@@ -567,7 +567,7 @@ static void tell_long(struct sim *s, struct sim_node *leader)
 {
     for (uint32_t round = 0; round < ROUNDS; round++) {
         leader = gather(s, 0);
-        let_close(s, NULL);
+        let_close(s, nullptr);
         for (uint32_t seat = 0; seat < ALL_SEATS; seat += SEATS)
             ask(s, dialogues_of(s)->seats[seat], round % 2 == 0 ? ASK_LONG_ECHO : ASK_LONG_VALUE);
         callers_pass(s, leader_draw(s, 20));
@@ -584,7 +584,7 @@ static void tell_flood(struct sim *s, struct sim_node *leader)
     struct dialogue *floods[] = {first_at(s, after(s, leader, 1)), all->seats[GATEWAY_SEAT]};
     all->pop_ms = 4000;
     all->floods = true;
-    for (uint32_t i = 0; i < 2 && floods[i] != NULL; i++) {
+    for (uint32_t i = 0; i < 2 && floods[i] != nullptr; i++) {
         floods[i]->must_stay = false;
         ask(s, floods[i], ASK_POP);
         ask(s, floods[i], ASK_LONG_ECHO);
@@ -600,7 +600,7 @@ static void tell_slow_reader(struct sim *s, struct sim_node *leader)
     leader = gather(s, 0);
     struct dialogue *readers[] = {first_at(s, after(s, leader, 1)),
                                   dialogues_of(s)->seats[GATEWAY_SEAT]};
-    for (uint32_t i = 0; i < 2 && readers[i] != NULL; i++) {
+    for (uint32_t i = 0; i < 2 && readers[i] != nullptr; i++) {
         readers[i]->reads_ms = s->now_ms + 2000;
         ask(s, readers[i], ASK_READ);
         callers_pass(s, REPLY_MS);
@@ -614,7 +614,7 @@ static void tell_slow_reader(struct sim *s, struct sim_node *leader)
 static void tell_hole(struct sim *s, struct sim_node *leader)
 {
     leader = gather(s, 0);
-    let_close(s, NULL);
+    let_close(s, nullptr);
     ask_all(s, ASK_USER);
     lose_replies(s, leader, ASK_WRITE);
     finish(s);
@@ -646,7 +646,7 @@ static void tell_silent(struct sim *s, struct sim_node *leader)
 static bool watched_follows(struct sim *s)
 {
     const struct sim_node *n = s->leader->watched;
-    return election_way_to_leader(&n->node->mesh, sim_now(s, n)) != NULL;
+    return election_way_to_leader(&n->node->mesh, sim_now(s, n)) != nullptr;
 }
 
 /* Rule 4: a checkpoint is final for one leader only. The next one dies before it has sent another. */
@@ -661,7 +661,7 @@ static void tell_final(struct sim *s, struct sim_node *leader)
     s->blocked[next->index][leader->index] = true;
     ask(s, first_at(s, leader), ASK_WRITE);
     callers_pass(s, REPLY_MS);
-    let_close(s, NULL);
+    let_close(s, nullptr);
     kill_leader(s, next, 3000);
     finish(s);
 }
@@ -670,7 +670,7 @@ static void tell_final(struct sim *s, struct sim_node *leader)
 static void tell_outside(struct sim *s, struct sim_node *leader)
 {
     leader = gather(s, 0);
-    let_close(s, NULL);
+    let_close(s, nullptr);
     lose_replies(s, leader, ASK_OUTSIDE);
     finish(s);
 }
@@ -682,7 +682,7 @@ static void tell_gone(struct sim *s, struct sim_node *leader)
     kill_leader(s, leader, 3000);
     ask_all(s, ASK_WRITE);
     for (uint32_t seat = 0; seat < ALL_SEATS; seat++) {
-        if (dialogues_of(s)->seats[seat] != NULL)
+        if (dialogues_of(s)->seats[seat] != nullptr)
             dialogue_leave(s, dialogues_of(s)->seats[seat], 3000);
     }
     await_successor(s, leader);
@@ -704,7 +704,7 @@ static void tell_login(struct sim *s, struct sim_node *leader)
         all->victim = all->seats[seats[i]];
         ask(s, first_at(s, leader), i % 2 == 0 ? ASK_DELETE_USER : ASK_CHANGE_PASSWORD);
     }
-    all->victim = NULL;
+    all->victim = nullptr;
     callers_pass(s, REPLY_MS);
     kill_leader(s, leader, 3000);
     finish(s);
@@ -721,7 +721,7 @@ static void tell_kill(struct sim *s, struct sim_node *leader)
         all->victim = victims[i];
         ask(s, first_at(s, after(s, leader, 2 * i)), ASK_KILL);
     }
-    all->victim = NULL;
+    all->victim = nullptr;
     callers_pass(s, REPLY_MS);
     kill_leader(s, leader, 3000);
     await_successor(s, leader);
@@ -733,7 +733,7 @@ static void tell_kill(struct sim *s, struct sim_node *leader)
 static void tell_script(struct sim *s, struct sim_node *leader)
 {
     leader = gather(s, 0);
-    let_close(s, NULL);
+    let_close(s, nullptr);
     struct sim_node *heir = &s->nodes[leader->index == 0];
     s->blocked[leader->index][heir->index] = true;
     ask_all(s, ASK_LOAD);
@@ -746,7 +746,7 @@ static void tell_script(struct sim *s, struct sim_node *leader)
 static void tell_short_log(struct sim *s, struct sim_node *leader)
 {
     leader = gather(s, ASK_BIT(SUBSCRIBE));
-    let_close(s, NULL);
+    let_close(s, nullptr);
     for (uint32_t i = 0; i < GATEWAYS; i++)
         gateways_deafen(s, i, leader, LONG_MS);
     ask_all(s, ASK_WRITE);
@@ -765,7 +765,7 @@ static void tell_no_receipts(struct sim *s, struct sim_node *leader)
 {
     for (uint32_t i = 0; i < s->size; i++) {
         leader = gather(s, 0);
-        let_close(s, NULL);
+        let_close(s, nullptr);
         dialogues_of(s)->loses_memos = true;
         lose_replies(s, leader, ASK_WRITE);
         dialogues_of(s)->loses_memos = false;
@@ -780,7 +780,7 @@ static void tell_no_receipts(struct sim *s, struct sim_node *leader)
 
 static bool all_are_relayed(struct sim *s)
 {
-    return gateways_relay(s, 0) != NULL && gateways_relay(s, GATEWAYS - 1) != NULL;
+    return gateways_relay(s, 0) != nullptr && gateways_relay(s, GATEWAYS - 1) != nullptr;
 }
 
 static void crash_relay(struct sim *s, struct sim_node *leader)
@@ -877,7 +877,7 @@ const struct operator_story *failover_story_at(uint64_t place)
 {
     if (place == RELAY_SEED || place == RELAY_SEED + 1)
         return &RELAY_STORIES[place - RELAY_SEED];
-    return place < sizeof STORIES / sizeof STORIES[0] ? &STORIES[place] : NULL;
+    return place < sizeof STORIES / sizeof STORIES[0] ? &STORIES[place] : nullptr;
 }
 
 /* --- by chance ------------------------------------------------------------------------------- */
@@ -886,7 +886,7 @@ void failover_strike(struct sim *s)
 {
     struct sim_node *leader = limits_leader(s);
     uint32_t way = leader_draw(s, 8);
-    if (way < 4 || leader == NULL) {
+    if (way < 4 || leader == nullptr) {
         gateways_strike(s);
     } else if (way == 4) {
         operator_send(s, leader, "FAILOVER", "");

@@ -165,7 +165,7 @@ static uint32_t running(const struct sim *s)
 {
     uint32_t count = 0;
     for (uint32_t i = 0; i < s->size; i++)
-        count += s->nodes[i].node != NULL;
+        count += s->nodes[i].node != nullptr;
     return count;
 }
 
@@ -218,11 +218,11 @@ static void isolate(struct sim *s, uint32_t a)
 
 void faults_crash(struct sim *s, struct sim_node *n)
 {
-    if (n->node == NULL || running(s) < 2)
+    if (n->node == nullptr || running(s) < 2)
         return;
     if (disk_doom(s, n))
         return;
-    if (n->disk.storage == NULL || !disk_stop_cleanly(s, n))
+    if (n->disk.storage == nullptr || !disk_stop_cleanly(s, n))
         sim_stop_node(s, n, disk_crash_drawn(s));
     n->restart_ms = s->now_ms + 1 + pick(s, pick(s, 3) == 0 ? 40000 : 2000);
     n->paused_until_ms = 0;
@@ -256,7 +256,7 @@ static void impersonate(struct sim *s, uint32_t of)
 {
     checker_upset_all(s);
     struct sim_node *n = &s->nodes[SIM_NODES_MAX - 1];
-    if (n->node != NULL || n->exists)
+    if (n->node != nullptr || n->exists)
         return;
     n->stranger = STRANGER_NAME;
     n->config.name = s->nodes[of].name;
@@ -268,7 +268,7 @@ static void impersonate(struct sim *s, uint32_t of)
 void faults_forget(struct sim *s, struct sim_node *n, const struct sim_node *other)
 {
     struct member *m = members_find(&n->node->mesh.members, bytes_text(other->name));
-    if (m == NULL || m->sender != NULL || m->receiver != NULL || !member_is_active(m))
+    if (m == nullptr || m->sender != nullptr || m->receiver != nullptr || !member_is_active(m))
         return;
     sim_tell(s, "%s is told to forget %s", n->name, other->name);
     /* A removal gives up the member's renewals, which the checkers of other modes demand. */
@@ -338,7 +338,7 @@ static void overrun_ring(struct sim *s, struct sim_node *n)
 
 static void upset_node(struct sim *s, enum fault f, struct sim_node *n, uint32_t other)
 {
-    if (n->node == NULL)
+    if (n->node == nullptr)
         return;
     switch (f) {
     case FAULT_PAUSE:
@@ -380,7 +380,7 @@ static void upset_disk(struct sim *s, struct sim_node *n)
 {
     uint32_t kinds = FAULT_COUNT - FAULT_DISKS;
     enum fault f = (enum fault)(FAULT_DISKS + random_below(&s->disks, kinds));
-    if (n->disk.storage == NULL)
+    if (n->disk.storage == nullptr)
         return;
     if (has(s, FAULT_ROLLBACK) && random_below(&s->disks, 4) == 0)
         disk_take_image(s, n);
@@ -417,7 +417,7 @@ void faults_end(struct sim *s)
     network_heal(s);
     checker_upset_all(s);
     struct sim_node *stranger = &s->nodes[SIM_NODES_MAX - 1];
-    if (stranger->node != NULL)
+    if (stranger->node != nullptr)
         sim_stop_node(s, stranger, MEMORY_KILL);
     end_of_clocks(s);
     for (uint32_t i = 0; i < s->size; i++) {
@@ -425,7 +425,7 @@ void faults_end(struct sim *s)
         n->paused_until_ms = n->failing_until_ms = 0;
         time_faults_wake(s, n);
         disk_end_faults(n);
-        if (n->node == NULL)
+        if (n->node == nullptr)
             sim_start_node(s, n);
     }
 }

@@ -70,7 +70,7 @@ static inline struct used_hash *fields_at(const struct sim *s, unsigned number)
 
 static inline bool fields_covers(const struct sim_node *n, const struct hash_record *x)
 {
-    return n->node != NULL && vector_covers(&n->node->replica.vector, x->origin, x->stamp);
+    return n->node != nullptr && vector_covers(&n->node->replica.vector, x->origin, x->stamp);
 }
 
 static inline bool fields_is_counter(const struct used_hash *h)

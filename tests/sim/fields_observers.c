@@ -37,7 +37,7 @@ static bool most_clocks_are_wrong(const struct sim *s)
 {
     uint32_t count = 0;
     for (const struct sim_node *n = s->nodes; n < s->nodes + s->size; n++)
-        count += n->node != NULL ? excuses_clock_is_wrong(s, n) : n->stopped_with_wrong_clock;
+        count += n->node != nullptr ? excuses_clock_is_wrong(s, n) : n->stopped_with_wrong_clock;
     return 2 * count > s->size;
 }
 
@@ -90,7 +90,7 @@ static void tell_record(struct sim *s, const struct sim_node *n, const struct us
                        : x->kind == RECORD_EXPIRY ? "expiry"
                        : x->share != 0            ? "share"
                                                   : "field";
-    if (s->story != NULL)
+    if (s->story != nullptr)
         fprintf(s->story,
                 "                    %s: %s %s %u %s %" PRIx64
                 ", since %.6f, stamp %.6f, until %" PRIu64 "\n",

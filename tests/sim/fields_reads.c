@@ -13,7 +13,7 @@
 /* Returns the next word of the replies as a number; 0 for nil, -1 and -2. */
 static uint64_t take_number(const char **at)
 {
-    int64_t number = strtoll(*at, NULL, 10);
+    int64_t number = strtoll(*at, nullptr, 10);
     *at += strcspn(*at, " ");
     *at += **at != 0;
     return number < 0 ? 0 : (uint64_t)number;
@@ -26,7 +26,7 @@ static bool ask_view(struct sim *s, struct sim_node *n, const char *key, struct 
              "HMGET %s 0 1;HPEXPIRETIME %s FIELDS 2 0 1;HLEN %s;EXISTS %s;HVALS %s", key, key, key,
              key, key);
     const char *replies = requests_ask(s, n, commands), *at = replies;
-    if (replies == NULL)
+    if (replies == nullptr)
         return false;
     *view = (struct hash_view){0};
     uint64_t unlisted = 0;
@@ -124,7 +124,7 @@ static bool has_due_fields(const struct sim *s, const struct sim_node *n)
 bool fields_are_freed(struct sim *s)
 {
     for (const struct sim_node *n = s->nodes; n < s->nodes + s->size; n++) {
-        if (n->node != NULL && has_due_fields(s, n))
+        if (n->node != nullptr && has_due_fields(s, n))
             return false;
     }
     return true;
@@ -135,9 +135,9 @@ void fields_check(struct sim *s)
     for (unsigned i = 0; i < fields_count(s); i++) {
         struct used_hash *h = fields_at(s, i);
         struct hash_view first, view;
-        bool has_first = s->nodes->node != NULL && fields_read(s, s->nodes, h, &first);
+        bool has_first = s->nodes->node != nullptr && fields_read(s, s->nodes, h, &first);
         for (struct sim_node *n = s->nodes + 1; has_first && n < s->nodes + s->size; n++) {
-            if (n->node != NULL && fields_read(s, n, h, &view) && s->settled)
+            if (n->node != nullptr && fields_read(s, n, h, &view) && s->settled)
                 expect(&(struct reading){s, n->name, h->name, &view}, 41, first, s->nodes->name);
         }
     }

@@ -171,7 +171,7 @@ bool fields_run(struct sim *s, struct sim_node *n, struct used_hash *h,
     put_command(&line, h->name, c);
     sim_tell(s, "%s at %" PRIu64 ": %s", n->name, a.now_ms, (const char *)buffer_bytes(&line).data);
     uint64_t before = r->last_write;
-    bool is_done = requests_ask(s, n, (const char *)buffer_bytes(&line).data) != NULL;
+    bool is_done = requests_ask(s, n, (const char *)buffer_bytes(&line).data) != nullptr;
     buffer_close(&line);
     if (!is_done && r->last_write == before)
         return false;

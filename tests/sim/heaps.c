@@ -54,11 +54,11 @@ static void *take_block(struct allocator *allocator, void *old, size_t size)
 {
     struct sim_heap *h = container_of(allocator, struct sim_heap, allocator);
     struct sim_allocator *faults = &h->sim->allocator;
-    CHECK(old == NULL);
+    CHECK(old == nullptr);
     if (faults->fail_one_in != 0 && random_below(&faults->random, faults->fail_one_in) == 0)
-        return NULL;
+        return nullptr;
     struct block *block = allocator_alloc(source_of(h, size), with_margins(size));
-    CHECK(block != NULL && h->heap.libc.used_bytes == 0);
+    CHECK(block != nullptr && h->heap.libc.used_bytes == 0);
     block->size = size;
     faults->live++;
     return block->data;
@@ -89,7 +89,7 @@ void heaps_open(struct sim *s, struct sim_node *n)
     if (!plan_uses(&s->plan, FEATURE_COMPACTION))
         return;
     struct sim_heap *h = calloc(1, sizeof *h);
-    CHECK(h != NULL);
+    CHECK(h != nullptr);
     h->allocator =
         (struct allocator){.resize = take_block, .release = release_block, .move = move_block};
     h->sim = s;
@@ -101,11 +101,11 @@ void heaps_open(struct sim *s, struct sim_node *n)
 
 void heaps_close(struct sim_node *n)
 {
-    if (n->heap == NULL)
+    if (n->heap == nullptr)
         return;
     heap_close(&n->heap->heap);
     free(n->heap);
-    n->heap = NULL;
+    n->heap = nullptr;
 }
 
 /* The heap takes no blocks from a zone that drains. */
@@ -120,7 +120,7 @@ static void set_closed(struct heap *heap, bool closed)
 void heaps_turn(struct sim_node *n)
 {
     struct replica *r = &n->node->replica;
-    if (n->heap == NULL)
+    if (n->heap == nullptr)
         return;
     struct heap *heap = &n->heap->heap;
     if (!heap->compaction.runs) {

@@ -140,7 +140,7 @@ static bool has_needless_file(const struct sim_node *n)
     for (uint32_t at = 0; at < d->link_count; at++) {
         const struct memory_link *l = &d->links[at];
         if (l->file->written_ms + n->disk.config.history_ms > d->wall_ms ||
-            strstr(l->name, "base") == NULL || !history_path_parse(&base, l->name))
+            strstr(l->name, "base") == nullptr || !history_path_parse(&base, l->name))
             continue;
         for (uint32_t i = 0; i < d->link_count; i++) {
             if (d->links[i].file->name[0] == 0 && history_path_parse(&other, d->links[i].name) &&
@@ -172,7 +172,7 @@ static const char *excess_of(const struct sim *s, const struct sim_node *n)
     if (bytes > 0 && capacity != 0 &&
         memory_disk_used(d) + (capacity + d->dials.other_bytes) / 5 > capacity)
         return "does not give way on a filling disk";
-    return has_steady_clocks(s) && has_needless_file(n) ? "is longer than --history" : NULL;
+    return has_steady_clocks(s) && has_needless_file(n) ? "is longer than --history" : nullptr;
 }
 
 static bool is_disk_reliable(const struct sim_node *n)
@@ -188,7 +188,7 @@ static void check_bounds(struct sim *s, struct sim_node *n)
     const struct memory_disk *d = &n->disk.memory;
     const char *excess = excess_of(s, n);
     bool was_paused = s->now_ms - h->looked_ms > 5 * SIM_TICK_MS;
-    if (excess == NULL || d->link_count < h->links || was_paused || !is_disk_reliable(n))
+    if (excess == nullptr || d->link_count < h->links || was_paused || !is_disk_reliable(n))
         h->excess_ms = s->now_ms;
     else if (s->now_ms - h->excess_ms > PATIENCE_MS)
         sim_fail(s, 50, "the history of %s %s", n->name, excess);

@@ -124,7 +124,7 @@ void kept_flushes_note(struct sim *s, struct sim_node *n)
         h->flushed_ms = s->now_ms;
     }
     h->lacked_room |= n->disk.storage->lost.stage != STORAGE_WHOLE ||
-                      (current->file == NULL && n->disk.storage->write_error == -ENOSPC);
+                      (current->file == nullptr && n->disk.storage->write_error == -ENOSPC);
     h->deleting_flushes = flushes;
     h->position = current->start + current->bytes;
 }

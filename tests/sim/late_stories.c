@@ -34,9 +34,9 @@ static void slow_down(struct sim *s, struct sim_node *n, enum late_cause cause)
 /* Lets the time pass while these nodes are slow. nodes: their bits. */
 static void suffer(struct sim *s, uint32_t nodes, enum late_cause cause, uint64_t ms)
 {
-    const struct sim_node *leader = NULL;
+    const struct sim_node *leader = nullptr;
     for (uint64_t end_ms = s->now_ms + ms; s->now_ms < end_ms && s->failed_invariant == 0;) {
-        leader = limits_leader(s) != NULL ? limits_leader(s) : leader;
+        leader = limits_leader(s) != nullptr ? limits_leader(s) : leader;
         for (struct sim_node *n = s->nodes; n < s->nodes + s->size; n++) {
             if ((nodes & 1U << n->index) != 0 || (nodes == THE_LEADER && n == leader))
                 slow_down(s, n, cause);
@@ -125,7 +125,7 @@ const struct operator_story *late_story_at(uint64_t place)
 /* The time can be over during the handover, so the next fault meets it. */
 void late_strike(struct sim *s, struct sim_node *n)
 {
-    n = limits_leader(s) != NULL && leader_draw(s, 4) != 0 ? limits_leader(s) : n;
+    n = limits_leader(s) != nullptr && leader_draw(s, 4) != 0 ? limits_leader(s) : n;
     enum late_cause cause = (enum late_cause)(LATE_DISK + leader_draw(s, 3));
     sim_tell(s, "%s: its %s is slow", n->name, late_cause_name(cause));
     checker_upset_all(s);
@@ -133,5 +133,5 @@ void late_strike(struct sim *s, struct sim_node *n)
            s->leader->timeout_ms + leader_draw(s, 3 * s->leader->timeout_ms));
     set_delays(s, n, 3);
     s->uses[FEATURE_SLOWNESS] +=
-        n->node != NULL && n->node->mesh.election.lateness.rests != LATE_NOT;
+        n->node != nullptr && n->node->mesh.election.lateness.rests != LATE_NOT;
 }

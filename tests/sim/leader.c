@@ -31,7 +31,7 @@ static void plan_operator(struct sim_plan *plan, uint64_t drawn)
     plan->faults |=
         FAULT_BIT(PARTITION) | (drawn % 8 != 0 ? FAULT_BIT(DISK) | FAULT_BIT(POWER) : 0);
     plan->nodes += drawn / 8 % 8 == 0;
-    if (story == NULL)
+    if (story == nullptr)
         return;
     plan->nodes = story->nodes;
     plan->faults = FAULT_BIT(DISK) | FAULT_BIT(POWER);
@@ -59,10 +59,10 @@ void leader_plan(struct sim_plan *plan)
         plan->events = FAILOVER_EVENTS;
         plan->faults &= ~(MEMBERSHIP | FAULT_BIT(AWAY));
     }
-    if (plan->parts == PARTS_OPERATOR || operator_story_of(plan) != NULL)
+    if (plan->parts == PARTS_OPERATOR || operator_story_of(plan) != nullptr)
         plan_operator(plan, drawn / 24);
     const struct leader_story *story = leader_story_of(plan);
-    if (story == NULL)
+    if (story == nullptr)
         return;
     plan->events = LEADER_EVENTS * 2 / 3;
     plan->nodes = story->nodes != 0 ? story->nodes : plan->nodes;
@@ -80,16 +80,16 @@ static void set_up_disk(struct sim *s, struct sim_node *n, bool safe)
     n->keeps_disk = n->config.keeps_disk = true;
     n->disk.config.sync = (enum storage_sync)leader_draw(s, 3);
     uint32_t lazy_one_in = s->plan.parts == PARTS_OPERATOR ? 1 : 4;
-    if (operator_story_of(&s->plan) != NULL ||
+    if (operator_story_of(&s->plan) != nullptr ||
         (limits_may_lose_data(s, n) && leader_draw(s, lazy_one_in) != 0))
         n->disk.config.sync = STORAGE_SYNC_ALWAYS;
 }
 
 void leader_set_up(struct sim *s)
 {
-    if (s->leader == NULL)
+    if (s->leader == nullptr)
         return;
-    bool repeats = leader_story_of(&s->plan) != NULL || operator_story_of(&s->plan) != NULL;
+    bool repeats = leader_story_of(&s->plan) != nullptr || operator_story_of(&s->plan) != nullptr;
     bool safe = plan_has(&s->plan, FAULT_DISK) && (repeats || leader_draw(s, 4) != 0);
     bool mixed = !repeats && leader_draw(s, 2) == 0;
     for (uint32_t i = 0; i < s->size; i++) {
@@ -126,8 +126,8 @@ static void draw_members(struct sim *s)
     struct leader_run *l = s->leader;
     const struct operator_story *story = operator_story_of(&s->plan);
     l->members = (1u << s->size) - 1;
-    l->sets_expect = leader_story_of(&s->plan) == NULL && leader_draw(s, 2) == 0;
-    if (story != NULL) {
+    l->sets_expect = leader_story_of(&s->plan) == nullptr && leader_draw(s, 2) == 0;
+    if (story != nullptr) {
         l->members &= (1u << story->members) - 1;
         l->timeout_ms = 1000;
     } else if (s->plan.parts == PARTS_OPERATOR) {
@@ -140,19 +140,19 @@ static void draw_members(struct sim *s)
 static void open_run(struct sim *s)
 {
     struct leader_run *l = s->leader = calloc(1, sizeof *l);
-    CHECK(l != NULL);
+    CHECK(l != nullptr);
     l->sim = s;
     random_init(&l->random, hash_mix(s->plan.seed, 13));
     l->timeout_ms = 500u << leader_draw(s, 4);
     l->kinds = l->kinds_drawn = draw_kinds(s);
-    l->has_readers = leader_draw(s, 4) != 0 || leader_story_of(&s->plan) != NULL;
+    l->has_readers = leader_draw(s, 4) != 0 || leader_story_of(&s->plan) != nullptr;
     /* A busy node takes its time between two turns. */
     l->scripts_pause = plan_has(&s->plan, FAULT_BUSY) && !plan_has(&s->plan, FAULT_ALLOCATION) &&
-                       (leader_draw(s, 2) == 0 || leader_story_of(&s->plan) != NULL);
+                       (leader_draw(s, 2) == 0 || leader_story_of(&s->plan) != nullptr);
     l->think_ms = 150u << leader_draw(s, 3);
     l->pipeline = 1 + leader_draw(s, PIPELINE_MAX);
     const struct leader_story *story = leader_story_of(&s->plan);
-    if (story != NULL) {
+    if (story != nullptr) {
         l->timeout_ms = story->timeout_ms != 0 ? story->timeout_ms : l->timeout_ms;
         l->think_ms = 150;
     }
@@ -163,12 +163,12 @@ static void open_run(struct sim *s)
 
 void leader_free(struct sim *s)
 {
-    if (s->leader == NULL)
+    if (s->leader == nullptr)
         return;
     history_close(&s->leader->history);
     dialogues_free(s);
     free(s->leader);
-    s->leader = NULL;
+    s->leader = nullptr;
 }
 
 /* --- the faults ------------------------------------------------------------------------------ */
@@ -186,13 +186,14 @@ static void strike(struct sim *s)
     struct sim_node *n = &s->nodes[leader_draw(s, s->size)];
     uint32_t way = leader_draw(s, 40);
     bool may_crash = limits_allow_crash(s);
-    if (plan_uses(&s->plan, FEATURE_TIME) && way % (leader_story_of(&s->plan) != NULL ? 2 : 8) == 1)
+    if (plan_uses(&s->plan, FEATURE_TIME) &&
+        way % (leader_story_of(&s->plan) != nullptr ? 2 : 8) == 1)
         time_faults_tell(s);
     else if (plan_uses(&s->plan, FEATURE_SLOWNESS) && way % 4 == 2)
         late_strike(s, n);
     else if (s->plan.parts == PARTS_OPERATOR && way < 16)
         operator_act(s);
-    else if (way < 6 || leader_story_of(&s->plan) != NULL)
+    else if (way < 6 || leader_story_of(&s->plan) != nullptr)
         leader_tell_story(s);
     else if (way < 8 && (s->plan.faults & MEMBERSHIP) != 0)
         operator_change_members(s);
@@ -268,11 +269,11 @@ static void end_run(struct sim *s)
 
 void leader_check(struct sim *s)
 {
-    for (uint32_t i = 0; s->leader != NULL && !s->leader->excused && i < s->size; i++) {
+    for (uint32_t i = 0; s->leader != nullptr && !s->leader->excused && i < s->size; i++) {
         local_audit(s, &s->nodes[i]);
         users_check_end(s, &s->nodes[i]);
     }
-    if (s->leader != NULL && !s->leader->excused)
+    if (s->leader != nullptr && !s->leader->excused)
         dialogues_audit(s, &s->nodes[0]);
 }
 
@@ -280,7 +281,7 @@ void leader_run(struct sim *s)
 {
     open_run(s);
     do_without(s, MEMBERSHIP, faults_begin);
-    if (operator_story_of(&s->plan) != NULL)
+    if (operator_story_of(&s->plan) != nullptr)
         operator_tell_story(s, operator_story_of(&s->plan));
     while (s->events < s->plan.events && s->failed_invariant == 0) {
         callers_pass(s, 1 + leader_draw(s, 2 * s->plan.fault_one_in));

@@ -173,7 +173,7 @@ static void check_patience(struct sim *s, const struct sim_node *n, const struct
 
 void leader_turn(struct sim *s, struct sim_node *n)
 {
-    if (s->leader == NULL || n->stranger)
+    if (s->leader == nullptr || n->stranger)
         return;
     limits_look(s, n);
     local_turn(s, n);
@@ -216,7 +216,7 @@ static uint64_t callers_step(struct sim *s)
         struct sim_node *n = &s->nodes[i / CALLERS_MAX];
         struct leader_node *ln = &s->leader->nodes[n->index];
         struct caller *c = &ln->callers[i % CALLERS_MAX];
-        if (n->node == NULL || n->config.leader_port == 0 || ln->stops)
+        if (n->node == nullptr || n->config.leader_port == 0 || ln->stops)
             continue;
         c->next_ms = n->paused_until_ms > c->next_ms ? n->paused_until_ms : c->next_ms;
         if (c->next_ms <= s->now_ms)
@@ -231,7 +231,7 @@ bool callers_await(struct sim *s, bool (*done)(struct sim *), uint64_t ms)
     uint64_t end_ms = s->now_ms + ms;
     voters_note_minorities(s);
     while (s->failed_invariant == 0 && s->now_ms < end_ms) {
-        if (done != NULL && done(s))
+        if (done != nullptr && done(s))
             return true;
         if (s->events > s->plan.events + STORM_EVENTS)
             sim_fail(s, 31, "the nodes send each other frames without end");
@@ -244,5 +244,5 @@ bool callers_await(struct sim *s, bool (*done)(struct sim *), uint64_t ms)
 
 void callers_pass(struct sim *s, uint64_t ms)
 {
-    callers_await(s, NULL, ms);
+    callers_await(s, nullptr, ms);
 }

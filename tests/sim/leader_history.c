@@ -34,7 +34,7 @@ void history_open(struct sim *s)
     struct history *h = &s->leader->history;
     buffer_init(&h->texts, &s->plain);
     h->requests[0] = (struct request){.counts = true, .after = calloc(1, sizeof(struct model))};
-    CHECK(h->requests[0].after != NULL);
+    CHECK(h->requests[0].after != nullptr);
 }
 
 void history_close(struct history *h)
@@ -62,7 +62,7 @@ static uint32_t last_run(const struct history *h, uint32_t number, bool only_wri
     for (uint32_t run = number; (run = h->requests[run].next_run) != 0;) {
         const struct request *r = &h->requests[run], *best = &h->requests[last];
         if (!only_writes ? is_later(r, best)
-                         : r->after != NULL && (best->after == NULL || is_later(r, best)))
+                         : r->after != nullptr && (best->after == nullptr || is_later(r, best)))
             last = run;
     }
     return last;
@@ -126,7 +126,7 @@ static void note_skipped(struct sim *s, uint32_t number)
     const struct request *r = &h->requests[number];
     for (uint32_t at = h->requests[r->shown].place + 1; at < r->place; at++) {
         struct request *other = &h->requests[h->order[at]];
-        if (other->after == NULL || other->place != at || is_ancestor(h, h->order[at], r) ||
+        if (other->after == nullptr || other->place != at || is_ancestor(h, h->order[at], r) ||
             (r->hides_tail && (other->reign == r->reign || r->by_stand_in) &&
              at > h->requests[r->of].floor))
             continue;
@@ -166,7 +166,7 @@ static void check_may_run(struct sim *s, uint32_t number)
 {
     const struct request *run = &s->leader->history.requests[number];
     const struct request *r = &s->leader->history.requests[run->of];
-    if (run->after == NULL)
+    if (run->after == nullptr)
         return;
     if (r->state == REQUEST_REFUSED)
         sim_fail(s, 28, "request %u was refused, and has run", r->of);
@@ -186,7 +186,8 @@ void history_no_answer(struct sim *s, uint32_t number, enum request_state state)
 
 static void raise_floor(const struct history *h, uint32_t *floor, const struct request *answered)
 {
-    uint32_t shown = answered->after != NULL ? answered->place : h->requests[answered->shown].place;
+    uint32_t shown =
+        answered->after != nullptr ? answered->place : h->requests[answered->shown].place;
     *floor = shown > *floor ? shown : *floor;
 }
 
@@ -203,7 +204,7 @@ void history_answer(struct sim *s, uint32_t number, const char *text)
     h->requests[number].state = REQUEST_ANSWERED;
     h->answers++;
     h->served = number > h->served ? number : h->served;
-    h->written_ms = r->after != NULL ? s->now_ms : h->written_ms;
+    h->written_ms = r->after != nullptr ? s->now_ms : h->written_ms;
     history_count(s, run);
     if (s->leader->excused || r->place == 0)
         return;
@@ -269,13 +270,13 @@ static uint32_t request_of(const struct session *session)
 
 static bool is_dialogue(const struct sim *s, const struct session *session)
 {
-    return dialogues_of(s) != NULL && session->of_leader_port && session->database != 1;
+    return dialogues_of(s) != nullptr && session->of_leader_port && session->database != 1;
 }
 
 /* Its connection has ended in this turn, so no reply can reach the client. */
 static bool is_gone(const struct session *session)
 {
-    return session->is_guest && session->route->tunnel->carrier == NULL;
+    return session->is_guest && session->route->tunnel->carrier == nullptr;
 }
 
 /* Before the next command, Redis serves all clients that wait for an item that is there. Only a write wakes them, so an item
@@ -397,7 +398,7 @@ static void keep_write(struct sim *s, struct command_call *call, uint32_t number
         sim_fail(s, 29, "request %u must write, and runs while the log takes no writes",
                  h->requests[number].of);
     h->requests[number].after = malloc(sizeof *after);
-    CHECK(h->requests[number].after != NULL);
+    CHECK(h->requests[number].after != nullptr);
     *h->requests[number].after = *after;
     h->requests[number].hides_tail = false;
     if (call->replica->log.term == 0)
@@ -410,15 +411,15 @@ static void keep_write(struct sim *s, struct command_call *call, uint32_t number
 /* As in Redis, a request that runs out of memory can stop in its middle. These write one element at most. */
 static bool may_fail(const struct command_call *call)
 {
-    return strstr("SET INCRBY RPUSH HSET HINCRBY ZADD", call->command->name) != NULL;
+    return strstr("SET INCRBY RPUSH HSET HINCRBY ZADD", call->command->name) != nullptr;
 }
 
 static struct xid id_in_reply(struct bytes reply)
 {
-    char text[64] = "", *end = NULL;
+    char text[64] = "", *end = nullptr;
     memcpy(text, reply.data, reply.size < sizeof text ? reply.size : sizeof text - 1);
     uint64_t ms = strtoull(text + strcspn(text, "\n"), &end, 10);
-    return (struct xid){ms, strtoull(end + 1, NULL, 10)};
+    return (struct xid){ms, strtoull(end + 1, nullptr, 10)};
 }
 
 /* The script of a transfer writes LAST_KEY itself, so it gets the tag of the run. */
@@ -447,10 +448,10 @@ static void run_request(struct sim *s, struct command_call *call,
     uint32_t request = request_of(call->session);
     uint32_t number = run_since(h, request, s->leader->nodes[n->index].election);
     const struct request *earlier = &h->requests[number];
-    if (number == 0 || (earlier->session != call->session->id && earlier->after == NULL))
+    if (number == 0 || (earlier->session != call->session->id && earlier->after == nullptr))
         number = add_run(h, request);
     struct request *r = &h->requests[number];
-    if (r->after != NULL || (r->place != 0 && call->served == NULL)) {
+    if (r->after != nullptr || (r->place != 0 && call->served == nullptr)) {
         sim_fail(s, 28, "request %u runs twice", request);
         return;
     }
@@ -461,10 +462,11 @@ static void run_request(struct sim *s, struct command_call *call,
                                   .now_ms = call->now.wall_ms,
                                   .gone = history_gone(s, n, &model),
                                   .reply = &h->texts};
-    if (call->served == NULL)
+    if (call->served == nullptr)
         check_none_sleeps(s, call->clients, modelled);
     size_t before = buffer_size(out);
-    s->allocator.fail_one_in = buffer_reserve(out, 256) != NULL && may_fail(call) ? fail_one_in : 0;
+    s->allocator.fail_one_in =
+        buffer_reserve(out, 256) != nullptr && may_fail(call) ? fail_one_in : 0;
     run_with_tag(call, run, number);
     s->allocator.fail_one_in = 0;
     struct bytes reply = bytes_after(buffer_bytes(out), before);
@@ -478,7 +480,7 @@ static void run_request(struct sim *s, struct command_call *call,
         model.version != history_model(h, r->parent)->version ||
         memcmp(model.changes, history_model(h, r->parent)->changes, sizeof model.changes) != 0)
         keep_write(s, call, number, &model);
-    else if (call->replica->waits_for_sync && strstr("MGET PTTL", call->command->name) != NULL)
+    else if (call->replica->waits_for_sync && strstr("MGET PTTL", call->command->name) != nullptr)
         find_shown(s, r, modelled);
     sim_tell(s, "%s: runs request %u after %u", n->name, request, h->requests[r->parent].of);
 }
@@ -491,7 +493,7 @@ static void wrap(struct command_call *call)
         s->leader->history.functions[call->command - call->clients->commands.rows];
     uint64_t fail_one_in = s->allocator.fail_one_in;
     limits_look_at_leader(s, &s->nodes[leader_index_of(call->replica->config.name)]);
-    if (s->plan.parts == PARTS_LEADER_FIELDS && strstr("EVAL EXEC", call->command->name) != NULL)
+    if (s->plan.parts == PARTS_LEADER_FIELDS && strstr("EVAL EXEC", call->command->name) != nullptr)
         s->allocator.fail_one_in = 0; /* see libraries_step() */
     if (is_dialogue(s, call->session)) {
         dialogues_check_run(s, call);
@@ -509,7 +511,7 @@ static void wrap(struct command_call *call)
         return;
     }
     s->allocator.fail_one_in = 0;
-    if (strstr("SELECT CLIENT MULTI AUTH", call->command->name) != NULL)
+    if (strstr("SELECT CLIENT MULTI AUTH", call->command->name) != nullptr)
         run(call);
     else
         run_request(s, call, run, fail_one_in);
@@ -530,7 +532,7 @@ void history_started(struct sim *s, struct sim_node *n)
     s->leader->history.clocks_since = s->leader->history.count;
     for (size_t i = 0; i < index->row_count; i++) {
         s->leader->history.functions[i] = index->rows[i].run;
-        if (index->rows[i].parent == NULL && index->rows[i].name != NULL)
+        if (index->rows[i].parent == nullptr && index->rows[i].name != nullptr)
             index->rows[i].run = wrap;
     }
     if (!s->leader->scripts_pause)

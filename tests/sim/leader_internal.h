@@ -264,7 +264,7 @@ static inline uint32_t leader_index_of(const char *name)
 
 static inline bool leader_is_awake(const struct sim *s, const struct sim_node *n)
 {
-    return n->node != NULL && n->paused_until_ms <= s->now_ms;
+    return n->node != nullptr && n->paused_until_ms <= s->now_ms;
 }
 
 static inline uint32_t leader_draw(struct sim *s, uint32_t bound)
@@ -281,7 +281,7 @@ static inline const char *history_text(const struct history *h, uint32_t at)
 static inline const struct model *history_model(const struct history *h, uint32_t number)
 {
     const struct request *r = &h->requests[number];
-    return r->after != NULL ? r->after : h->requests[r->parent].after;
+    return r->after != nullptr ? r->after : h->requests[r->parent].after;
 }
 
 /* leader_requests.c */

@@ -8,11 +8,11 @@
 
 struct sim_node *limits_leader(struct sim *s)
 {
-    struct sim_node *leader = NULL;
+    struct sim_node *leader = nullptr;
     uint64_t began = 0;
     for (uint32_t i = 0; i < s->size; i++) {
         struct sim_node *n = &s->nodes[i];
-        if (n->node != NULL && n->node->mesh.election.began > began) {
+        if (n->node != nullptr && n->node->mesh.election.began > began) {
             began = n->node->mesh.election.began;
             leader = n;
         }
@@ -44,7 +44,7 @@ bool limits_allow_crash(const struct sim *s)
     for (uint32_t i = 0; i < s->size; i++) {
         const struct sim_node *n = &s->nodes[i];
         const struct leader_node *ln = &s->leader->nodes[i];
-        bool may_lose = limits_may_lose_data(s, n) && (n->disk.dying || n->node == NULL);
+        bool may_lose = limits_may_lose_data(s, n) && (n->disk.dying || n->node == nullptr);
         fragile = fragile || limits_may_lose_data(s, n);
         count += (!voters_have(s, n) || ln->disk_void || may_lose) && leader_is_member(s, n);
     }
@@ -99,7 +99,8 @@ static bool may_have_copy(const struct sim *s, const struct record *rec)
 {
     for (const struct sim_node *n = s->nodes; n < s->nodes + s->size; n++) {
         if (leader_is_member(s, n) &&
-            (n->node == NULL || vector_covers(&n->node->replica.vector, rec->origin, rec->stamp)))
+            (n->node == nullptr ||
+             vector_covers(&n->node->replica.vector, rec->origin, rec->stamp)))
             return true;
     }
     return false;
@@ -126,7 +127,7 @@ static void look_for_copy(struct sim *s)
 {
     bool is_torn = false;
     for (const struct sim_node *n = s->nodes; n < s->nodes + s->size; n++) {
-        if (n->node == NULL)
+        if (n->node == nullptr)
             continue;
         note_copy(s, n);
         is_torn = is_torn || (leader_is_member(s, n) && has_fragment(s, n));
@@ -155,13 +156,13 @@ void limits_wiped(struct sim *s, const struct sim_node *n)
 
 void leader_disk_void(struct sim *s, const struct sim_node *n)
 {
-    if (s->leader != NULL)
+    if (s->leader != nullptr)
         s->leader->nodes[n->index].disk_void = true;
 }
 
 void leader_stopped(struct sim *s, struct sim_node *n)
 {
-    if (s->leader == NULL || n->stranger)
+    if (s->leader == nullptr || n->stranger)
         return;
     struct leader_node *ln = &s->leader->nodes[n->index];
     note_copy(s, n);
@@ -207,7 +208,7 @@ static void check_kept(struct sim *s, const struct sim_node *n)
 
 void leader_started(struct sim *s, struct sim_node *n)
 {
-    if (s->leader == NULL || n->stranger)
+    if (s->leader == nullptr || n->stranger)
         return;
     struct leader_node *ln = &s->leader->nodes[n->index];
     const struct replica *r = &n->node->replica;
@@ -238,8 +239,8 @@ void leader_started(struct sim *s, struct sim_node *n)
 /* True if the node takes part in an election, or follows a leader against the promise that it has lost. */
 static bool decides(const struct election *e, uint64_t promised)
 {
-    const struct candidacy *c = e->chosen != NULL ? &e->chosen->candidacy : NULL;
-    if (c == NULL)
+    const struct candidacy *c = e->chosen != nullptr ? &e->chosen->candidacy : nullptr;
+    if (c == nullptr)
         return e->term != 0;
     return c->promise != 0 ||
            ((c->request.flags & CANDIDATE_LEADS) != 0 && c->request.term < promised);
@@ -255,7 +256,7 @@ static uint32_t count_supporters(const struct sim *s, const struct sim_node *lea
     quorum_add_vote(t, &mesh->election.own);
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct vote *v = quorum_vote_of(mesh->members.list[i], sim_now(s, leader));
-        if (v == NULL || (!v->is_adopted && v->answer.kept == 0))
+        if (v == nullptr || (!v->is_adopted && v->answer.kept == 0))
             continue;
         quorum_add_vote(t, v);
         supporters |= 1u << leader_index_of(mesh->members.list[i]->name);

@@ -63,7 +63,7 @@ void local_read(struct sim *s, struct sim_node *n)
 /* A sweep rolls the tail back. */
 void leader_ticked(struct sim *s, const struct sim_node *n)
 {
-    if (s->leader == NULL || n->stranger)
+    if (s->leader == nullptr || n->stranger)
         return;
     struct leader_node *ln = &s->leader->nodes[n->index];
     const struct replica *r = &n->node->replica;
@@ -97,8 +97,9 @@ static void note_import(struct sim *s, const struct sim_node *n)
     uint32_t holders = 0;
     import.stamp = n->node->replica.last_write;
     for (uint32_t i = 0; i < s->size; i++) {
-        const struct replica *r = s->nodes[i].node != NULL ? &s->nodes[i].node->replica : NULL;
-        if (r == NULL)
+        const struct replica *r =
+            s->nodes[i].node != nullptr ? &s->nodes[i].node->replica : nullptr;
+        if (r == nullptr)
             return;
         holders +=
             vector_covers(r->outbox.open ? &r->durable : &r->vector, import.origin, import.stamp);
@@ -171,7 +172,7 @@ void local_turn(struct sim *s, struct sim_node *n)
 {
     struct leader_node *ln = &s->leader->nodes[n->index];
     check_whole(s, n);
-    if (limits_leader(s) != NULL && voters_are_all(s))
+    if (limits_leader(s) != nullptr && voters_are_all(s))
         note_import(s, n);
     if (ln->listens) {
         take_tags(s, n, &ln->subscriber);
@@ -187,7 +188,7 @@ void local_turn(struct sim *s, struct sim_node *n)
         local_send(s, n, &ln->subscriber, HEAR);
         ln->listens = true;
     }
-    if (ln->follower.job == NULL && buffer_size(&ln->follower.in) == 0)
+    if (ln->follower.job == nullptr && buffer_size(&ln->follower.in) == 0)
         local_send(s, n, &ln->follower, AWAIT);
     else
         local_read(s, n);

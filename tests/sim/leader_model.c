@@ -22,7 +22,7 @@ static uint32_t key_of(const char *word)
 
 static int64_t number_of(const char *word)
 {
-    return strtoll(word, NULL, 10);
+    return strtoll(word, nullptr, 10);
 }
 
 static bool has_expired(const struct model_call *c, uint32_t key)
@@ -45,19 +45,19 @@ static struct model_cell *next(const struct model_call *c, const char *word,
     struct model *m = c->model;
     uint32_t key = key_of(word);
     if (has_expired(c, key))
-        return NULL;
-    for (cell = cell == NULL ? m->cells : cell + 1; cell < m->cells + m->count; cell++) {
+        return nullptr;
+    for (cell = cell == nullptr ? m->cells : cell + 1; cell < m->cells + m->count; cell++) {
         if (cell->key == key && !is_due(c, cell))
             return cell;
     }
-    return NULL;
+    return nullptr;
 }
 
 /* name: NULL for a string. */
 static struct model_cell *find(const struct model_call *c, const char *key, const char *name)
 {
-    struct model_cell *cell = next(c, key, NULL);
-    while (cell != NULL && name != NULL && cell->name.ms != (uint64_t)number_of(name))
+    struct model_cell *cell = next(c, key, nullptr);
+    while (cell != nullptr && name != nullptr && cell->name.ms != (uint64_t)number_of(name))
         cell = next(c, key, cell);
     return cell;
 }
@@ -65,7 +65,7 @@ static struct model_cell *find(const struct model_call *c, const char *key, cons
 static uint32_t size_of(const struct model_call *c, const char *key)
 {
     uint32_t size = 0;
-    for (struct model_cell *cell = NULL; (cell = next(c, key, cell)) != NULL;)
+    for (struct model_cell *cell = nullptr; (cell = next(c, key, cell)) != nullptr;)
         size++;
     return size;
 }
@@ -94,7 +94,7 @@ static void erase_due(struct model_call *c, const char *key, const char *name)
 {
     struct model *m = c->model;
     for (struct model_cell *cell = m->cells; cell < m->cells + m->count; cell++) {
-        if (is_due(c, cell) && cell->key == key_of(key) && name != NULL &&
+        if (is_due(c, cell) && cell->key == key_of(key) && name != nullptr &&
             cell->name.ms == (uint64_t)number_of(name)) {
             m->changes[cell->key]--;
             erase(m, cell);
@@ -108,7 +108,7 @@ static struct model_cell *add(struct model_call *c, const char *key, int64_t val
     struct model *m = c->model;
     if (has_expired(c, key_of(key)))
         clear(c, key);
-    else if (next(c, key, NULL) == NULL)
+    else if (next(c, key, nullptr) == nullptr)
         m->expires_ms[key_of(key)] = 0;
     CHECK(m->count < MODEL_CELLS);
     m->changes[key_of(key)]++;
@@ -122,8 +122,8 @@ static struct model_cell *change(struct model_call *c, const char *key, const ch
 {
     erase_due(c, key, name);
     struct model_cell *cell = find(c, key, name);
-    cell = cell != NULL ? cell : add(c, key, 0);
-    cell->name.ms = name != NULL ? (uint64_t)number_of(name) : 0;
+    cell = cell != nullptr ? cell : add(c, key, 0);
+    cell->name.ms = name != nullptr ? (uint64_t)number_of(name) : 0;
     c->model->changes[cell->key]++;
     return cell;
 }
@@ -141,9 +141,9 @@ static void say_word(struct model_call *c, const char *word)
 /* Returns false after saying nil. */
 static bool exists(struct model_call *c, const struct model_cell *cell)
 {
-    if (cell == NULL)
+    if (cell == nullptr)
         say_word(c, "nil");
-    return cell != NULL;
+    return cell != nullptr;
 }
 
 static void say_value(struct model_call *c, const struct model_cell *cell)
@@ -161,31 +161,32 @@ static void say_id(struct model_call *c, struct xid id)
 
 static void run_mget(struct model_call *c, char **w)
 {
-    while (*++w != NULL)
-        say_value(c, find(c, *w, NULL));
+    while (*++w != nullptr)
+        say_value(c, find(c, *w, nullptr));
 }
 
 /* SET key value [NX PX ms] */
 static void run_set(struct model_call *c, char **w)
 {
-    if (w[3] != NULL && find(c, w[1], NULL) != NULL) {
+    if (w[3] != nullptr && find(c, w[1], nullptr) != nullptr) {
         say_word(c, "nil");
         return;
     }
     clear(c, w[1]);
     add(c, w[1], number_of(w[2]));
-    c->model->expires_ms[key_of(w[1])] = w[3] != NULL ? c->now_ms + (uint64_t)number_of(w[5]) : 0;
+    c->model->expires_ms[key_of(w[1])] =
+        w[3] != nullptr ? c->now_ms + (uint64_t)number_of(w[5]) : 0;
     say_word(c, "OK");
 }
 
 static void run_incrby(struct model_call *c, char **w)
 {
-    say(c, change(c, w[1], NULL)->value += number_of(w[2]));
+    say(c, change(c, w[1], nullptr)->value += number_of(w[2]));
 }
 
 static void run_del(struct model_call *c, char **w)
 {
-    say(c, find(c, w[1], NULL) != NULL);
+    say(c, find(c, w[1], nullptr) != nullptr);
     clear(c, w[1]);
 }
 
@@ -199,7 +200,7 @@ static void run_flushdb(struct model_call *c, char **w)
 
 static void run_pexpire(struct model_call *c, char **w)
 {
-    bool found = find(c, w[1], NULL) != NULL;
+    bool found = find(c, w[1], nullptr) != nullptr;
     if (found)
         c->model->expires_ms[key_of(w[1])] = c->now_ms + (uint64_t)number_of(w[2]);
     c->model->changes[key_of(w[1])] += found;
@@ -209,28 +210,28 @@ static void run_pexpire(struct model_call *c, char **w)
 static void run_pttl(struct model_call *c, char **w)
 {
     uint64_t expires_ms = c->model->expires_ms[key_of(w[1])];
-    say(c, find(c, w[1], NULL) == NULL ? -2
-           : expires_ms == 0           ? -1
-                                       : (int64_t)(expires_ms - c->now_ms));
+    say(c, find(c, w[1], nullptr) == nullptr ? -2
+           : expires_ms == 0                 ? -1
+                                             : (int64_t)(expires_ms - c->now_ms));
 }
 
 /* TRANSFER from to number: only from an account that is not in debt. */
 static void run_transfer(struct model_call *c, char **w)
 {
-    const struct model_cell *from = find(c, w[1], NULL);
-    if (from != NULL && from->value < 0) {
+    const struct model_cell *from = find(c, w[1], nullptr);
+    if (from != nullptr && from->value < 0) {
         say_word(c, "nil");
         return;
     }
-    change(c, w[1], NULL)->value -= 3;
-    say(c, change(c, w[2], NULL)->value += 3);
+    change(c, w[1], nullptr)->value -= 3;
+    say(c, change(c, w[2], nullptr)->value += 3);
 }
 
 /* UNLOCK key value */
 static void run_unlock(struct model_call *c, char **w)
 {
-    const struct model_cell *lock = find(c, w[1], NULL);
-    if (lock != NULL && lock->value == number_of(w[2]))
+    const struct model_cell *lock = find(c, w[1], nullptr);
+    if (lock != nullptr && lock->value == number_of(w[2]))
         run_del(c, w);
     else
         say(c, 0);
@@ -246,7 +247,7 @@ static void run_rpush(struct model_call *c, char **w)
 
 static void run_blpop(struct model_call *c, char **w)
 {
-    struct model_cell *first = find(c, w[1], NULL);
+    struct model_cell *first = find(c, w[1], nullptr);
     if (!exists(c, first))
         return;
     say_word(c, w[1]);
@@ -257,7 +258,7 @@ static void run_blpop(struct model_call *c, char **w)
 /* BLMOVE from to LEFT RIGHT timeout */
 static void run_blmove(struct model_call *c, char **w)
 {
-    struct model_cell *first = find(c, w[1], NULL);
+    struct model_cell *first = find(c, w[1], nullptr);
     if (!exists(c, first))
         return;
     int64_t value = first->value;
@@ -268,13 +269,13 @@ static void run_blmove(struct model_call *c, char **w)
 /* LRANGE key 0 -1 */
 static void run_lrange(struct model_call *c, char **w)
 {
-    for (struct model_cell *cell = NULL; (cell = next(c, w[1], cell)) != NULL;)
+    for (struct model_cell *cell = nullptr; (cell = next(c, w[1], cell)) != nullptr;)
         say(c, cell->value);
 }
 
 static void run_hset(struct model_call *c, char **w)
 {
-    say(c, find(c, w[1], w[2]) == NULL);
+    say(c, find(c, w[1], w[2]) == nullptr);
     change(c, w[1], w[2])->value = number_of(w[3]);
     find(c, w[1], w[2])->deadline_ms = 0;
 }
@@ -289,14 +290,14 @@ static void run_hdel(struct model_call *c, char **w)
     if (!has_expired(c, key_of(w[1])))
         erase_due(c, w[1], w[2]);
     struct model_cell *cell = find(c, w[1], w[2]);
-    say(c, cell != NULL);
-    if (cell != NULL)
+    say(c, cell != nullptr);
+    if (cell != nullptr)
         erase(c->model, cell);
 }
 
 static void run_hmget(struct model_call *c, char **w)
 {
-    for (char **name = w + 2; *name != NULL; name++)
+    for (char **name = w + 2; *name != nullptr; name++)
         say_value(c, find(c, w[1], *name));
 }
 
@@ -308,10 +309,10 @@ static void run_zadd(struct model_call *c, char **w)
 /* No two scores are equal. */
 static void run_zpopmin(struct model_call *c, char **w)
 {
-    struct model_cell *least = find(c, w[1], NULL);
-    if (least == NULL)
+    struct model_cell *least = find(c, w[1], nullptr);
+    if (least == nullptr)
         return;
-    for (struct model_cell *cell = least; cell != NULL; cell = next(c, w[1], cell))
+    for (struct model_cell *cell = least; cell != nullptr; cell = next(c, w[1], cell))
         least = cell->value < least->value ? cell : least;
     say(c, (int64_t)least->name.ms);
     say(c, least->value);
@@ -338,8 +339,8 @@ static void run_hsetex(struct model_call *c, char **w)
 /* HPEXPIRE key ms FIELDS count name… */
 static void run_hpexpire(struct model_call *c, char **w)
 {
-    for (char **name = w + 5; *name != NULL; name++) {
-        bool found = find(c, w[1], *name) != NULL;
+    for (char **name = w + 5; *name != nullptr; name++) {
+        bool found = find(c, w[1], *name) != nullptr;
         if (found)
             change(c, w[1], *name)->deadline_ms = c->now_ms + (uint64_t)number_of(w[2]);
         say(c, found ? 1 : -2);
@@ -349,10 +350,10 @@ static void run_hpexpire(struct model_call *c, char **w)
 /* HPERSIST key FIELDS count name… */
 static void run_hpersist(struct model_call *c, char **w)
 {
-    for (char **name = w + 4; *name != NULL; name++) {
+    for (char **name = w + 4; *name != nullptr; name++) {
         const struct model_cell *cell = find(c, w[1], *name);
-        say(c, cell == NULL ? -2 : cell->deadline_ms == 0 ? -1 : 1);
-        if (cell != NULL && cell->deadline_ms != 0)
+        say(c, cell == nullptr ? -2 : cell->deadline_ms == 0 ? -1 : 1);
+        if (cell != nullptr && cell->deadline_ms != 0)
             change(c, w[1], *name)->deadline_ms = 0;
     }
 }
@@ -360,9 +361,9 @@ static void run_hpersist(struct model_call *c, char **w)
 /* HPTTL key FIELDS count name… */
 static void run_hpttl(struct model_call *c, char **w)
 {
-    for (char **name = w + 4; *name != NULL; name++) {
+    for (char **name = w + 4; *name != nullptr; name++) {
         const struct model_cell *cell = find(c, w[1], *name);
-        say(c, cell == NULL             ? -2
+        say(c, cell == nullptr          ? -2
                : cell->deadline_ms == 0 ? -1
                                         : (int64_t)(cell->deadline_ms - c->now_ms));
     }
@@ -401,20 +402,20 @@ static void run_xadd(struct model_call *c, char **w)
         say_word(c, "an id after");
     say_id(c, c->model->last_id = c->id);
     if (size_of(c, w[1]) > number_of(w[3]))
-        erase(c->model, find(c, w[1], NULL));
+        erase(c->model, find(c, w[1], nullptr));
 }
 
 /* XREAD [BLOCK ms] STREAMS key id */
 static void run_xread(struct model_call *c, char **w)
 {
     w += strcmp(w[1], "BLOCK") == 0 ? 2 : 0;
-    struct xid after = {strtoull(w[3], NULL, 10), strtoull(strchr(w[3], '-') + 1, NULL, 10)};
-    struct model_cell *cell = find(c, w[2], NULL);
-    while (cell != NULL && xid_compare(cell->name, after) <= 0)
+    struct xid after = {strtoull(w[3], nullptr, 10), strtoull(strchr(w[3], '-') + 1, nullptr, 10)};
+    struct model_cell *cell = find(c, w[2], nullptr);
+    while (cell != nullptr && xid_compare(cell->name, after) <= 0)
         cell = next(c, w[2], cell);
     if (exists(c, cell))
         say_word(c, w[2]);
-    for (; cell != NULL; cell = next(c, w[2], cell)) {
+    for (; cell != nullptr; cell = next(c, w[2], cell)) {
         say_id(c, cell->name);
         say_word(c, "n");
         say(c, cell->value);
@@ -470,13 +471,14 @@ static const struct {
 
 void model_run(struct model_call *call, const char *commands)
 {
-    char text[256], *rest = NULL, *words_rest = NULL;
+    char text[256], *rest = nullptr, *words_rest = nullptr;
     CHECK(snprintf(text, sizeof text, "%s", commands) < (int)sizeof text);
-    for (char *line = strtok_r(text, ";", &rest); line != NULL; line = strtok_r(NULL, ";", &rest)) {
+    for (char *line = strtok_r(text, ";", &rest); line != nullptr;
+         line = strtok_r(nullptr, ";", &rest)) {
         char *w[MODEL_WORDS + 1] = {strtok_r(line, " ", &words_rest)};
         size_t row = 0;
-        for (uint32_t i = 1; i < MODEL_WORDS && w[i - 1] != NULL; i++)
-            w[i] = strtok_r(NULL, " ", &words_rest);
+        for (uint32_t i = 1; i < MODEL_WORDS && w[i - 1] != nullptr; i++)
+            w[i] = strtok_r(nullptr, " ", &words_rest);
         while (strcmp(COMMANDS[row].name, w[0]) != 0)
             CHECK(++row < sizeof COMMANDS / sizeof COMMANDS[0]);
         COMMANDS[row].run(call, w);

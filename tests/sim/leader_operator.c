@@ -11,20 +11,20 @@
 static bool is_settled(struct sim *s)
 {
     const struct sim_node *leader = limits_leader(s);
-    for (uint32_t i = 0; i < s->size && leader != NULL; i++) {
+    for (uint32_t i = 0; i < s->size && leader != nullptr; i++) {
         const struct sim_node *n = &s->nodes[i];
         if (!leader_is_member(s, n))
             continue;
-        if (n->node == NULL || n->node->replica.joining || n->node->replica.outbox.blocked ||
-            n->node->mesh.delta_source != NULL || n->paused_until_ms > s->now_ms ||
+        if (n->node == nullptr || n->node->replica.joining || n->node->replica.outbox.blocked ||
+            n->node->mesh.delta_source != nullptr || n->paused_until_ms > s->now_ms ||
             mesh_linked_count(&n->node->mesh) + 1 != leader_member_count(s) ||
             mesh_awaits_seat(&n->node->mesh))
             return false;
         const struct member *followed = n->node->mesh.election.leader;
-        if (followed == NULL || strcmp(followed->name, leader->name) != 0)
+        if (followed == nullptr || strcmp(followed->name, leader->name) != 0)
             return false;
     }
-    return leader != NULL;
+    return leader != nullptr;
 }
 
 void operator_mend(struct sim *s)
@@ -40,7 +40,7 @@ void operator_mend(struct sim *s)
             disk_end_faults(n);
         if (plan_has(&s->plan, FAULT_CLOCK))
             n->clock = (struct sim_clock){0};
-        if (n->node == NULL && leader_is_member(s, n))
+        if (n->node == nullptr && leader_is_member(s, n))
             n->restart_ms = s->now_ms + 1;
     }
 }
@@ -72,7 +72,7 @@ static bool has_stopped(struct sim *s)
 /* A node that knows only one other node does not lead just after its start: more of them may still dial it. */
 static bool may_lead(const struct sim *s, const struct sim_node *n)
 {
-    return n->node != NULL && n->config.leader_port != 0 &&
+    return n->node != nullptr && n->config.leader_port != 0 &&
            (n->node->mesh.election.voters > 2 ||
             s->now_ms - s->leader->nodes[n->index].started_ms >=
                 3 * DIAL_BACKOFF_CANDIDATE_MS + 2 * NODE_TICK_MS);
@@ -90,7 +90,7 @@ static bool has_successor(const struct sim *s, const struct sim_node *n)
 
 static bool has_leader(struct sim *s)
 {
-    return limits_leader(s) != NULL;
+    return limits_leader(s) != nullptr;
 }
 
 /* A connection that has broken unnoticed, or a death that was planned, can still end a calm. */
@@ -113,7 +113,7 @@ void operator_stop(struct sim *s, struct sim_node *n, bool calm)
 {
     struct leader_node *ln = &s->leader->nodes[n->index];
     calm = calm && stays_calm(s) && n == limits_leader(s);
-    if (n->node == NULL || n->paused_until_ms > s->now_ms)
+    if (n->node == nullptr || n->paused_until_ms > s->now_ms)
         return;
     sim_tell(s, "%s: begins to stop%s", n->name, calm ? ", as the leader of a calm cluster" : "");
     s->leader->owes_all = calm;

@@ -71,7 +71,7 @@ static const struct {
 
 static const char *draw_form(struct sim *s, uint32_t kinds)
 {
-    const char *form = NULL;
+    const char *form = nullptr;
     uint32_t sum = 0;
     for (uint32_t i = 0; i < FORMS_COUNT; i++) {
         if ((kinds & 1u << FORMS[i].kind) == 0)
@@ -79,7 +79,7 @@ static const char *draw_form(struct sim *s, uint32_t kinds)
         sum += FORMS[i].weight;
         form = leader_draw(s, sum) < FORMS[i].weight ? FORMS[i].form : form;
     }
-    CHECK(form != NULL);
+    CHECK(form != nullptr);
     return form;
 }
 
@@ -169,7 +169,7 @@ uint32_t requests_draw(struct sim *s, struct caller *c, uint32_t kinds, struct b
     char name[48];
     if (h->count + (s->healing ? 1 : 1000) >= REQUESTS_MAX)
         return 0;
-    const char *form = s->leader->form != NULL ? s->leader->form : draw_form(s, kinds);
+    const char *form = s->leader->form != nullptr ? s->leader->form : draw_form(s, kinds);
     if (c->watch != 0 && strstr(form, "WATCH") == form)
         form = "MULTI;GET value;SET value #;EXEC";
     if (strstr(form, "RPUSH") == form && history_model(h, h->written)->count > JOBS_MAX)
@@ -195,13 +195,14 @@ size_t requests_parse_reply(struct bytes from, struct buffer *text)
 {
     size_t at = 0;
     for (long left = 1; left > 0; left--) {
-        const uint8_t *end = at < from.size ? memchr(from.data + at, '\n', from.size - at) : NULL;
-        if (end == NULL)
+        const uint8_t *end =
+            at < from.size ? memchr(from.data + at, '\n', from.size - at) : nullptr;
+        if (end == nullptr)
             return 0;
         uint8_t type = from.data[at];
         struct bytes item = bytes_of(from.data + at + 1, (size_t)(end - from.data) - at - 2);
         bool is_list = type == '*' || type == '>' || type == '%';
-        long size = type == '$' || is_list ? strtol((const char *)item.data, NULL, 10) : 0;
+        long size = type == '$' || is_list ? strtol((const char *)item.data, nullptr, 10) : 0;
         at = (size_t)(end - from.data) + 1;
         left += is_list && size > 0 ? (type == '%' ? 2 * size : size) : 0;
         if (is_list && size >= 0)
@@ -244,5 +245,5 @@ const char *requests_ask(struct sim *s, struct sim_node *n, const char *commands
     }
     buffer_append(&s->scratch, bytes_of("", 1));
     buffer_close(&wire);
-    return missing == 0 ? (const char *)buffer_bytes(&s->scratch).data : NULL;
+    return missing == 0 ? (const char *)buffer_bytes(&s->scratch).data : nullptr;
 }

@@ -19,7 +19,7 @@ void leader_block(struct sim *s, const struct sim_node *a, const struct sim_node
 void leader_cut_off(struct sim *s, const struct sim_node *n, const struct sim_node *but)
 {
     sim_tell(s, "network: %s is cut off from all but %s", n->name,
-             but != NULL ? but->name : "none");
+             but != nullptr ? but->name : "none");
     for (uint32_t i = 0; i < s->size; i++) {
         if (i != n->index)
             leader_block(s, n, &s->nodes[i], &s->nodes[i] != but);
@@ -31,15 +31,16 @@ static void depose(struct sim *s, const struct sim_node *n)
 {
     bool was_cut[SIM_NODES_MAX];
     memcpy(was_cut, s->blocked[n->index], sizeof was_cut);
-    leader_cut_off(s, n, NULL);
+    leader_cut_off(s, n, nullptr);
     for (uint32_t i = 0; i < s->size; i++) {
         struct sim_node *other = &s->nodes[i];
-        if (other->node == NULL || other == n || was_cut[i] || other->paused_until_ms > s->now_ms)
+        if (other->node == nullptr || other == n || was_cut[i] ||
+            other->paused_until_ms > s->now_ms)
             continue;
         struct member *m = members_find(&other->node->mesh.members, bytes_text(n->name));
-        if (m != NULL && m->sender != NULL)
+        if (m != nullptr && m->sender != nullptr)
             link_fail(m->sender, "connection reset");
-        if (m != NULL && m->receiver != NULL)
+        if (m != nullptr && m->receiver != nullptr)
             link_fail(m->receiver, "connection reset");
         sim_turn(s, other);
     }
@@ -50,16 +51,16 @@ static struct sim_node *successor(struct sim *s)
 {
     for (uint32_t i = 0; i < s->size; i++) {
         struct sim_node *n = &s->nodes[i];
-        if (n->node != NULL && election_is_leader(&n->node->mesh.election) &&
+        if (n->node != nullptr && election_is_leader(&n->node->mesh.election) &&
             s->leader->nodes[i].alone_ms == 0)
             return n;
     }
-    return NULL;
+    return nullptr;
 }
 
 static bool has_successor(struct sim *s)
 {
-    return successor(s) != NULL;
+    return successor(s) != nullptr;
 }
 
 /* Returns the next leader after it has led for up to ms, or NULL. */
@@ -77,7 +78,7 @@ static struct sim_node *another(struct sim *s, const struct sim_node *n)
 
 static void crash(struct sim *s, struct sim_node *n, uint32_t down_ms)
 {
-    if (n->node == NULL || (limits_may_lose_data(s, n) && !limits_allow_crash(s)))
+    if (n->node == nullptr || (limits_may_lose_data(s, n) && !limits_allow_crash(s)))
         return;
     sim_stop_node(s, n, plan_has(&s->plan, FAULT_POWER) ? MEMORY_POWER_CUT_LOSES : MEMORY_KILL);
     n->restart_ms = s->now_ms + 1 + down_ms;
@@ -87,7 +88,7 @@ static void crash(struct sim *s, struct sim_node *n, uint32_t down_ms)
 /* The next leader's writes must win even if the old leader's clock is ahead. */
 static void put_ahead(struct sim *s, const struct sim_node *n, int64_t ms)
 {
-    if (leader_story_of(&s->plan) == NULL || s->plan.faults & FAULT_BIT(CLOCK) ||
+    if (leader_story_of(&s->plan) == nullptr || s->plan.faults & FAULT_BIT(CLOCK) ||
         !plan_has(&s->plan, FAULT_SKEW))
         return;
     sim_tell(s, "%s: its clock is ahead of the others", n->name);
@@ -137,7 +138,7 @@ static void ask_as(struct sim *s, struct sim_node *n, uint32_t caller, const cha
     s->leader->form = form;
     if (leader_is_awake(s, n) && n->config.leader_port != 0 && c->waiting_count < PIPELINE_MAX)
         caller_send(s, n, c, 0);
-    s->leader->form = NULL;
+    s->leader->form = nullptr;
 }
 
 /* A client of the node sends this request, in a turn of its own. */
@@ -149,7 +150,7 @@ void leader_ask(struct sim *s, struct sim_node *n, const char *form)
 static bool snapshot_is_written(struct sim *s)
 {
     const struct sim_node *leader = limits_leader(s);
-    return leader == NULL || leader->disk.storage == NULL ||
+    return leader == nullptr || leader->disk.storage == nullptr ||
            leader->disk.storage->snapshot.dump.stage == DUMP_FILE_WRITING;
 }
 
@@ -168,7 +169,7 @@ static void tell_deposed(struct sim *s, struct sim_node *leader)
 static void tell_unheard(struct sim *s, struct sim_node *leader)
 {
     bool hears = leader_draw(s, 2) == 0;
-    leader_cut_off(s, leader, NULL);
+    leader_cut_off(s, leader, nullptr);
     for (uint32_t i = 0; i < s->size && hears; i++)
         s->blocked[i][leader->index] = false;
     callers_pass(s, 2 * s->leader->timeout_ms + leader_draw(s, 8000));
@@ -182,9 +183,9 @@ static void tell_there_and_back(struct sim *s, struct sim_node *leader)
     if (s->leader->timeout_ms > 1000)
         depose(s, leader);
     else
-        leader_cut_off(s, leader, NULL);
+        leader_cut_off(s, leader, nullptr);
     struct sim_node *next = await_successor(s, 400);
-    if (next == NULL)
+    if (next == nullptr)
         return;
     depose(s, next);
     for (uint32_t i = 0; i < s->size; i++) {
@@ -210,7 +211,7 @@ static void tell_replacement(struct sim *s, struct sim_node *leader)
     leader_isolate(s, leader);
     s->leader->kinds = s->leader->kinds_drawn;
     struct sim_node *next = await_successor(s, leader_draw(s, 2) == 0 ? 10 : 400);
-    if (next != NULL && leader_draw(s, 2) == 0)
+    if (next != nullptr && leader_draw(s, 2) == 0)
         leader_isolate(s, next);
     await_successor(s, 1000);
 }
@@ -292,7 +293,7 @@ static void expire_under_tail(struct sim *s, struct sim_node *leader)
     leader_ask(s, leader, "DEL lock");
     leader_ask(s, leader, "SET lock # NX PX 10");
     callers_pass(s, 20);
-    leader_cut_off(s, leader, NULL);
+    leader_cut_off(s, leader, nullptr);
     leader_ask(s, leader, "SET lock # NX PX 3000");
     leader_ask(s, leader, "WATCH lock");
     callers_pass(s, 300);
@@ -306,7 +307,7 @@ static void expire_under_tail(struct sim *s, struct sim_node *leader)
 static void tell_watch(struct sim *s, struct sim_node *leader)
 {
     leader_hush(s);
-    if (leader_story_of(&s->plan) != NULL && s->plan.seed % 64 >= 32) /* every other such seed */
+    if (leader_story_of(&s->plan) != nullptr && s->plan.seed % 64 >= 32) /* every other such seed */
         expire_under_tail(s, leader);
     leader_ask(s, leader, "SET value #");
     leader_ask(s, leader, "WATCH value");
@@ -320,10 +321,10 @@ static void tell_watch(struct sim *s, struct sim_node *leader)
 static void tell_snapshot(struct sim *s, struct sim_node *leader)
 {
     leader_hush(s);
-    leader_cut_off(s, leader, NULL);
+    leader_cut_off(s, leader, nullptr);
     if (leader_draw(s, 2) == 0)
         leader_ask(s, leader, "SET value #");
-    if (leader->disk.storage != NULL)
+    if (leader->disk.storage != nullptr)
         leader->disk.storage->snapshot.wanted = true;
     callers_await(s, snapshot_is_written, 500);
     leader_ask(s, leader, "SET value #");
@@ -343,7 +344,7 @@ static void tell_figure_8(struct sim *s, struct sim_node *a)
     if (s->size != 3 || a == b)
         return;
     leader_hush(s);
-    leader_cut_off(s, a, NULL);
+    leader_cut_off(s, a, nullptr);
     leader_ask(s, a, "SET value #");
     leader_ask(s, a, "PAD");
     leader_ask(s, a, "PAD");
@@ -402,7 +403,7 @@ static void tell_lost_promise(struct sim *s, struct sim_node *leader)
 {
     depose(s, leader);
     struct sim_node *next = await_successor(s, 300);
-    if (next == NULL || s->size != 3)
+    if (next == nullptr || s->size != 3)
         return;
     struct sim_node *voter = &s->nodes[3 - leader->index - next->index];
     callers_await(s, write_is_answered, 1000);
@@ -523,21 +524,21 @@ const struct leader_story *leader_story_of(const struct sim_plan *plan)
 {
     bool repeats = (plan->parts == PARTS_LEADER || plan->parts == PARTS_LEADER_FIELDS) &&
                    plan->seed / STORIES_COUNT % 2 == 0;
-    return repeats ? &STORIES[plan->seed % STORIES_COUNT] : NULL;
+    return repeats ? &STORIES[plan->seed % STORIES_COUNT] : nullptr;
 }
 
 void leader_tell_story(struct sim *s)
 {
     const struct leader_story *story = leader_story_of(&s->plan);
-    bool calm = story != NULL || leader_draw(s, 4) != 0;
-    story = story != NULL ? story : &STORIES[leader_draw(s, STORIES_COUNT)];
+    bool calm = story != nullptr || leader_draw(s, 4) != 0;
+    story = story != nullptr ? story : &STORIES[leader_draw(s, STORIES_COUNT)];
     if (plan_uses(&s->plan, FEATURE_SPLITS) && leader_draw(s, 2) == 0)
         story = &SHARED_TAIL;
     if ((calm || story->tell == tell_leadership_transfer) && !operator_calm(s))
         return;
     callers_pass(s, leader_draw(s, 500));
     struct sim_node *leader = limits_leader(s);
-    if (leader == NULL)
+    if (leader == nullptr)
         return;
     if (plan_uses(&s->plan, FEATURE_SLOWNESS) && s->plan.parts == PARTS_LEADER &&
         leader->node->replica.waits_for_sync && leader_draw(s, 2) == 0)

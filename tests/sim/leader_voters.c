@@ -18,7 +18,8 @@ bool voters_wait_for(const struct sim *s, const struct sim_node *n)
     const struct leader_run *l = s->leader;
     const struct roster_row *row =
         roster_seat_of(&l->voters.roster, ROSTER_NEW, &l->nodes[n->index].identity);
-    return l->voters.roster.count == 0 || (row != NULL && leader_index_of(row->name) == n->index);
+    return l->voters.roster.count == 0 ||
+           (row != nullptr && leader_index_of(row->name) == n->index);
 }
 
 static bool claims(const struct sim *s, uint32_t index, const char *name)
@@ -40,7 +41,7 @@ static void note_seat(struct sim *s, const struct sim_node *n)
     struct leader_node *ln = &s->leader->nodes[n->index];
     const struct oplog_voters *voters = &s->leader->voters;
     const struct roster_row *row = roster_find(&voters->roster, n->name);
-    if (row == NULL || n->node == NULL)
+    if (row == nullptr || n->node == nullptr)
         return;
     if (row->votes[ROSTER_NEW] && ln->forgotten_run == n->config.origin && s->leader->excused == 0)
         sim_fail(s, 40, "%s was forgotten, and votes again without a restart", n->name);
@@ -86,7 +87,7 @@ bool voters_are_right(struct sim *s)
         const struct sim_node *n = &s->nodes[i];
         if (!leader_is_member(s, n))
             continue;
-        if (n->node == NULL ||
+        if (n->node == nullptr ||
             !oplog_is_same(n->node->replica.log.voters.at, s->leader->voters.at) ||
             (!voters_have(s, n) && s->leader->nodes[i].forgotten_run != n->config.origin))
             return false;
@@ -119,14 +120,14 @@ static void tell_state(struct sim *s, const struct sim_node *n)
     sim_tell(s, "state: %s=%x, flags %x, rank %x, %s%s; leader: %s", n->name,
              (uint8_t)n->node->replica.log.identity.id, e->own.answer.flags, e->rank,
              e->quorum.is_from_peer ? "hearsay" : "voters", (const char *)buffer_bytes(&rows).data,
-             e->leader != NULL ? e->leader->name : reason);
+             e->leader != nullptr ? e->leader->name : reason);
     buffer_close(&rows);
 }
 
 void voters_tell(struct sim *s)
 {
     for (uint32_t i = 0; i < s->size; i++) {
-        if (s->nodes[i].node != NULL)
+        if (s->nodes[i].node != nullptr)
             tell_state(s, &s->nodes[i]);
     }
 }
@@ -154,7 +155,7 @@ static bool may_fill_seat(const struct sim *s, uint32_t nodes, const char *name)
         const struct node *node = s->nodes[i].node;
         if ((nodes & 1u << i) != 0 &&
             (i == leader_index_of(name) || claims(s, i, name) ||
-             (node != NULL && forced_removals_have(&node->mesh.forced_removals, name))))
+             (node != nullptr && forced_removals_have(&node->mesh.forced_removals, name))))
             return true;
     }
     return false;
@@ -213,7 +214,7 @@ bool voters_are_healthy(const struct sim *s)
     bool has_port = false;
     for (uint32_t i = 0; i < s->size; i++) {
         const struct sim_node *n = &s->nodes[i];
-        if (n->node == NULL)
+        if (n->node == nullptr)
             continue;
         const struct oplog_voters *own = &n->node->replica.log.voters;
         has_port = has_port || (is_healthy(s, n) && n->config.leader_port != 0);
@@ -239,7 +240,7 @@ bool voters_serve_within(struct sim *s, uint64_t ms)
     for (uint32_t i = 0; i < s->size; i++)
         callers_close(s, &s->nodes[i]); /* they may wait for a job */
     bool has = callers_await(s, has_served, ms);
-    l->form = NULL;
+    l->form = nullptr;
     return has;
 }
 

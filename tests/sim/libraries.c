@@ -46,10 +46,11 @@ static long call(struct sim *s, struct sim_node *n, unsigned function)
     char line[32];
     snprintf(line, sizeof line, "FCALL f%u 0", function);
     const char *reply = requests_ask(s, n, line);
-    if (reply != NULL)
-        return strtol(reply, NULL, 10);
-    return strstr((const char *)buffer_bytes(&s->scratch).data, "Function not found") != NULL ? 0
-                                                                                              : -1;
+    if (reply != nullptr)
+        return strtol(reply, nullptr, 10);
+    return strstr((const char *)buffer_bytes(&s->scratch).data, "Function not found") != nullptr
+               ? 0
+               : -1;
 }
 
 /* The node runs the newest version that its vector covers, or a newer one. */
@@ -87,7 +88,7 @@ void libraries_step(struct sim *s, struct sim_node *n)
 void libraries_check(struct sim *s)
 {
     for (unsigned f = 0; f < FUNCTIONS && buffer_size(&s->libraries) > 0; f++) {
-        for (struct sim_node *n = s->nodes; n < s->nodes + s->size && n->node != NULL; n++) {
+        for (struct sim_node *n = s->nodes; n < s->nodes + s->size && n->node != nullptr; n++) {
             if (f != CONTESTED)
                 check_newest(s, n, f);
             long first = call(s, s->nodes, f), version = call(s, n, f);

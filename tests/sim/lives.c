@@ -43,12 +43,12 @@ struct type {
 };
 
 static const struct type TYPES[] = {
-    {"HSET life%u f%u v\n", "HLEN life%u\n", true, NULL},
-    {"INCR life%u\n", "GET life%u\n", true, NULL},
-    {"RPUSH life%u %u\n", "LLEN life%u\n", true, NULL},
-    {"ZINCRBY life%u 1 m%u\n", "ZCARD life%u\n", true, NULL},
-    {"SETBIT life%u 1%02u0000 1\n", "BITCOUNT life%u\n", true, NULL},
-    {"APPEND life%u x\n", "STRLEN life%u\n", false, NULL},
+    {"HSET life%u f%u v\n", "HLEN life%u\n", true, nullptr},
+    {"INCR life%u\n", "GET life%u\n", true, nullptr},
+    {"RPUSH life%u %u\n", "LLEN life%u\n", true, nullptr},
+    {"ZINCRBY life%u 1 m%u\n", "ZCARD life%u\n", true, nullptr},
+    {"SETBIT life%u 1%02u0000 1\n", "BITCOUNT life%u\n", true, nullptr},
+    {"APPEND life%u x\n", "STRLEN life%u\n", false, nullptr},
 };
 #define TYPE_COUNT (unsigned)(sizeof TYPES / sizeof TYPES[0])
 
@@ -59,7 +59,7 @@ static const struct type FIELD_TYPES[] = {
 };
 
 /* In some other runs, sessions are long strings. A long renewal gives them an expiry part. */
-static const struct type LONG_STRING = {"SET life%u 2x%01100u\n", "GET life%u\n", false, NULL};
+static const struct type LONG_STRING = {"SET life%u 2x%01100u\n", "GET life%u\n", false, nullptr};
 
 struct life_write {
     uint64_t origin, stamp;
@@ -296,7 +296,7 @@ static int64_t count_of(struct sim *s, struct sim_node *n, const struct life *l)
     visits_ask(s, n, "%s", line);
     if (strncmp(reply_of(s), "NOT_FOUND", 9) == 0)
         return 0;
-    return reply_of(s)[0] >= '0' && reply_of(s)[0] <= '9' ? strtoll(reply_of(s), NULL, 10) : -1;
+    return reply_of(s)[0] >= '0' && reply_of(s)[0] <= '9' ? strtoll(reply_of(s), nullptr, 10) : -1;
 }
 
 static bool never_expires(struct sim *s, struct sim_node *n, const struct life *l)
@@ -422,7 +422,7 @@ void lives_check(struct sim *s)
 {
     for (unsigned i = 0; i < life_count(s); i++) {
         const struct life *l = life_at(s, i);
-        for (struct sim_node *n = s->nodes; n < s->nodes + s->size && n->node != NULL; n++) {
+        for (struct sim_node *n = s->nodes; n < s->nodes + s->size && n->node != nullptr; n++) {
             check_life(s, n, l);
             if (l->use == USE_MIXED && read_mixed(s, n, l) != read_mixed(s, s->nodes, l))
                 sim_fail(s, 38, "%s and %s differ in life%u", s->nodes->name, n->name, l->number);
@@ -519,7 +519,7 @@ static void note_end_by_all_clocks(const struct sim *s, const struct sim_node *n
 static bool knows_clock(const struct sim *s, const struct sim_node *n, const struct sim_node *of)
 {
     const struct member *m = members_find(&n->node->mesh.members, bytes_text(of->name));
-    return m != NULL && member_is_active(m) &&
+    return m != nullptr && member_is_active(m) &&
            sim_now(s, n).mono_ms - m->clock_told_mono_ms <= CLOCKS_TOLD_MS &&
            (uint64_t)llabs(m->clock_difference_ms) <= n->config.max_clock_drift_ms;
 }
@@ -539,7 +539,7 @@ static void note_sweep(struct sim *s, const struct sim_node *n)
             continue;
         struct life_write value = {rec.origin, rec.stamp, rec.expires_ms};
         for (const struct sim_node *m = s->nodes; m < s->nodes + s->size; m++) {
-            if (m != n && !knows_clock(s, n, m) && (m->node == NULL || !covers(m, &value)))
+            if (m != n && !knows_clock(s, n, m) && (m->node == nullptr || !covers(m, &value)))
                 l->ended_ms[m->index] = stamp_greater(l->ended_ms[m->index], rec.expires_ms);
         }
     }

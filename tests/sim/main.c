@@ -138,14 +138,14 @@ static bool run_seed(const struct options *o, uint64_t seed, struct tally *tally
     struct sim_plan plan = plan_of(o, seed);
     snprintf(last_words, sizeof last_words, "seed %llu FAILED, invariant 0: a crash or a CHECK\n",
              (unsigned long long)seed);
-    struct sim_result result = sim_run(&plan, o->verbose ? stdout : NULL);
+    struct sim_result result = sim_run(&plan, o->verbose ? stdout : nullptr);
     tally->events += result.events;
     excuses_add(&tally->excuses, &result.excuses);
     for (uint32_t f = 0; f < FEATURE_COUNT; f++)
         tally->uses[f] += result.uses[f];
     tally->trace = hash_mix(tally->trace, result.trace);
     if (result.passed && (o->repeats || seed % 16 == 0)) {
-        struct sim_result again = sim_run(&plan, NULL);
+        struct sim_result again = sim_run(&plan, nullptr);
         if (again.trace != result.trace) {
             printf("seed %llu FAILED, invariant 17: its story is not the same the second time\n",
                    (unsigned long long)seed);
@@ -241,7 +241,7 @@ static bool take_number(struct options *o, const char *name, uint64_t number)
 /* Takes an option that has a value; false if either is wrong. */
 static bool take_value(struct options *o, const char *name, char *value)
 {
-    char *end = NULL;
+    char *end = nullptr;
     if (strcmp(name, "--mode") == 0)
         return o->parts_given = names_find(name, mode_names, value, &o->given.parts);
     if (strcmp(name, "--story") == 0)
@@ -297,10 +297,10 @@ int main(int count, char **words)
     /* Nodes and their checks allocate the same large blocks again and again. Page faults took a third of the time. */
     mallopt(M_MMAP_THRESHOLD, 32 << 20);
     mallopt(M_TRIM_THRESHOLD, 1 << 30);
-    setvbuf(stdout, NULL, _IOLBF, 0);
+    setvbuf(stdout, nullptr, _IOLBF, 0);
     signal(SIGABRT, on_abort);
     struct sigaction sanitizer; /* its report says more */
-    if (sigaction(SIGSEGV, NULL, &sanitizer) == 0 && sanitizer.sa_handler == SIG_DFL)
+    if (sigaction(SIGSEGV, nullptr, &sanitizer) == 0 && sanitizer.sa_handler == SIG_DFL)
         signal(SIGSEGV, on_abort);
     return run(&o);
 }

@@ -19,7 +19,8 @@ static void expect_id(struct sim *s, const char *id)
     for (uint32_t i = 0; i < s->size; i++) {
         const struct sim_node *n = &s->nodes[i];
         struct record rec;
-        if (n->node == NULL || !store_find_in(n->node->replica.store, 0, bytes_text("id"), &rec) ||
+        if (n->node == nullptr ||
+            !store_find_in(n->node->replica.store, 0, bytes_text("id"), &rec) ||
             !bytes_equal(rec.value, bytes_text(id)))
             sim_fail(s, 40, "%s does not have the id that the cluster has acknowledged", n->name);
     }
@@ -33,7 +34,7 @@ static void tell_first_wiped(struct sim *s, struct sim_node *leader)
     leader_hush(s);
     write_id(s, leader, "100");
     first->peers = first->config.bootstrap_expect = 0;
-    leader_cut_off(s, first, NULL);
+    leader_cut_off(s, first, nullptr);
     operator_wipe(s, first, 0);
     callers_pass(s, SETTLE_MS);
     write_id(s, first, "1");
@@ -83,11 +84,11 @@ static void tell_shrunk(struct sim *s, struct sim_node *leader)
 /* Returns the newest snapshot, or else the first segment. */
 static struct memory_file *first_data_file(const struct memory_disk *d)
 {
-    struct memory_file *found = NULL;
+    struct memory_file *found = nullptr;
     for (uint32_t i = 0; i < d->file_count; i++) {
         struct memory_file *f = d->files[i];
         if (storage_is_data_name(f->name) &&
-            (found == NULL ||
+            (found == nullptr ||
              (strcmp(f->name, found->name) > 0) == (f->name[0] == 's' || found->name[0] == 's')))
             found = f;
     }
@@ -113,7 +114,7 @@ static void tell_old_image(struct sim *s, struct sim_node *leader)
     old->disk.older_taken = false; /* the story says when it comes back, not chance */
     leader_ask(s, leader, "SET value #");
     callers_pass(s, SETTLE_MS);
-    leader_cut_off(s, after(s, leader, 2), NULL);
+    leader_cut_off(s, after(s, leader, 2), nullptr);
     leader_ask(s, leader, "SET value #");
     callers_pass(s, 1500);
     operator_restart(s, leader, MEMORY_KILL, 3 * SETTLE_MS);
@@ -121,7 +122,7 @@ static void tell_old_image(struct sim *s, struct sim_node *leader)
     disk_roll_back(s, old);
     network_heal(s);
     callers_pass(s, 2 * SETTLE_MS);
-    if (limits_leader(s) != NULL)
+    if (limits_leader(s) != nullptr)
         sim_fail(s, 40, "the old image of %s has elected a leader", old->name);
     operator_calm(s);
     voters_expect_right(s, 2 * SETTLE_MS);
@@ -138,7 +139,7 @@ static void tell_damaged_and_empty(struct sim *s, struct sim_node *leader)
     operator_restart(s, damaged, MEMORY_KILL, 0);
     damage_first_file(s, damaged);
     callers_pass(s, 2 * SETTLE_MS);
-    if (damaged->node == NULL || !damaged->node->replica.refilling)
+    if (damaged->node == nullptr || !damaged->node->replica.refilling)
         sim_fail(s, 8, "%s takes an empty peer as its repair", damaged->name);
     operator_calm(s);
     expect_id(s, "100");
@@ -179,7 +180,7 @@ static void tell_forgotten_tail(struct sim *s, struct sim_node *leader)
     leader_hush(s);
     leader_ask(s, leader, "MULTI;DEL cart;HSET cart 1 #;HSETEX cart PX 1500 FIELDS 1 0 #;EXEC");
     callers_pass(s, 500);
-    leader_cut_off(s, leader, NULL);
+    leader_cut_off(s, leader, nullptr);
     leader_ask(s, leader, "HPERSIST cart FIELDS 2 0 3");
     for (uint32_t i = 1; i < s->size; i++) {
         struct sim_node *n = after(s, leader, i);
@@ -204,5 +205,5 @@ static const struct operator_story STORIES[] = {
 
 const struct operator_story *member_story_at(uint64_t place)
 {
-    return place < sizeof STORIES / sizeof STORIES[0] ? &STORIES[place] : NULL;
+    return place < sizeof STORIES / sizeof STORIES[0] ? &STORIES[place] : nullptr;
 }

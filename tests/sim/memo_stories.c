@@ -5,7 +5,7 @@
 static void ask_seat(struct sim *s, uint32_t seat, enum ask what)
 {
     struct dialogue *d = dialogues_of(s)->seats[seat];
-    if (d == NULL)
+    if (d == nullptr)
         return;
     dialogue_ask(s, d, what);
     dialogue_send(s, d, buffer_size(&d->unsent));
@@ -15,7 +15,7 @@ static void make_user(struct sim *s, uint32_t seat)
 {
     struct dialogue *d = dialogues_of(s)->seats[seat];
     char command[48];
-    if (d == NULL)
+    if (d == nullptr)
         return;
     snprintf(command, sizeof command, "ACL SETUSER made%u on >secret", d->number);
     dialogue_say(s, d, command, "+OK\r\n");
@@ -60,11 +60,11 @@ static void tell_reloaded(struct sim *s, struct sim_node *leader)
     struct dialogues *all = dialogues_of(s);
     for (uint32_t round = 0; round < 2; round++) {
         leader = gather_listeners(s);
-        let_close(s, NULL);
+        let_close(s, nullptr);
         deafen_gateways(s, leader);
         all->victim = all->seats[GATEWAY_SEAT];
         ask_seat(s, leader->index * SEATS, ASK_KILL);
-        all->victim = NULL;
+        all->victim = nullptr;
         callers_pass(s, 50);
         ask_seat(s, GATEWAY_SEAT + 1, ASK_WRITE);
         ask_seat(s, GATEWAY_SEAT + 2, ASK_PUBLISH);
@@ -120,8 +120,8 @@ static void restart_all_with_room(struct sim *s, struct sim_node *leader)
 
 static void keep_only_listener_of_gateway(struct sim *s)
 {
-    let_close(s, NULL);
-    if (dialogues_of(s)->seats[ALL_SEATS - 1] != NULL)
+    let_close(s, nullptr);
+    if (dialogues_of(s)->seats[ALL_SEATS - 1] != nullptr)
         dialogues_of(s)->seats[ALL_SEATS - 1]->must_stay = true;
 }
 
@@ -154,7 +154,7 @@ static void make_way_after_bypass(struct sim *s)
 static void publish_on_broken_disks(struct sim *s)
 {
     struct sim_node *leader = gather_listeners(s);
-    let_close(s, NULL);
+    let_close(s, nullptr);
     fill_disks_of_followers(s, leader, 1000);
     for (uint32_t i = 1; i < s->size; i++)
         after(s, leader, i)->disk.memory.dials.is_read_only = true;
@@ -178,7 +178,7 @@ static void tell_bypass(struct sim *s, struct sim_node *leader)
     for (uint32_t round = 0; round < 3; round++) {
         leader = gather_listeners(s);
         fill_disks_of_followers(s, leader, 1000);
-        let_close(s, NULL);
+        let_close(s, nullptr);
         deafen_gateways(s, leader);
         s->blocked[leader->index][heir_of(s, leader)->index] = round == 1;
         ask_seat(s, GATEWAY_SEAT, ASK_PUBLISH);
@@ -209,7 +209,7 @@ static void tell_new_user(struct sim *s, struct sim_node *leader)
         struct sim_node *follower = after(s, leader, 2);
         mute(s, leader, follower);
         if (round == 1)
-            leader_cut_off(s, leader, NULL);
+            leader_cut_off(s, leader, nullptr);
         make_user(s, GATEWAY_SEAT + SEATS);
         make_user(s, follower->index * SEATS);
         let_close(s, leader);
@@ -225,5 +225,5 @@ static const struct operator_story STORIES[] = {{"reloaded", tell_reloaded, 3, 3
 
 const struct operator_story *memo_story_at(uint64_t place)
 {
-    return place < sizeof STORIES / sizeof STORIES[0] ? &STORIES[place] : NULL;
+    return place < sizeof STORIES / sizeof STORIES[0] ? &STORIES[place] : nullptr;
 }

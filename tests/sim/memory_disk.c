@@ -28,21 +28,21 @@ static bool happens(struct memory_disk *d, uint32_t one_in)
 
 struct memory_file *memory_disk_find(const struct memory_disk *d, const char *name)
 {
-    if (strchr(name, '/') != NULL) {
+    if (strchr(name, '/') != nullptr) {
         const struct memory_link *l = find_link(d, name);
-        return l == NULL ? NULL : l->file;
+        return l == nullptr ? nullptr : l->file;
     }
     for (uint32_t i = 0; i < d->file_count; i++) {
         if (strcmp(d->files[i]->name, name) == 0)
             return d->files[i];
     }
-    return NULL;
+    return nullptr;
 }
 
 static struct memory_file *new_file(struct memory_disk *d, const char *name)
 {
     struct memory_file *f = calloc(1, sizeof *f);
-    CHECK(f != NULL && d->file_count < MEMORY_DISK_FILES_MAX);
+    CHECK(f != nullptr && d->file_count < MEMORY_DISK_FILES_MAX);
     snprintf(f->name, sizeof f->name, "%s", name);
     f->written_ms = d->wall_ms;
     d->files[d->file_count++] = f;
@@ -67,9 +67,9 @@ void free_if_unused(struct memory_disk *d, struct memory_file *f)
 static void unlink_file(struct memory_disk *d, const char *name)
 {
     struct memory_file *f = memory_disk_find(d, name);
-    if (f == NULL)
+    if (f == nullptr)
         return;
-    if (strchr(name, '/') != NULL) {
+    if (strchr(name, '/') != nullptr) {
         sync_links(d, name);
         remove_link(d, find_link(d, name));
         return;
@@ -81,7 +81,7 @@ static void unlink_file(struct memory_disk *d, const char *name)
 static int rename_file(struct memory_disk *d, const char *name, const char *new_name)
 {
     struct memory_file *f = memory_disk_find(d, name);
-    if (f == NULL)
+    if (f == nullptr)
         return -ENOENT;
     if (strcmp(name, new_name) != 0)
         unlink_file(d, new_name);
@@ -104,7 +104,7 @@ static bool has_room(const struct memory_disk *d, uint64_t bytes)
 
 static struct disk_file *open_handle(struct memory_disk *d, struct memory_file *f)
 {
-    struct disk_file *handle = must_resize(NULL, sizeof *handle);
+    struct disk_file *handle = must_resize(nullptr, sizeof *handle);
     *handle = (struct disk_file){.file = f, .life = d->life};
     f->handles++;
     d->handles++;
@@ -130,7 +130,7 @@ static struct memory_file *file_of(const struct memory_disk *d, const struct dis
 /* Returns whether the copy was made just now. */
 static bool step(struct memory_disk *d)
 {
-    bool now = d->copy != NULL && !d->copied && d->steps == d->copy_at;
+    bool now = d->copy != nullptr && !d->copied && d->steps == d->copy_at;
     if (now) {
         memory_disk_copy(d->copy, d);
         d->copied = true;
@@ -154,7 +154,7 @@ static void begin_request(struct disk *disk, struct disk_request *r)
     uint32_t i = 0;
     CHECK(r->busy);
     step(d);
-    while (d->requests[i].request != NULL) {
+    while (d->requests[i].request != nullptr) {
         CHECK(d->requests[i].request != r);
         CHECK(++i < MEMORY_DISK_REQUESTS_MAX);
     }
@@ -261,7 +261,7 @@ static int disk_open(struct disk *disk, const char *name, struct disk_file **han
     struct memory_file *f = memory_disk_find(d, name);
     if (happens(d, d->dials.read_error_one_in))
         return -EIO;
-    if (f == NULL)
+    if (f == nullptr)
         return -ENOENT;
     *handle = open_handle(d, f);
     *size = f->now.size;
@@ -326,11 +326,11 @@ static int disk_rename_now(struct disk *disk, const char *name, const char *new_
 
 static struct memory_request *next_request(const struct memory_disk *d)
 {
-    const struct memory_request *next = NULL;
+    const struct memory_request *next = nullptr;
     for (uint32_t i = 0; i < MEMORY_DISK_REQUESTS_MAX; i++) {
         const struct memory_request *r = &d->requests[i];
-        if (r->request != NULL && (next == NULL || r->due_ms < next->due_ms ||
-                                   (r->due_ms == next->due_ms && r->order < next->order)))
+        if (r->request != nullptr && (next == nullptr || r->due_ms < next->due_ms ||
+                                      (r->due_ms == next->due_ms && r->order < next->order)))
             next = r;
     }
     return (struct memory_request *)next;
@@ -339,13 +339,13 @@ static struct memory_request *next_request(const struct memory_disk *d)
 uint64_t memory_disk_next(const struct memory_disk *d)
 {
     const struct memory_request *next = next_request(d);
-    return next == NULL ? MEMORY_DISK_NEVER : next->due_ms;
+    return next == nullptr ? MEMORY_DISK_NEVER : next->due_ms;
 }
 
 static int create_file(struct memory_disk *d, const char *name, uint64_t bytes,
                        struct memory_file **created)
 {
-    if (memory_disk_find(d, name) != NULL)
+    if (memory_disk_find(d, name) != nullptr)
         return -EEXIST;
     if (!has_room(d, bytes)) {
         d->failures++;
@@ -374,9 +374,9 @@ static int look(const struct memory_disk *d, struct disk_request *r)
         memcpy(&e, r->expected.data + at, sizeof e);
         const struct memory_file *f = memory_disk_find(d, e.name);
         uint64_t sample = 0;
-        if (f != NULL && e.sample != 0)
+        if (f != nullptr && e.sample != 0)
             content_read(&f->now, e.sample_offset, (uint8_t *)&sample, sizeof sample);
-        if (f == NULL || !disk_is_expected(&e, f->now.size, sample)) {
+        if (f == nullptr || !disk_is_expected(&e, f->now.size, sample)) {
             memcpy(r->name, e.name, sizeof r->name);
             return -ENOENT;
         }
@@ -389,8 +389,8 @@ static int look(const struct memory_disk *d, struct disk_request *r)
 static void overtake_syncs(struct memory_disk *d, const struct memory_file *f)
 {
     for (struct memory_request *m = d->requests; m < d->requests + MEMORY_DISK_REQUESTS_MAX; m++) {
-        if (m->request != NULL && m->request->operation == DISK_SYNC && m->request->file != NULL &&
-            m->request->file->file == f)
+        if (m->request != nullptr && m->request->operation == DISK_SYNC &&
+            m->request->file != nullptr && m->request->file->file == f)
             m->changes = 0;
     }
 }
@@ -398,7 +398,7 @@ static void overtake_syncs(struct memory_disk *d, const struct memory_file *f)
 static int link_file(struct memory_disk *d, const struct disk_request *r, bool synced)
 {
     struct memory_file *f = memory_disk_find(d, r->name), *there = memory_disk_find(d, r->new_name);
-    if (f == NULL || f->now.size < r->bytes)
+    if (f == nullptr || f->now.size < r->bytes)
         return -ENOENT;
     if (r->bytes != 0 && r->bytes != f->now.size)
         change_size(f, r->bytes);
@@ -406,11 +406,11 @@ static int link_file(struct memory_disk *d, const struct disk_request *r, bool s
     int error = sync_file(d, f, f->change_count);
     if (error != 0)
         return error;
-    if (there == NULL)
+    if (there == nullptr)
         add_link(d, r->new_name, f, false);
     if (synced)
         sync_links(d, r->new_name);
-    return there == NULL || there == f ? 0 : -EEXIST;
+    return there == nullptr || there == f ? 0 : -EEXIST;
 }
 
 static int measure(const struct memory_disk *d, struct disk_request *r)
@@ -418,13 +418,13 @@ static int measure(const struct memory_disk *d, struct disk_request *r)
     uint64_t used = memory_disk_used(d);
     r->bytes = d->dials.capacity_bytes + d->dials.other_bytes;
     r->free_bytes = used < d->dials.capacity_bytes ? d->dials.capacity_bytes - used : 0;
-    return r->name[0] != 0 && memory_disk_find(d, r->name) == NULL ? -ENOENT : 0;
+    return r->name[0] != 0 && memory_disk_find(d, r->name) == nullptr ? -ENOENT : 0;
 }
 
 static int perform(struct memory_disk *d, const struct memory_request *m)
 {
     struct disk_request *r = m->request;
-    struct memory_file *f = NULL;
+    struct memory_file *f = nullptr;
     int status = 0;
     switch (r->operation) {
     case DISK_CREATE:
@@ -462,11 +462,11 @@ static int perform(struct memory_disk *d, const struct memory_request *m)
 struct disk_request *memory_disk_finish(struct memory_disk *d, int *status)
 {
     struct memory_request *next = next_request(d);
-    if (next == NULL)
-        return NULL;
+    if (next == nullptr)
+        return nullptr;
     step(d);
     struct memory_request m = *next;
-    next->request = NULL;
+    next->request = nullptr;
     bool fails = m.request->operation != DISK_SYNC && happens(d, d->dials.request_error_one_in);
     *status = fails ? -EIO : perform(d, &m);
     /* Closed whatever came of it. */
@@ -493,7 +493,7 @@ static void interrupt(struct memory_disk *d, const struct memory_request *m, boo
     case DISK_SYNC:
         break; /* some of the changes are there: as always */
     case DISK_PUBLISH:
-        if (f == NULL)
+        if (f == nullptr)
             break;
         sync_changes(f, m->changes);
         if (random_below(&d->random, 2) == 0)
@@ -529,13 +529,13 @@ static void lose_unsynced(struct memory_disk *d, struct memory_file *f, enum mem
 void memory_disk_crash(struct memory_disk *d, enum memory_crash how)
 {
     struct memory_request *m;
-    while ((m = next_request(d)) != NULL) {
+    while ((m = next_request(d)) != nullptr) {
         struct disk_request *r = m->request;
         interrupt(d, m, how != MEMORY_KILL);
-        if (r->operation == DISK_PUBLISH && r->file != NULL && r->file->life == d->life)
+        if (r->operation == DISK_PUBLISH && r->file != nullptr && r->file->life == d->life)
             close_handle(d, r->file);
         r->busy = false;
-        m->request = NULL;
+        m->request = nullptr;
     }
     lose_unsynced_links(d, how);
     for (uint32_t i = 0; i < d->file_count; i++)
@@ -547,13 +547,13 @@ void memory_disk_crash(struct memory_disk *d, enum memory_crash how)
 
 void memory_disk_lose(struct memory_disk *d, const char *name)
 {
-    CHECK(memory_disk_find(d, name) != NULL);
+    CHECK(memory_disk_find(d, name) != nullptr);
     unlink_file(d, name);
 }
 
 struct memory_file *memory_disk_add(struct memory_disk *d, const char *name, struct bytes bytes)
 {
-    CHECK(memory_disk_find(d, name) == NULL);
+    CHECK(memory_disk_find(d, name) == nullptr);
     struct memory_file *f = new_file(d, name);
     change_bytes(f, 0, bytes.data, bytes.size);
     sync_changes(f, f->change_count);
@@ -583,8 +583,8 @@ static struct memory_file *copy_file(struct memory_disk *into, const struct memo
     f->written_ms = from->written_ms;
     for (uint32_t i = 0; i < from->change_count; i++) {
         struct memory_change c = from->changes[i];
-        if (c.bytes != NULL) {
-            c.bytes = must_resize(NULL, c.size);
+        if (c.bytes != nullptr) {
+            c.bytes = must_resize(nullptr, c.size);
             memcpy(c.bytes, from->changes[i].bytes, c.size);
         }
         add_change(f, c);
@@ -607,10 +607,10 @@ void memory_disk_copy(struct memory_disk *into, const struct memory_disk *from)
     }
     memset(into->requests, 0, sizeof into->requests);
     for (uint32_t i = 0; i < MEMORY_DISK_REQUESTS_MAX; i++) {
-        if (from->requests[i].request == NULL)
+        if (from->requests[i].request == nullptr)
             continue;
         into->copies[i] = *from->requests[i].request;
-        into->copies[i].file = NULL;
+        into->copies[i].file = nullptr;
         into->requests[i] = from->requests[i];
         into->requests[i].request = &into->copies[i];
     }
@@ -640,5 +640,5 @@ void memory_disk_close(struct memory_disk *d)
     memory_disk_wipe(d);
     CHECK(d->file_count == 0);
     free(d->links);
-    d->links = NULL;
+    d->links = nullptr;
 }

@@ -8,7 +8,7 @@
 void *must_resize(void *pointer, size_t size)
 {
     void *memory = realloc(pointer, size);
-    CHECK(memory != NULL);
+    CHECK(memory != nullptr);
     return memory;
 }
 
@@ -80,7 +80,7 @@ void change_bytes(struct memory_file *f, uint64_t offset, const uint8_t *bytes, 
     struct memory_change change = {.offset = offset, .size = size};
     if (size == 0)
         return;
-    change.bytes = must_resize(NULL, size);
+    change.bytes = must_resize(nullptr, size);
     memcpy(change.bytes, bytes, size);
     add_change(f, change);
     content_write(&f->now, offset, bytes, size);

@@ -18,7 +18,7 @@ struct memory_link *find_link(const struct memory_disk *d, const char *path)
         if (strcmp(d->links[i].name, path) == 0)
             return &d->links[i];
     }
-    return NULL;
+    return nullptr;
 }
 
 void add_link(struct memory_disk *d, const char *path, struct memory_file *f, bool synced)

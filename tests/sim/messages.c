@@ -39,7 +39,7 @@ void messages_close(struct sim_node *n)
 void messages_publish(struct sim *s, struct sim_node *n)
 {
     char line[96];
-    if (n->node == NULL || !n->talks)
+    if (n->node == nullptr || !n->talks)
         return;
     int size = sprintf(line, "PUBLISH news %u %llu", (unsigned)n->index,
                        (unsigned long long)++n->published);
@@ -61,7 +61,8 @@ static void hear(struct sim *s, struct sim_node *n, const char *text)
     char *end;
     unsigned long from = strtoul(text, &end, 10);
     unsigned long long number = strtoull(end, &end, 10);
-    uint64_t origin = *end == ' ' ? strtoull(end, &end, 10) : 0, written = strtoull(end, NULL, 10);
+    uint64_t origin = *end == ' ' ? strtoull(end, &end, 10) : 0,
+             written = strtoull(end, nullptr, 10);
     if (network_flows_from(n->node, origin) &&
         vector_get(&n->node->replica.vector, origin) < written)
         sim_fail(s, 20, "%s got a message of node%lu before an earlier write", n->name, from + 1);
@@ -79,9 +80,9 @@ void messages_read_news(struct sim *s, struct sim_node *n)
         return;
     buffer_append(out, bytes_of("", 1));
     bool failed = buffer_failed(out) || session_finished(&n->listener);
-    const char *at = failed ? NULL : (const char *)buffer_bytes(out).data;
-    failed = failed || strstr(at, "ERROR ") != NULL; /* out of memory */
-    while (at != NULL && (at = strstr(at, "message\nnews\n")) != NULL) {
+    const char *at = failed ? nullptr : (const char *)buffer_bytes(out).data;
+    failed = failed || strstr(at, "ERROR ") != nullptr; /* out of memory */
+    while (at != nullptr && (at = strstr(at, "message\nnews\n")) != nullptr) {
         at += strlen("message\nnews\n");
         hear(s, n, at);
     }
@@ -110,7 +111,7 @@ bool messages_arrive(struct sim *s)
         return true;
     for (uint32_t i = 0; i < s->size; i++) {
         messages_publish(s, &s->nodes[i]);
-        if (s->nodes[i].node != NULL)
+        if (s->nodes[i].node != nullptr)
             sim_turn(s, &s->nodes[i]);
     }
     return !s->nodes[0].talks;

@@ -16,7 +16,7 @@ static bool catches_up(const struct node *node)
 static bool has_gap_in_log(const struct node *node)
 {
     const struct link *leader = node->mesh.election.chosen;
-    return leader != NULL && leader->candidacy.has_gap;
+    return leader != nullptr && leader->candidacy.has_gap;
 }
 
 static bool lacks_memory_for_entry(const struct sim *s, const struct node *node)
@@ -55,8 +55,8 @@ static void pass_on(struct sim *s, const struct sim_node *from)
 {
     for (uint32_t i = 0; i < s->size; i++) {
         const struct node *node = s->nodes[i].node;
-        const struct link *source = node != NULL ? node->mesh.delta_source : NULL;
-        if (source != NULL && source->origin == from->node->replica.origin)
+        const struct link *source = node != nullptr ? node->mesh.delta_source : nullptr;
+        if (source != nullptr && source->origin == from->node->replica.origin)
             s->nodes[i].mixed.store = true;
     }
 }
@@ -69,7 +69,7 @@ static void follow_store(struct sim *s, struct sim_node *n)
     m->in_delta = catches_up(n->node) || (m->in_delta && m->deltas == deltas);
     m->deltas = deltas;
     m->store = m->in_delta || has_gap_in_log(n->node) || lacks_memory_for_entry(s, n->node) ||
-               (m->store && (n->node->mesh.delta_source != NULL || has_uncovered(n)));
+               (m->store && (n->node->mesh.delta_source != nullptr || has_uncovered(n)));
     if (was_mixed || m->store)
         pass_on(s, n);
 }
@@ -105,6 +105,6 @@ void mixed_look(struct sim *s, struct sim_node *n)
 {
     if (!replica_is_paused(&n->node->replica))
         follow_store(s, n);
-    if (n->disk.storage != NULL)
+    if (n->disk.storage != nullptr)
         follow_disk(n);
 }

@@ -29,11 +29,11 @@ const char *const fault_names[FAULT_COUNT + 1] = {FAULTS(FAULT_TEXT)};
 const char *const feature_names[FEATURE_COUNT + 1] = {
     "compaction", "compression", "history", "time",     "splits",
     "slowness",   "exports",     "events",  "tracking", "retries"};
-const char *const omission_names[] = {"contact-reports", "missed-members", NULL};
+const char *const omission_names[] = {"contact-reports", "missed-members", nullptr};
 
 bool names_find(const char *option, const char *const *names, const char *name, uint32_t *place)
 {
-    for (*place = 0; names[*place] != NULL; ++*place) {
+    for (*place = 0; names[*place] != nullptr; ++*place) {
         if (strcmp(names[*place], name) == 0)
             return true;
     }
@@ -49,7 +49,7 @@ bool names_find_list(const char *option, const char *const *names, char *list, u
     *bits = 0;
     if (strcmp(list, "none") == 0)
         return true;
-    for (const char *name = strtok(list, ","); name != NULL; name = strtok(NULL, ",")) {
+    for (const char *name = strtok(list, ","); name != nullptr; name = strtok(nullptr, ",")) {
         if (!names_find(option, names, name, &place))
             return false;
         *bits |= 1u << place;
@@ -60,7 +60,7 @@ bool names_find_list(const char *option, const char *const *names, char *list, u
 void names_print(FILE *to, const char *const *names, uint32_t bits, const char *between)
 {
     const char *before = "";
-    for (uint32_t i = 0; names[i] != NULL; i++) {
+    for (uint32_t i = 0; names[i] != nullptr; i++) {
         if ((bits & (1u << i)) == 0)
             continue;
         fprintf(to, "%s%s", before, names[i]);

@@ -25,7 +25,7 @@ static bool may_lose(struct sim *s, const struct sim_node *n)
 {
     uint32_t copies = limits_copies(s) & ~(1u << n->index);
     for (uint32_t i = 0; i < s->size; i++) {
-        if (s->nodes[i].node == NULL && limits_may_lose_data(s, &s->nodes[i]))
+        if (s->nodes[i].node == nullptr && limits_may_lose_data(s, &s->nodes[i]))
             copies &= ~(1u << i);
     }
     return copies != 0 || leader_draw(s, 32) == 0;
@@ -48,7 +48,7 @@ static void do_add(struct sim *s, struct sim_node *n)
 static void do_forget(struct sim *s, struct sim_node *n)
 {
     struct sim_node *leader = limits_leader(s);
-    n = leader != NULL && leader_draw(s, 3) == 0 ? leader : n;
+    n = leader != nullptr && leader_draw(s, 3) == 0 ? leader : n;
     operator_send(s, draw_node(s, s->leader->members), "FORGET ", n->name);
 }
 
@@ -124,7 +124,7 @@ static void do_probe(struct sim *s, struct sim_node *n)
     network_heal(s);
     checker_upset_all(s);
     if (leader_draw(s, 3) == 0)
-        leader_cut_off(s, n, NULL);
+        leader_cut_off(s, n, nullptr);
     voters_note_minorities(s);
     if (!voters_are_healthy(s))
         return;

@@ -60,16 +60,16 @@ void parts_open(struct sim *s, struct sim_node *n)
 {
     n->counts = s->plan.parts != PARTS_NONE && s->plan.parts < PARTS_BANK && !n->stranger;
     n->noted = backlog_end(&n->node->replica.backlog);
-    if (n->counts && s->parts == NULL)
+    if (n->counts && s->parts == nullptr)
         s->parts = calloc(1, sizeof *s->parts);
 }
 
 void parts_free(struct sim *s)
 {
-    if (s->parts != NULL)
+    if (s->parts != nullptr)
         free(s->parts->list);
     free(s->parts);
-    s->parts = NULL;
+    s->parts = nullptr;
 }
 
 /* --- the client ---------------------------------------------------------------------------- */
@@ -165,8 +165,8 @@ static void read_number(struct sim *s, struct sim_node *n, uint32_t key, uint32_
         excused(s, CHECK_READ, parts_excuses(s, key)))
         return;
     int64_t number = kind == RECORD_MEMBER  ? 0
-                     : kind == RECORD_SCORE ? llround(strtod(reply, NULL) * 10)
-                                            : strtoll(reply, NULL, 10);
+                     : kind == RECORD_SCORE ? llround(strtod(reply, nullptr) * 10)
+                                            : strtoll(reply, nullptr, 10);
     const char *name = parts_name(key);
     if (missing ? is.exists : number < is.least)
         sim_fail(s, 22, "a client of %s reads %s of %s f%u, which is at least %lld", n->name, reply,
@@ -261,7 +261,7 @@ static void end_wait(struct sim *s, struct sim_node *n)
     int size = out.size < sizeof reply ? (int)out.size : 0;
     snprintf(reply, sizeof reply, "%.*s", size, (const char *)out.data);
     char *item = strstr(reply, "q0\n");
-    item = item == NULL ? reply + size : item + 3;
+    item = item == nullptr ? reply + size : item + 3;
     item[strcspn(item, "\n")] = 0;
     sim_tell(s, "%s: BLPOP q0 gets %s", n->name, item);
     note_writes(s, n, &o, item);
@@ -282,7 +282,7 @@ void parts_check_served(struct sim *s, struct sim_node *n)
 {
     struct parts queue;
     /* A pop is judged by what the node had then, so before link_output() merges more. */
-    if (n->consumes && n->consumer.job == NULL)
+    if (n->consumes && n->consumer.job == nullptr)
         end_wait(s, n);
     if (n->consumes && parts_use_key(s, n, KEY_QUEUE, &queue) && parts_count(&queue) > 0)
         sim_fail(s, 14, "a client of %s waits for an item although there is one", n->name);
@@ -290,12 +290,12 @@ void parts_check_served(struct sim *s, struct sim_node *n)
 
 void parts_turn(struct sim *s, struct sim_node *n)
 {
-    if (n->consumes && n->consumer.job == NULL)
+    if (n->consumes && n->consumer.job == nullptr)
         end_wait(s, n);
     /* link_output() can merge an item. The node then takes another turn at once, and runs no command before the waiting one. */
     if (n->consumes && !awaited_has_ready(&n->node->clients.awaited))
         parts_check_served(s, n);
-    if (n->node == NULL)
+    if (n->node == nullptr)
         return;
     note_own_writes(s, n);
     if (n->counts)
@@ -320,7 +320,7 @@ void parts_step(struct sim *s, struct sim_node *n)
 {
     struct order o;
     char reply[32];
-    if (n->node == NULL || !n->counts || s->plan.story >= STORY_SHARE ||
+    if (n->node == nullptr || !n->counts || s->plan.story >= STORY_SHARE ||
         random_below(&s->work, 2) != 0)
         return;
     parts_note_clock(s, n); /* it may have been set since the node's last turn */
@@ -351,14 +351,14 @@ bool parts_command(struct sim *s, struct sim_node *n, const char *line, int64_t 
 {
     struct order o = {.way = adds != 0 ? WAY_ADDS : WAY_KEEPS, .adds = adds};
     snprintf(o.lines, sizeof o.lines, "%s\n", line);
-    return n->node != NULL && !n->node->replica.joining && parts_write(s, n, &o);
+    return n->node != nullptr && !n->node->replica.joining && parts_write(s, n, &o);
 }
 
 bool parts_has_record(const struct sim_node *n)
 {
     struct record rec = {.key = bytes_text(parts_name(KEY_COUNTER)), .database = PARTS_DATABASE};
     struct expiry x;
-    return n->node == NULL || store_find_expiry(n->node->replica.store, &rec, &x) ||
+    return n->node == nullptr || store_find_expiry(n->node->replica.store, &rec, &x) ||
            (store_find_in(n->node->replica.store, rec.database, rec.key, &rec) && rec.stamp != 0);
 }
 
@@ -370,7 +370,7 @@ bool parts_shows_counter(const struct sim *s, const struct sim_node *n)
 void parts_read(struct sim *s, struct sim_node *n)
 {
     char reply[32];
-    for (uint32_t k = parts_first(s); k < parts_end(s) && n->node != NULL; k++) {
+    for (uint32_t k = parts_first(s); k < parts_end(s) && n->node != nullptr; k++) {
         for (uint32_t f = 0; f < fields_of(k); f++)
             read_part(s, n, k, f, reply);
     }
@@ -378,15 +378,15 @@ void parts_read(struct sim *s, struct sim_node *n)
 
 void parts_stopped(struct sim *s, struct sim_node *n)
 {
-    if (n->consumes && n->consumer.job == NULL)
+    if (n->consumes && n->consumer.job == nullptr)
         end_wait(s, n);
     note_own_writes(s, n);
-    for (uint32_t i = 0; s->parts != NULL && i < s->parts->count; i++) {
+    for (uint32_t i = 0; s->parts != nullptr && i < s->parts->count; i++) {
         struct part_write *w = &s->parts->list[i];
         bool safe = w->maybe_lost;
         for (uint32_t k = 0; k < s->size && !safe; k++) {
             const struct node *other = s->nodes[k].node;
-            safe = k != n->index && other != NULL &&
+            safe = k != n->index && other != nullptr &&
                    vector_covers(&other->replica.vector, w->origin, w->stamp);
         }
         w->maybe_lost = w->maybe_lost || !safe;
@@ -421,7 +421,7 @@ static const struct part_write *find_part(const struct part_writes *have, uint64
         if (have->list[i - 1].identity == identity)
             return &have->list[i - 1];
     }
-    return NULL;
+    return nullptr;
 }
 
 /* An expired key keeps its parts for a while, and no client sees them. Its delete may be gone with the rest of the key. */
@@ -455,7 +455,7 @@ static void check_not_back(struct sim *s, const struct part_write *w,
     }
     if (w->kind == RECORD_KEY)
         return;
-    if (w->tombstone && found != NULL && !found->tombstone && part_writes_compare(found, w) < 0)
+    if (w->tombstone && found != nullptr && !found->tombstone && part_writes_compare(found, w) < 0)
         sim_fail(s, 23, "%s has a part back that was deleted", parts_name(w->key));
 }
 
@@ -464,7 +464,7 @@ static void check_not_lost(struct sim *s, const struct part_write *w,
                            const struct part_writes *have)
 {
     const struct part_write *found = find_part(have, w->identity);
-    if (found == NULL || part_writes_compare(found, w) < 0)
+    if (found == nullptr || part_writes_compare(found, w) < 0)
         sim_fail(s, 22, "%s has lost %s that was written at %llx", parts_name(w->key),
                  w->share ? "an increment" : "a part", (unsigned long long)w->stamp);
 }
@@ -501,10 +501,10 @@ static void check_reads(struct sim *s, uint32_t key, uint32_t field)
 void parts_check(struct sim *s)
 {
     struct part_writes have = {0};
-    if (s->parts == NULL)
+    if (s->parts == nullptr)
         return;
     for (uint32_t i = 0; i < s->size; i++) {
-        if (s->nodes[i].node == NULL)
+        if (s->nodes[i].node == nullptr)
             return;
     }
     for (uint32_t k = parts_first(s); k < parts_end(s); k++) {

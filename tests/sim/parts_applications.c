@@ -133,7 +133,7 @@ static bool is_delivered(const struct sim *s, uint32_t key)
 {
     for (uint32_t k = 0; k < s->size; k++) {
         const struct node *n = s->nodes[k].node;
-        if (n == NULL || n->replica.joining || lacks_writes(s, &s->nodes[k], key))
+        if (n == nullptr || n->replica.joining || lacks_writes(s, &s->nodes[k], key))
             return false;
     }
     return true;
@@ -223,7 +223,7 @@ static void send_request(struct sim *s, struct sim_node *n, char letter)
 {
     struct record rec;
     struct request r = {.sim = s, .node = n};
-    while (strchr(REQUESTS[r.application], letter) == NULL)
+    while (strchr(REQUESTS[r.application], letter) == nullptr)
         r.application++;
     r.is_new = !find_key(s, n, r.application, &rec);
     r.is_unaware = r.is_new && has_early_expiry(s, n, KEYS[r.application]);
@@ -272,7 +272,7 @@ static const char *const SCRIPTS[] = {
 static void tell_word(struct sim *s, struct story *t, const char *word)
 {
     struct sim_node *n =
-        word[0] >= '0' && word[0] <= '2' ? &s->nodes[t->roles[word[0] - '0']] : NULL;
+        word[0] >= '0' && word[0] <= '2' ? &s->nodes[t->roles[word[0] - '0']] : nullptr;
     if (word[0] == '.') {
         t->due_ms = s->now_ms + PAUSE_MS;
     } else if (word[0] == '=') {
@@ -280,10 +280,10 @@ static void tell_word(struct sim *s, struct story *t, const char *word)
             network_stand(s, i / s->size, i % s->size, false, false);
     } else if (word[1] == '>') {
         network_stand(s, n->index, t->roles[word[2] - '0'], false, true);
-    } else if (word[1] == '!' && n->node != NULL) {
+    } else if (word[1] == '!' && n->node != nullptr) {
         network_reset(s, n->index, t->roles[word[2] - '0']);
         backlog_skip(&n->node->replica.backlog, n->node->replica.backlog.last);
-    } else if (n->node != NULL && n->paused_until_ms <= s->now_ms) {
+    } else if (n->node != nullptr && n->paused_until_ms <= s->now_ms) {
         send_request(s, n, word[1]);
         sim_turn(s, n);
     }
@@ -291,7 +291,7 @@ static void tell_word(struct sim *s, struct story *t, const char *word)
 
 bool applications_tell(struct sim *s, struct story *t)
 {
-    if (t->script == NULL) {
+    if (t->script == nullptr) {
         t->script = SCRIPTS[random_below(&t->random, sizeof SCRIPTS / sizeof SCRIPTS[0])];
         t->due_ms = s->now_ms + TTL_MS; /* the keys expire */
     }

@@ -7,7 +7,7 @@ static void excuse_key(struct sim *s, uint32_t key, enum excuse reason)
         if ((k != key && key != KEY_ALL) || (s->parts->excuses[k] & (1u << reason)) != 0)
             continue;
         s->parts->excuses[k] |= 1u << reason;
-        if (s->story != NULL)
+        if (s->story != nullptr)
             fprintf(s->story, "                    %s is excused for reason %d\n", parts_name(k),
                     (int)reason);
     }

@@ -28,7 +28,7 @@ static const struct part_write *find_push(const struct sim *s, uint32_t key, uin
         if (here && !x->tombstone && x->kind == RECORD_ITEM && x->number == number)
             return x;
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Items that a client has pushed at one end are in the order of the pushes. Odd numbers were pushed at the left. */
@@ -53,7 +53,7 @@ static void read_items(struct sim *s, struct sim_node *n, uint32_t key, struct p
     struct parts_walk w = parts_walk(list, 0);
     struct part item;
     *read = (struct read_list){.items = calloc(parts_count(list) + 1, sizeof(void *))};
-    CHECK(read->items != NULL);
+    CHECK(read->items != nullptr);
     while (parts_next(&w, &item)) {
         struct record rec = {.key = bytes_text(parts_name(key)),
                              .part = item.name,
@@ -64,7 +64,7 @@ static void read_items(struct sim *s, struct sim_node *n, uint32_t key, struct p
         uint64_t identity = record_identity(&rec);
         const struct part_write *push = find_push(s, key, identity, number);
         read->hash = hash_mix(read->hash, hash_mix(identity, (uint64_t)number));
-        if (push != NULL)
+        if (push != nullptr)
             read->items[read->count++] = push;
         else
             sim_fail(s, 23, "%s has an item %lld in %s that no client has pushed", n->name,
@@ -132,7 +132,7 @@ void parts_check_popped(struct sim *s, const struct sim_node *n, const struct pa
     bool replied = reply[0] >= '0' && reply[0] <= '9';
     for (uint32_t i = 0; i < s->parts->count && replied && w->tombstone; i++) {
         const struct part_write *x = &s->parts->list[i];
-        if (x->identity == w->identity && !x->tombstone && x->number != strtoll(reply, NULL, 10))
+        if (x->identity == w->identity && !x->tombstone && x->number != strtoll(reply, nullptr, 10))
             sim_fail(s, 22, "%s has removed the item %lld, and a client got %s", n->name,
                      (long long)x->number, reply);
     }
@@ -154,7 +154,7 @@ void parts_check_ranks(struct sim *s, struct sim_node *n, uint32_t key)
                  (unsigned long long)members.count, parts_name(key),
                  (unsigned long long)stored.count);
     while (parts_next(&w, &ranked)) {
-        int order = before.name.data == NULL ? -1 : bytes_compare(before.value, ranked.value);
+        int order = before.name.data == nullptr ? -1 : bytes_compare(before.value, ranked.value);
         if (order > 0 || (order == 0 && bytes_compare(before.name, ranked.name) >= 0))
             sim_fail(s, 12, "%s has ranks of %s in a wrong order", n->name, parts_name(key));
         if (!parts_find(&members, ranked.name, &member) ||

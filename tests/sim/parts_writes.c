@@ -60,7 +60,7 @@ void part_writes_add(struct part_writes *to, const struct part_write *w)
     if (to->count == to->capacity) {
         to->capacity = to->capacity * 2 + 64;
         to->list = realloc(to->list, to->capacity * sizeof *to->list);
-        CHECK(to->list != NULL);
+        CHECK(to->list != nullptr);
     }
     to->list[to->count++] = *w;
 }
@@ -74,7 +74,7 @@ static int64_t number_of(const struct record *rec)
     if (rec->kind == RECORD_SCORE)
         return llround(score_read(text) * 10);
     memcpy(digits, text.data, text.size < sizeof digits ? text.size : sizeof digits - 1);
-    return strtoll(digits, NULL, 10);
+    return strtoll(digits, nullptr, 10);
 }
 
 static void add_record(struct part_writes *to, const struct record *rec)
@@ -176,16 +176,17 @@ static bool covers(const struct sim_node *n, const struct part_write *w)
 static const struct part_write *greatest(const struct sim *s, const struct sim_node *n,
                                          uint32_t key, uint64_t identity, bool *sure)
 {
-    const struct part_write *best = NULL, *other = NULL;
+    const struct part_write *best = nullptr, *other = nullptr;
     for (uint32_t i = 0; i < s->parts->count; i++) {
         const struct part_write *x = &s->parts->list[i];
         bool about = identity != 0 ? x->identity == identity
                                    : x->kind == RECORD_KEY && (x->key == key || x->key == KEY_ALL);
         const struct part_write **of = !about || covers(n, x) ? &best : &other;
-        if (about && (*of == NULL || part_writes_compare(x, *of) > 0))
+        if (about && (*of == nullptr || part_writes_compare(x, *of) > 0))
             *of = x;
     }
-    *sure = *sure && (other == NULL || (best != NULL && part_writes_compare(other, best) < 0));
+    *sure =
+        *sure && (other == nullptr || (best != nullptr && part_writes_compare(other, best) < 0));
     return best;
 }
 
@@ -202,13 +203,14 @@ static const struct part_write *expiry_of(const struct sim *s, const struct sim_
     const struct record rec = {
         .key = bytes_text(NAMES[key]), .database = PARTS_DATABASE, .kind = RECORD_EXPIRY};
     const struct part_write *part = greatest(s, n, key, record_identity(&rec), sure);
-    return part != NULL && !part->tombstone && (base == NULL || part->since >= base->since) ? part
-                                                                                            : base;
+    return part != nullptr && !part->tombstone && (base == nullptr || part->since >= base->since)
+               ? part
+               : base;
 }
 
 static bool is_expired(const struct part_write *w, uint64_t wall_ms)
 {
-    return w != NULL && w->expires_ms != 0 && w->expires_ms <= wall_ms;
+    return w != nullptr && w->expires_ms != 0 && w->expires_ms <= wall_ms;
 }
 
 /* True if the node has a later expiry or delete that was written for the same life of the key. */
@@ -297,7 +299,7 @@ struct shown part_writes_shown(const struct sim *s, const struct sim_node *n, ui
     struct shown is = {.sure = true};
     const struct part_write *base = greatest(s, n, key, 0, &is.sure), *own = base;
     const struct part_write *expiry = expiry_of(s, n, key, base, &is.sure);
-    uint64_t wall_ms = sim_now(s, n).wall_ms, life = base == NULL ? 0 : base->since;
+    uint64_t wall_ms = sim_now(s, n).wall_ms, life = base == nullptr ? 0 : base->since;
     if (is_expired(expiry, wall_ms)) /* only parts that began later are left */
         life = part_writes_end(expiry);
     bool ending = !is_expired(expiry, wall_ms) && is_expired(expiry, wall_ms + CLOCKS_MS - 1) &&
@@ -308,10 +310,10 @@ struct shown part_writes_shown(const struct sim *s, const struct sim_node *n, ui
     uint64_t sure_life = expired_before(s, n, key, life);
     if (key >= KEY_HASH) {
         own = greatest(s, n, key, part, &is.sure);
-        own = own != NULL && own->since < life ? NULL : own;
-        life = own != NULL ? own->since : life;
+        own = own != nullptr && own->since < life ? nullptr : own;
+        life = own != nullptr ? own->since : life;
     }
-    if (own != NULL && !own->tombstone && own->since >= life) {
+    if (own != nullptr && !own->tombstone && own->since >= life) {
         is.sure = is.sure && own->since >= sure_life;
         is.exists = is.may_exist = true;
         is.least = is.most = own->number;
@@ -405,7 +407,7 @@ void part_writes_check_new(struct sim *s, const struct sim_node *n, const struct
             sim_fail(s, 23, "%s has removed from %s what was not there", n->name,
                      parts_name(w->key));
     }
-    if (expiry == NULL || !sure || expiry->expires_ms == 0 || w->way != WAY_ADDS)
+    if (expiry == nullptr || !sure || expiry->expires_ms == 0 || w->way != WAY_ADDS)
         return;
     bool expired = is_expired(expiry, sim_now(s, n).wall_ms);
     if (expired && w->kind == RECORD_KEY && w->since > part_writes_end(expiry) &&
@@ -430,7 +432,7 @@ static bool has_outlived(const struct sim *s, const struct part_write *end)
         later = later || (x->kind != RECORD_KEY && !x->tombstone && x->since >= end->since);
         for (uint32_t k = 0; k < s->size && x->expires_ms != 0; k++) {
             const struct node *n = s->nodes[k].node;
-            dropped = dropped || (n != NULL && part_writes_end(x) == end->since &&
+            dropped = dropped || (n != nullptr && part_writes_end(x) == end->since &&
                                   vector_covers(&n->replica.dropped, x->origin, x->stamp));
         }
     }

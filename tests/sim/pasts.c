@@ -92,7 +92,7 @@ static void read_from_disk(struct sim *s, struct sim_node *n, struct past *p,
     struct replica other = {0};
     CHECK(replica_init(&other, &n->config, &s->plain, sim_now(s, n)) == 0);
     struct storage *storage = storage_new(&other, &d->disk, &config);
-    CHECK(storage != NULL);
+    CHECK(storage != nullptr);
     while (storage_recover(storage, sim_now(s, n)) > 0) {
     }
     pasts_read(&other, p, records);
@@ -245,7 +245,7 @@ void pasts_close(struct sim_node *n)
 void pasts_started(struct sim *s, struct sim_node *n)
 {
     const struct storage_segment *current = &n->disk.storage->current;
-    undo_from(n, current->start + (current->file == NULL ? current->bytes : 0));
+    undo_from(n, current->start + (current->file == nullptr ? current->bytes : 0));
     note_state(s, n, (struct past){.position = last_position(current)});
 }
 

@@ -133,7 +133,7 @@ static void change(struct port_client *c, const char *command, const struct view
         if (contains(&after.entries, number))
             continue;
         note(c, DEED_REMOVE, number);
-        if (strstr(command, "DELREF") != NULL)
+        if (strstr(command, "DELREF") != nullptr)
             note(c, DEED_CANCEL, number);
         if (is_pending(&after, number))
             sim_fail(c->sim, INVARIANT, "%s has removed job %u, which is still pending", command,
@@ -186,7 +186,7 @@ static void set_status(struct port_client *c)
     uint32_t status = 1 + draw(c->sim, STATUSES);
     snprintf(command, sizeof command, "SET status %u IFNE %u GET", status, status);
     if (tell_and_run(c, command) &&
-        (strtoul(reply_of(c->sim), NULL, 10) != status) != (c->stamp != 0))
+        (strtoul(reply_of(c->sim), nullptr, 10) != status) != (c->stamp != 0))
         sim_fail(c->sim, INVARIANT, "%s has not obeyed its condition", command);
     note(c, DEED_STATUS, status);
 }
@@ -241,14 +241,14 @@ static const char *wrong_with(const struct fate *f, const struct view *v, uint32
     if (found && f->covered[DEED_REMOVE] > 0)
         return "back";
     if (f->queue != QUEUE_OF_LEADER)
-        return NULL;
+        return nullptr;
     if (is_gone && f->covered[DEED_CANCEL] == 0 && acks < GROUPS)
         return "deleted before all groups have acknowledged it";
     if (found && f->covered[DEED_ACKDEL] == GROUPS)
         return "kept after XACKDEL of all groups";
     if (!found && is_pending(v, number))
         return "deleted, but pending";
-    return acks > GROUPS ? "acknowledged twice by a group" : NULL;
+    return acks > GROUPS ? "acknowledged twice by a group" : nullptr;
 }
 
 static void check_jobs(struct sim *s, struct sim_node *n)
@@ -256,7 +256,7 @@ static void check_jobs(struct sim *s, struct sim_node *n)
     const struct deed *deeds = (const void *)s->queues.data;
     struct fate *fates = calloc(deed_count(s) + 1, sizeof *fates);
     struct view views[QUEUES];
-    CHECK(fates != NULL);
+    CHECK(fates != nullptr);
     for (uint32_t i = 0; i < deed_count(s); i++) {
         const struct deed *d = &deeds[i];
         if (d->kind == DEED_STATUS)
@@ -270,7 +270,7 @@ static void check_jobs(struct sim *s, struct sim_node *n)
         read_view(&c, &views[c.key]);
     for (uint32_t i = 1; i <= deed_count(s) && s->failed_invariant == 0; i++) {
         const char *wrong = wrong_with(&fates[i], &views[fates[i].queue], i);
-        if (wrong != NULL)
+        if (wrong != nullptr)
             sim_fail(s, INVARIANT, "on %s, job %u is %s", n->name, i, wrong);
     }
     free(fates);
@@ -289,7 +289,7 @@ static void check_status(struct sim *s, struct sim_node *n)
         status = d->number;
     }
     CHECK(port_client_run(&(struct port_client){.sim = s, .node = n}, "GET status"));
-    if (strtoul(reply_of(s), NULL, 10) != status)
+    if (strtoul(reply_of(s), nullptr, 10) != status)
         sim_fail(s, INVARIANT, "%s does not have the last status, %u", n->name, status);
 }
 

@@ -27,8 +27,8 @@ static const char *const REQUESTS[] = {
 static struct retry *retry_of(struct sim *s)
 {
     const bool is_used =
-        s->leader != NULL && dialogues_of(s) == NULL && plan_uses(&s->plan, FEATURE_RETRIES);
-    return is_used ? &s->leader->retry : NULL;
+        s->leader != nullptr && dialogues_of(s) == nullptr && plan_uses(&s->plan, FEATURE_RETRIES);
+    return is_used ? &s->leader->retry : nullptr;
 }
 
 static uint8_t database_of(const struct retry *r)
@@ -39,7 +39,7 @@ static uint8_t database_of(const struct retry *r)
 static void end_retry(struct retry *r)
 {
     session_close(&r->session);
-    r->entrance = NULL;
+    r->entrance = nullptr;
 }
 
 static bool write_unanswered(struct sim *s, struct retry *r, struct sim_node *n)
@@ -60,7 +60,7 @@ static bool write_unanswered(struct sim *s, struct retry *r, struct sim_node *n)
 static struct sim_node *choose_entrance(struct sim *s, struct sim_node *writer, uint64_t draw)
 {
     struct sim_node *other = &s->nodes[draw % s->size];
-    const bool serves = other->node != NULL && other->config.leader_port != 0 &&
+    const bool serves = other->node != nullptr && other->config.leader_port != 0 &&
                         other->paused_until_ms <= s->now_ms;
     return serves ? other : writer;
 }
@@ -68,7 +68,7 @@ static struct sim_node *choose_entrance(struct sim *s, struct sim_node *writer, 
 /* As when a shared storage system stalls. Only the checks of this mode know disks that hang. */
 static void hang_all_disks(struct sim *s, uint64_t draw)
 {
-    if (s->plan.parts != PARTS_OPERATOR || operator_story_of(&s->plan) != NULL)
+    if (s->plan.parts != PARTS_OPERATOR || operator_story_of(&s->plan) != nullptr)
         return;
     for (uint32_t i = 0; i < s->size; i++) {
         if (s->nodes[i].disk.failing_until_ms == 0)
@@ -103,7 +103,7 @@ static void begin_retry(struct sim *s, struct retry *r, struct sim_node *n)
 bool retries_note_run(struct sim *s, const struct command_call *call)
 {
     struct retry *r = retry_of(s);
-    if (r == NULL || call->database < RETRY_DATABASE_FIRST)
+    if (r == nullptr || call->database < RETRY_DATABASE_FIRST)
         return false;
     if (call->database == database_of(r))
         r->shows_write = call->replica->origin == r->origin && !call->replica->outbox.blocked;
@@ -139,7 +139,7 @@ static void excuse_failed_disk(struct retry *r)
 bool retries_reply(struct sim *s, struct sim_node *n, struct session *session)
 {
     struct retry *r = retry_of(s);
-    if (r == NULL || session != &r->session)
+    if (r == nullptr || session != &r->session)
         return false;
     struct buffer *out = node_reply(n->node, session, sim_now(s, n));
     excuse_failed_disk(r);
@@ -153,13 +153,13 @@ bool retries_reply(struct sim *s, struct sim_node *n, struct session *session)
 void retries_turn(struct sim *s, struct sim_node *n)
 {
     struct retry *r = retry_of(s);
-    if (r == NULL)
+    if (r == nullptr)
         return;
     const bool syncs_all = n->keeps_disk && n->disk.config.sync == STORAGE_SYNC_ALWAYS;
-    if (r->entrance == NULL && syncs_all && !s->healing &&
+    if (r->entrance == nullptr && syncs_all && !s->healing &&
         hash_mix(s->events, n->index) % RETRY_ONE_IN == 0)
         begin_retry(s, r, n);
-    if (r->entrance == NULL)
+    if (r->entrance == nullptr)
         return;
     excuse_failed_disk(r);
     if (r->entrance != n)
@@ -173,7 +173,7 @@ void retries_turn(struct sim *s, struct sim_node *n)
 void retries_stopped(struct sim *s, const struct sim_node *n)
 {
     struct retry *r = retry_of(s);
-    if (r == NULL)
+    if (r == nullptr)
         return;
     r->shows_write = r->shows_write && r->writer != n;
     if (r->entrance == n)

@@ -38,8 +38,8 @@ static bool is_in_files(const struct trial *t, const struct past *p)
 
 static bool follows_flush(const struct past *p, const struct rewind_flush *flush)
 {
-    if (flush == NULL || p->position >= flush->position)
-        return flush != NULL;
+    if (flush == nullptr || p->position >= flush->position)
+        return flush != nullptr;
     for (uint32_t i = 0; i < PAST_DATABASES; i++) {
         if ((flush->databases[0] >> i & 1) != 0 && p->flushed[i] >= flush->journal_stamp)
             return true;
@@ -173,7 +173,7 @@ static bool is_in_range(const struct trial *t, uint64_t wanted_ms)
     /* From the reported time up to the wanted one, the node may only have been empty, or catching up. */
     uint64_t skew_ms = t->pasts[t->count - 1].skew_ms;
     uint64_t target_ms = wanted_ms == REWIND_LATEST ? wanted_ms : stamp_wall_ms(t->rewind.target);
-    size_t least = least_state(t, target_ms, NULL), next = next_state(t, least);
+    size_t least = least_state(t, target_ms, nullptr), next = next_state(t, least);
     return least > 0 && t->pasts[least].written != 0 &&
            (next == t->count || t->pasts[next].wall_ms > t->files->oldest_ms + skew_ms);
 }
@@ -205,7 +205,7 @@ static void tell_trial(const struct trial *t)
             t->rewind.at.position, stamp_wall_ms(t->rewind.at.written),
             stamp_wall_ms(t->rewind.at.stamp), t->files->position,
             t->files->has_gap ? ", with a gap" : "",
-            t->rewind.live == NULL ? ", only the history" : "");
+            t->rewind.live == nullptr ? ", only the history" : "");
 }
 
 static void check_flush(struct trial *t)
@@ -223,7 +223,8 @@ static bool has_segment(const struct memory_disk *d, uint64_t chain, uint64_t nu
 {
     char path[DISK_NAME_BYTES];
     history_name_print(&(struct history_name){.chain = chain, .number = number}, path);
-    return memory_disk_find(d, path) != NULL || memory_disk_find(d, strrchr(path, '/') + 1) != NULL;
+    return memory_disk_find(d, path) != nullptr ||
+           memory_disk_find(d, strrchr(path, '/') + 1) != nullptr;
 }
 
 /* True if a number between the files of the chain and the data directory has no segment. */
@@ -234,7 +235,7 @@ static bool lacks_segment(const struct memory_disk *d, uint64_t chain)
         struct history_name n = {.chain = chain};
         const char *name = i < d->link_count ? d->links[i].name : d->files[i - d->link_count]->name;
         if (strncmp(name, "snapshot-", 9) == 0)
-            n.number = strtoull(name + 9, NULL, 16);
+            n.number = strtoull(name + 9, nullptr, 16);
         else if (!history_name_parse(&n, name) && !history_path_parse(&n, name))
             continue;
         least = n.chain == chain && n.number < least ? n.number : least;
@@ -253,8 +254,8 @@ static bool check_chain(struct trial *t, const char *path, struct disk *live)
     struct history_name name = {0};
     uint64_t wanted_ms = draw_time(t);
     snprintf(t->what, sizeof t->what, "a rewind of %s to %" PRIu64, t->node->name, wanted_ms);
-    rewind_init(r, &t->sim->plain, path != NULL ? &folder.disk : NULL, live);
-    if (path != NULL) {
+    rewind_init(r, &t->sim->plain, path != nullptr ? &folder.disk : nullptr, live);
+    if (path != nullptr) {
         memory_folder_init(&folder, t->files->disk, path);
         CHECK(history_path_parse(&name, path));
         r->start =
@@ -266,13 +267,13 @@ static bool check_chain(struct trial *t, const char *path, struct disk *live)
         sim_fail(t->sim, 49, "%s fails: %s", t->what, r->reason);
     else if (error == 0 && r->at.found)
         check_point(t, &r->at, wanted_ms == REWIND_LATEST ? wanted_ms : stamp_wall_ms(r->target),
-                    NULL);
+                    nullptr);
     else if (error == 0 && is_in_range(t, wanted_ms))
         sim_fail(t->sim, 49, "%s is refused, though the node reports %" PRIu64, t->what,
                  t->files->oldest_ms);
     if (error == 0)
         check_flush(t);
-    if (t->sim->story != NULL && t->sim->failed_invariant >= 48)
+    if (t->sim->story != nullptr && t->sim->failed_invariant >= 48)
         tell_trial(t);
     rewind_close(r);
     return error != -EXDEV;
@@ -281,9 +282,10 @@ static bool check_chain(struct trial *t, const char *path, struct disk *live)
 /* Returns the path of a file in the newest chain, or NULL. */
 static const char *newest_chain(const struct memory_disk *d)
 {
-    const char *newest = NULL;
+    const char *newest = nullptr;
     for (uint32_t i = 0; i < d->link_count; i++)
-        newest = newest == NULL || strcmp(d->links[i].name, newest) > 0 ? d->links[i].name : newest;
+        newest =
+            newest == nullptr || strcmp(d->links[i].name, newest) > 0 ? d->links[i].name : newest;
     return newest;
 }
 
@@ -297,10 +299,10 @@ void rewinds_check(struct sim *s, struct sim_node *n, const struct rewound *file
     d->dials = (struct memory_dials){0};
     if (t.count > 0) {
         if (!check_chain(&t, newest_chain(d), &d->disk))
-            check_chain(&t, NULL, &d->disk);
+            check_chain(&t, nullptr, &d->disk);
         t.has_times = false; /* as from a copy on another machine */
         if (d->link_count > 0 && draw(&t, 4) == 0)
-            check_chain(&t, d->links[draw(&t, d->link_count)].name, NULL);
+            check_chain(&t, d->links[draw(&t, d->link_count)].name, nullptr);
     }
     if (d->steps != steps)
         sim_fail(s, 50, "a rewind of %s changes its files", n->name);

@@ -165,7 +165,7 @@ static void tell_read_in_stall(struct sim *s, struct sim_node *leader)
 static struct tunnel *tunnel_from(const struct sim_node *leader, const struct sim_node *follower)
 {
     const struct member *m = members_find(&leader->node->mesh.members, bytes_text(follower->name));
-    return m != NULL && m->sender != NULL ? m->sender->tunnels.all : NULL;
+    return m != nullptr && m->sender != nullptr ? m->sender->tunnels.all : nullptr;
 }
 
 /* The reply to a write waits in a full tunnel for as long as the log stalls. The same client has sent a read behind it. */
@@ -178,7 +178,7 @@ static void tell_full_tunnel(struct sim *s, struct sim_node *leader)
     leader_ask(s, follower, "SET value #");
     callers_await(s, has_run, REPLY_MS);
     struct tunnel *t = tunnel_from(leader, follower);
-    if (t == NULL)
+    if (t == nullptr)
         return;
     size_t room = t->room;
     t->room = 0;
@@ -188,7 +188,7 @@ static void tell_full_tunnel(struct sim *s, struct sim_node *leader)
     callers_await(s, has_run, REPLY_MS);
     disk_end_faults(follower);
     callers_pass(s, REPLY_MS);
-    if ((t = tunnel_from(leader, follower)) != NULL) {
+    if ((t = tunnel_from(leader, follower)) != nullptr) {
         t->room = t->room == 0 ? room : t->room; /* unless it is a new tunnel */
 
         tunnel_send(t);
@@ -216,5 +216,5 @@ static const struct operator_story STORIES[] = {
 
 const struct operator_story *round_trip_story_at(uint64_t place)
 {
-    return place < sizeof STORIES / sizeof STORIES[0] ? &STORIES[place] : NULL;
+    return place < sizeof STORIES / sizeof STORIES[0] ? &STORIES[place] : nullptr;
 }

@@ -41,7 +41,7 @@ bool sharded_await(struct sim *s, bool (*done)(struct sim *, const void *), cons
 {
     const uint64_t end_ms = s->now_ms + ms;
     while (s->failed_invariant == 0) {
-        if (done != NULL && done(s, context))
+        if (done != nullptr && done(s, context))
             return true;
         if (s->now_ms >= end_ms)
             break;
@@ -59,7 +59,7 @@ bool sharded_await(struct sim *s, bool (*done)(struct sim *, const void *), cons
 
 static void pass_up_to(struct sim *s, uint32_t ms)
 {
-    sharded_await(s, NULL, NULL, sharded_draw(s, ms));
+    sharded_await(s, nullptr, nullptr, sharded_draw(s, ms));
 }
 
 /* --- the operator ---------------------------------------------------------------------------- */
@@ -81,7 +81,7 @@ static void spread_file(struct sim *s, const struct layout *l)
         if ((l->listed & 1u << n->index / SHARD_SIZE) == 0)
             continue;
         sharded_write_file(l->listed, l->owners, s->sharded->files[n->index]);
-        if (n->node != NULL)
+        if (n->node != nullptr)
             sharded_give_file(s, n);
         pass_up_to(s, pause_ms);
     }
@@ -124,7 +124,7 @@ static void move_slots(struct sim *s, struct layout *l, uint32_t to)
 
 static bool is_forgotten(struct sim *s, const void *shard)
 {
-    return sharded_gateway(s) != NULL && !sharded_gateway_keeps(s, *(const uint32_t *)shard);
+    return sharded_gateway(s) != nullptr && !sharded_gateway_keeps(s, *(const uint32_t *)shard);
 }
 
 static void await_forgotten(struct sim *s, uint32_t shard)
@@ -171,7 +171,7 @@ static bool maps_are_stored(struct sim *s, const void *context)
     for (uint32_t shard = 0; shard < SIM_SHARDS; shard++) {
         const struct sim_node *n = sharded_leader(s, shard);
         if (s->sharded->shards[shard].runs &&
-            (n == NULL || n->node->clients.migration.committed.epoch == 0))
+            (n == nullptr || n->node->clients.migration.committed.epoch == 0))
             return false;
     }
     return true;
@@ -200,7 +200,7 @@ static void begin(struct sim *s, struct layout *l)
         if ((l->listed & 1u << shard) != 0)
             start_shard(s, l, shard);
     }
-    if (!sharded_await(s, maps_are_stored, NULL, START_MS))
+    if (!sharded_await(s, maps_are_stored, nullptr, START_MS))
         sim_fail(s, 61, "the shards do not store their first map");
     sharded_gateway_open(s);
     sharded_clients_open(s);
@@ -227,7 +227,7 @@ void sharded_run(struct sim *s)
 {
     struct layout layout;
     s->sharded = calloc(1, sizeof *s->sharded);
-    CHECK(s->sharded != NULL);
+    CHECK(s->sharded != nullptr);
     begin(s, &layout);
     while (s->events < s->plan.events && s->failed_invariant == 0)
         operate(s, &layout);
@@ -236,5 +236,5 @@ void sharded_run(struct sim *s)
         sharded_lose_shard(s, layout.owners[sharded_draw(s, RANGES)], layout.listed, layout.owners);
     end(s, &layout);
     free(s->sharded);
-    s->sharded = NULL;
+    s->sharded = nullptr;
 }

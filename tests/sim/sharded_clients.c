@@ -69,7 +69,7 @@ static bool begins_with(const char *text, const char *prefix)
 static const struct sim_shard *shard_behind(const struct sim *s, const struct connection *c)
 {
     const char letter = c->client.gateway->shard[0];
-    return letter != 0 ? &s->sharded->shards[letter - 'a'] : NULL;
+    return letter != 0 ? &s->sharded->shards[letter - 'a'] : nullptr;
 }
 
 /* --- caches ---------------------------------------------------------------------------------- */
@@ -79,8 +79,9 @@ static void drop_cached(struct sim *s, struct connection *c, const char *keys)
 {
     for (uint32_t range = 0; range < RANGES; range++) {
         struct cached *cached = &c->owner->cache[range];
-        if (cached->from == c && (keys == NULL || strstr(keys, s->sharded->tags[range]) != NULL))
-            cached->from = NULL;
+        if (cached->from == c &&
+            (keys == nullptr || strstr(keys, s->sharded->tags[range]) != nullptr))
+            cached->from = nullptr;
     }
 }
 
@@ -89,7 +90,7 @@ static void check_cache(struct sim *s, struct cluster_client *a)
 {
     for (uint32_t range = 0; range < RANGES; range++) {
         struct cached *cached = &a->cache[range];
-        if (cached->from == NULL || cached->value >= ledger_highest(s, range))
+        if (cached->from == nullptr || cached->value >= ledger_highest(s, range))
             continue;
         cached->stale_ms = cached->stale_ms != 0 ? cached->stale_ms : s->now_ms;
         const uint64_t lost_ms =
@@ -154,7 +155,7 @@ static void close_connection(struct sim *s, struct connection *c)
 {
     if (!c->is_open)
         return;
-    drop_cached(s, c, NULL);
+    drop_cached(s, c, nullptr);
     gateway_client_close(&c->client);
     buffer_close(&c->in);
     c->is_open = false;
@@ -193,7 +194,7 @@ static unsigned causes_of_closing(const struct sim *s, const struct connection *
     const struct sim_shard *shard = shard_behind(s, c);
     const struct gateway_shard *port = c->client.port;
     const bool is_used = a->at == c && a->task != TASK_NONE;
-    if (shard == NULL)
+    if (shard == nullptr)
         return 0;
     if (((port->has_slots && port->core != c->client.gateway) || c->client.gateway->is_spare) &&
         !(is_used && a->awaited > 0))
@@ -228,8 +229,8 @@ static struct connection *connect_to(struct sim *s, struct cluster_client *a, ui
     CHECK(port - GATEWAY_PORT < PORTS);
     struct connection *c = &a->connections[port - GATEWAY_PORT];
     struct gateway_shard *listener = sharded_gateway_port(s, port);
-    if (c->is_open || listener == NULL)
-        return c->is_open ? c : NULL;
+    if (c->is_open || listener == nullptr)
+        return c->is_open ? c : nullptr;
     *c = (struct connection){.owner = a, .is_open = true, .port = port, .opened_ms = s->now_ms};
     buffer_init(&c->in, &s->plain);
     snprintf(ours, sizeof ours, GATEWAY_HOST ":%u", port);
@@ -252,7 +253,7 @@ static void hang_up(struct sim *s, struct connection *c)
 /* Returns false after a failure. */
 static bool check_address(struct sim *s, const char *host, uint32_t port)
 {
-    if (strcmp(host, GATEWAY_HOST) != 0 || sharded_gateway_port(s, port) == NULL)
+    if (strcmp(host, GATEWAY_HOST) != 0 || sharded_gateway_port(s, port) == nullptr)
         sim_fail(s, 62, "a client is sent to %s:%u, which is no port of the gateway", host, port);
     return s->failed_invariant == 0;
 }
@@ -314,7 +315,7 @@ static unsigned causes_of_error(const struct sim *s, const struct cluster_client
                                 const char *text)
 {
     const struct sim_shard *target = shard_behind(s, a->at);
-    if (target != NULL && target->restored_ms >= a->begun_ms &&
+    if (target != nullptr && target->restored_ms >= a->begun_ms &&
         (begins_with(text, "TRYAGAIN this shard ") || begins_with(text, "LOADING ")))
         return EXCUSE_BIT(SHARD_LOST);
     return 0;
@@ -341,7 +342,7 @@ static void check_port_is_own(struct sim *s, const struct connection *c)
 
 static void take_value(struct sim *s, struct cluster_client *a, const char *text)
 {
-    char *rest = NULL;
+    char *rest = nullptr;
     const uint64_t number = strtoull(text, &rest, 10);
     if (a->task == TASK_MAP) {
         take_map(s, a, bytes_text(text));
@@ -350,7 +351,7 @@ static void take_value(struct sim *s, struct cluster_client *a, const char *text
         ledger_check_increment(s, a->range, a->floor, number);
         a->increments--;
     } else if (a->task == TASK_EXEC) {
-        if (number == 0 || strtoull(rest, NULL, 10) != number + 1)
+        if (number == 0 || strtoull(rest, nullptr, 10) != number + 1)
             sim_fail(s, 60, "the transaction of client %u returns %s", a->number, text);
         ledger_check_increment(s, a->range, a->floor, number);
         ledger_check_increment(s, a->range, a->floor, number + 1);
@@ -359,7 +360,7 @@ static void take_value(struct sim *s, struct cluster_client *a, const char *text
     } else if (a->task == TASK_POP) {
         a->found_nothing = begins_with(text, "nil ");
         if (!a->found_nothing)
-            ledger_check_pop(s, a->range, strtoull(strchr(text, ' '), NULL, 10));
+            ledger_check_pop(s, a->range, strtoull(strchr(text, ' '), nullptr, 10));
     } else if (a->task == TASK_GET) {
         ledger_check_read(s, a->range, a->floor, number);
         if (a->number % 2 == 0)
@@ -372,7 +373,7 @@ static void take_reply(struct sim *s, struct connection *c, uint8_t type, const 
     struct cluster_client *a = c->owner;
     sim_tell(s, "client %u: from port %u: %.150s", a->number, c->port, text);
     if (type == '>') {
-        drop_cached(s, c, strcmp(text, "invalidate nil ") == 0 ? NULL : text);
+        drop_cached(s, c, strcmp(text, "invalidate nil ") == 0 ? nullptr : text);
     } else if (c->greetings > 0 && type != '-') {
         c->greetings--;
     } else if (a->at != c || a->awaited == 0) {
@@ -434,8 +435,8 @@ static void send_request(struct sim *s, struct cluster_client *a)
     char text[128];
     if (a->task != TASK_EXEC) {
         const bool uses_url = a->task == TASK_MAP && a->range % 2 == 0;
-        a->at = uses_url ? NULL : connect_to(s, a, a->ports[a->range]);
-        a->at = a->at != NULL ? a->at : connect_to(s, a, GATEWAY_PORT);
+        a->at = uses_url ? nullptr : connect_to(s, a, a->ports[a->range]);
+        a->at = a->at != nullptr ? a->at : connect_to(s, a, GATEWAY_PORT);
         a->is_refused = a->has_circled = false;
     }
     a->floor = ledger_highest(s, a->range);
@@ -471,7 +472,7 @@ static uint64_t client_step(struct sim *s, struct cluster_client *a)
     check_cache(s, a);
     if (a->task != TASK_NONE && s->now_ms > a->begun_ms + TASK_MS)
         sim_fail(s, 61, "client %u gets no answer for its task", a->number);
-    if (a->awaited > 0 || sharded_gateway(s) == NULL || (a->task == TASK_NONE && s->healing))
+    if (a->awaited > 0 || sharded_gateway(s) == nullptr || (a->task == TASK_NONE && s->healing))
         return MOMENT_NEVER;
     if (a->next_ms > s->now_ms)
         return a->next_ms;
@@ -484,7 +485,7 @@ static uint64_t client_step(struct sim *s, struct cluster_client *a)
 uint64_t sharded_clients_step(struct sim *s)
 {
     uint64_t next_ms = MOMENT_NEVER;
-    for (uint32_t i = 0; s->sharded->clients != NULL && i < CLIENTS; i++)
+    for (uint32_t i = 0; s->sharded->clients != nullptr && i < CLIENTS; i++)
         next_ms = sooner(next_ms, client_step(s, &s->sharded->clients->list[i]));
     return next_ms;
 }
@@ -494,7 +495,7 @@ uint64_t sharded_clients_step(struct sim *s)
 void sharded_clients_open(struct sim *s)
 {
     struct sharded_clients *all = s->sharded->clients = calloc(1, sizeof *all);
-    CHECK(all != NULL);
+    CHECK(all != nullptr);
     all->think_ms = 200u << sharded_draw(s, 3);
     buffer_init(&all->text, &s->plain);
     ledger_open(s);
@@ -517,20 +518,20 @@ static bool all_are_idle(struct sim *s, const void *context)
 static bool run_task(struct sim *s, struct cluster_client *a, enum task task, uint32_t range)
 {
     begin_task(s, a, task, range);
-    return sharded_await(s, all_are_idle, NULL, 2 * (uint64_t)TASK_MS);
+    return sharded_await(s, all_are_idle, nullptr, 2 * (uint64_t)TASK_MS);
 }
 
 /* The last increments make each cache stale that has missed an invalidation. */
 void sharded_clients_audit(struct sim *s)
 {
     struct cluster_client *a = &s->sharded->clients->list[1];
-    sharded_await(s, all_are_idle, NULL, 2 * (uint64_t)TASK_MS);
+    sharded_await(s, all_are_idle, nullptr, 2 * (uint64_t)TASK_MS);
     for (uint32_t range = 0; range < RANGES && run_task(s, a, TASK_INCR, range); range++) {
         while (run_task(s, a, TASK_POP, range) && !a->found_nothing) {
         }
         ledger_check_end(s, range);
     }
-    sharded_await(s, NULL, NULL, STALE_MS + SIM_TICK_MS);
+    sharded_await(s, nullptr, nullptr, STALE_MS + SIM_TICK_MS);
 }
 
 void sharded_clients_close(struct sim *s)
@@ -540,6 +541,6 @@ void sharded_clients_close(struct sim *s)
         hang_up(s, &all->list[i / PORTS].connections[i % PORTS]);
     buffer_close(&all->text);
     free(all);
-    s->sharded->clients = NULL;
+    s->sharded->clients = nullptr;
     ledger_close(s);
 }

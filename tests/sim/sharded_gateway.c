@@ -17,7 +17,7 @@ struct sharded_gateway {
 struct gateway_shards *sharded_gateway(const struct sim *s)
 {
     struct sharded_gateway *g = s->sharded->gateway;
-    return g != NULL && g->runs ? &g->shards : NULL;
+    return g != nullptr && g->runs ? &g->shards : nullptr;
 }
 
 /* Its clocks have nothing to do with those of the nodes. */
@@ -30,11 +30,11 @@ struct moment sharded_gateway_now(const struct sim *s)
 
 static struct gateway_shard *find_port(struct gateway_shards *shards, uint32_t port)
 {
-    for (uint32_t i = 0; shards != NULL && port != 0 && i < shards->count; i++) {
+    for (uint32_t i = 0; shards != nullptr && port != 0 && i < shards->count; i++) {
         if (shards->list[i].port == port)
             return &shards->list[i];
     }
-    return NULL;
+    return nullptr;
 }
 
 struct gateway_shard *sharded_gateway_port(const struct sim *s, uint32_t port)
@@ -47,8 +47,8 @@ static uint16_t open_port(struct gateway_shards *shards, struct gateway_shard *s
     uint16_t port = GATEWAY_PORT;
     (void)shard;
     if (wish != 0)
-        return find_port(shards, wish) == NULL ? wish : 0;
-    while (find_port(shards, port) != NULL)
+        return find_port(shards, wish) == nullptr ? wish : 0;
+    while (find_port(shards, port) != nullptr)
         port++;
     return port;
 }
@@ -69,7 +69,7 @@ bool sharded_gateway_keeps(const struct sim *s, uint32_t shard)
     const struct gateway_shards *shards = sharded_gateway(s);
     for (const struct gateway_shard *at = shards->list; at < shards->list + shards->count; at++) {
         if (at == shards->list ? shard == 0 && !at->core->is_retired
-                               : at->core != NULL && at->name[0] == (char)('a' + shard))
+                               : at->core != nullptr && at->name[0] == (char)('a' + shard))
             return true;
     }
     return false;
@@ -82,8 +82,8 @@ static void dial(struct sim *s, struct gateway_carrier *carrier)
     struct sim_node *n = s->nodes;
     while (n < s->nodes + SHARDED_SIZE && strcmp(n->host, carrier->host) != 0)
         n++;
-    struct line *l = n < s->nodes + SHARDED_SIZE ? line_dial(s, n) : NULL;
-    if (l == NULL) {
+    struct line *l = n < s->nodes + SHARDED_SIZE ? line_dial(s, n) : nullptr;
+    if (l == nullptr) {
         gateway_carrier_close(carrier, sharded_gateway_now(s), "connection refused");
         return;
     }
@@ -97,7 +97,7 @@ static void send_carriers(struct sim *s, struct gateway *core)
     for (struct gateway_carrier *c = core->carriers; c < core->carriers + core->carrier_count;
          c++) {
         struct line *l = c->owner;
-        if (l == NULL)
+        if (l == nullptr)
             continue;
         line_send(s, l, gateway_carrier_output(c));
         if (gateway_carrier_is_finished(c)) {
@@ -115,9 +115,9 @@ static uint64_t turn_shard(struct sim *s, struct gateway_shard *shard)
     struct notice notice;
     gateway_tick(core, now);
     gateway_turn(core, now);
-    for (struct gateway_client *c; (c = gateway_next_client(core)) != NULL;)
+    for (struct gateway_client *c; (c = gateway_next_client(core)) != nullptr;)
         sharded_client_serve(s, c);
-    for (struct gateway_carrier *c; (c = gateway_next_dial(core, now)) != NULL;)
+    for (struct gateway_carrier *c; (c = gateway_next_dial(core, now)) != nullptr;)
         dial(s, c);
     send_carriers(s, core);
     while (gateway_shards_notice(sharded_gateway(s), shard, &notice))
@@ -131,7 +131,7 @@ void sharded_gateway_turn(struct sim *s)
     struct sharded_gateway *g = s->sharded->gateway;
     gateway_shards_step(&g->shards, sharded_gateway_now(s));
     g->due_ms = MOMENT_NEVER;
-    for (struct gateway_shard *shard = g->shards.list; shard != NULL;
+    for (struct gateway_shard *shard = g->shards.list; shard != nullptr;
          shard = gateway_shards_next(&g->shards, shard))
         g->due_ms = sooner(g->due_ms, s->now_ms + turn_shard(s, shard));
     s->sharded->is_stirred = true;
@@ -158,7 +158,7 @@ static void start(struct sim *s, struct sharded_gateway *g)
     for (uint32_t at = 0; at < sizeof config.secret; at += 8)
         put_u64(config.secret + at, hash_mix(s->plan.seed, g->starts << 8 | at));
     struct gateway *first = gateway_new(&config, &s->allocator.allocator, sharded_gateway_now(s));
-    CHECK(first != NULL);
+    CHECK(first != nullptr);
     for (uint32_t i = 0; i < SHARD_SIZE; i++)
         CHECK(gateway_add_address(first, s->nodes[i].host, SIM_LEADER_PORT));
     gateway_shards_init(&g->shards, first, open_port);
@@ -170,7 +170,7 @@ static void start(struct sim *s, struct sharded_gateway *g)
 static void stop(struct sim *s, struct sharded_gateway *g)
 {
     for (struct line *l = s->sharded->lines; l < s->sharded->lines + LINES_MAX; l++) {
-        if (l->carrier != NULL)
+        if (l->carrier != nullptr)
             line_hang_up(l);
     }
     if (g->runs)
@@ -199,7 +199,7 @@ void sharded_gateway_kill(struct sim *s)
 void sharded_gateway_open(struct sim *s)
 {
     struct sharded_gateway *g = s->sharded->gateway = calloc(1, sizeof *g);
-    CHECK(g != NULL);
+    CHECK(g != nullptr);
     buffer_init(&g->members_file, &s->plain);
 }
 
@@ -209,13 +209,13 @@ void sharded_gateway_close(struct sim *s)
     stop(s, g);
     buffer_close(&g->members_file);
     free(g);
-    s->sharded->gateway = NULL;
+    s->sharded->gateway = nullptr;
 }
 
 uint64_t sharded_gateway_step(struct sim *s)
 {
     struct sharded_gateway *g = s->sharded->gateway;
-    if (g == NULL)
+    if (g == nullptr)
         return MOMENT_NEVER;
     if (g->due_ms <= s->now_ms && !g->runs)
         start(s, g);

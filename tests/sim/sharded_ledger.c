@@ -32,7 +32,7 @@ static struct ledger_range *range_at(const struct sim *s, uint32_t range)
 void ledger_open(struct sim *s)
 {
     s->sharded->ledger = calloc(1, sizeof(struct ledger));
-    CHECK(s->sharded->ledger != NULL);
+    CHECK(s->sharded->ledger != nullptr);
 }
 
 void ledger_close(struct sim *s)
@@ -97,8 +97,8 @@ void ledger_note_push(struct sim *s, uint32_t element, bool has_run)
 void ledger_check_pop(struct sim *s, uint32_t range, uint64_t element)
 {
     struct ledger *l = s->sharded->ledger;
-    struct ledger_element *e = element < l->element_count ? &l->elements[element] : NULL;
-    if (e == NULL || e->range != range || e->is_refused)
+    struct ledger_element *e = element < l->element_count ? &l->elements[element] : nullptr;
+    if (e == nullptr || e->range != range || e->is_refused)
         sim_fail(s, 60, "queue %u has element %" PRIu64 ", which was not pushed", range, element);
     else if (e->is_popped)
         sim_fail(s, 60, "element %" PRIu64 " of queue %u is popped twice", element, range);

@@ -9,7 +9,7 @@ static void free_if_closed(struct line *l)
         return;
     buffer_close(&l->up.bytes);
     buffer_close(&l->down.bytes);
-    l->node = NULL;
+    l->node = nullptr;
 }
 
 static void close_at_node(struct line *l)
@@ -22,7 +22,7 @@ static void close_at_node(struct line *l)
 
 void line_hang_up(struct line *l)
 {
-    l->carrier = NULL;
+    l->carrier = nullptr;
     l->is_hung_up = true;
     free_if_closed(l);
 }
@@ -30,10 +30,11 @@ void line_hang_up(struct line *l)
 struct line *line_dial(struct sim *s, struct sim_node *n)
 {
     struct line *l = s->sharded->lines;
-    while (l < s->sharded->lines + LINES_MAX && l->node != NULL)
+    while (l < s->sharded->lines + LINES_MAX && l->node != nullptr)
         l++;
-    if (l == s->sharded->lines + LINES_MAX || n->node == NULL || shard_of_node(s, n)->stopping == n)
-        return NULL;
+    if (l == s->sharded->lines + LINES_MAX || n->node == nullptr ||
+        shard_of_node(s, n)->stopping == n)
+        return nullptr;
     *l = (struct line){.node = n, .has_session = true};
     buffer_init(&l->up.bytes, &s->plain);
     buffer_init(&l->down.bytes, &s->plain);
@@ -134,7 +135,7 @@ static void act_at_node(struct sim *s, struct line *l)
 static uint64_t due_at_gateway(const struct line *l)
 {
     const bool has_news = buffer_size(&l->down.bytes) > 0 || !l->has_session;
-    return l->carrier != NULL && has_news ? l->down.due_ms : MOMENT_NEVER;
+    return l->carrier != nullptr && has_news ? l->down.due_ms : MOMENT_NEVER;
 }
 
 static void act_at_gateway(struct sim *s, struct line *l)
@@ -154,11 +155,11 @@ uint64_t lines_step(struct sim *s)
 {
     uint64_t next_ms = MOMENT_NEVER;
     for (struct line *l = s->sharded->lines; l < s->sharded->lines + LINES_MAX; l++) {
-        if (l->node != NULL && due_at_node(l) <= s->now_ms)
+        if (l->node != nullptr && due_at_node(l) <= s->now_ms)
             act_at_node(s, l);
-        if (l->node != NULL && due_at_gateway(l) <= s->now_ms)
+        if (l->node != nullptr && due_at_gateway(l) <= s->now_ms)
             act_at_gateway(s, l);
-        if (l->node != NULL)
+        if (l->node != nullptr)
             next_ms = sooner(next_ms, sooner(due_at_node(l), due_at_gateway(l)));
     }
     return next_ms;

@@ -10,7 +10,7 @@ static bool is_settled(struct sim *s, const void *shard)
 {
     const uint32_t index = *(const uint32_t *)shard;
     const struct sim_node *n = sharded_leader(s, index);
-    return n != NULL && s->sharded->shards[index].calm_ms <= s->now_ms &&
+    return n != nullptr && s->sharded->shards[index].calm_ms <= s->now_ms &&
            replica_take_store(&n->node->replica) &&
            migration_stance(&n->node->clients) == STANCE_READY &&
            n->node->clients.migration.committed.epoch >= SHARD_SETTLED_EPOCH;
@@ -44,7 +44,7 @@ static bool has_answer(struct sim *s, const void *line)
 static void restore(struct sim *s, uint32_t shard, struct buffer *request)
 {
     struct line *l = line_dial(s, sharded_leader(s, shard));
-    CHECK(l != NULL);
+    CHECK(l != nullptr);
     sim_tell(s, "operator: restores shard %c", 'a' + shard);
     line_send(s, l, request);
     for (uint32_t ms = 0; ms < STEP_MS && !sharded_await(s, has_answer, l, 1); ms++) {
@@ -78,7 +78,7 @@ void sharded_lose_shard(struct sim *s, uint32_t shard, uint32_t listed,
     sharded_stop_shard(s, shard);
     sharded_start_shard(s, shard);
     s->healing = false;
-    sharded_await(s, NULL, NULL, 3000 + sharded_draw(s, 4000));
+    sharded_await(s, nullptr, nullptr, 3000 + sharded_draw(s, 4000));
     own->is_spared = true;
     sharded_reshard(s, listed, owners); /* its file may be outdated */
     if (await_settled(s, shard))
@@ -86,5 +86,5 @@ void sharded_lose_shard(struct sim *s, uint32_t shard, uint32_t listed,
     own->is_spared = false;
     own->restored_ms = s->now_ms;
     buffer_close(&request);
-    sharded_await(s, NULL, NULL, sharded_draw(s, 2000));
+    sharded_await(s, nullptr, nullptr, sharded_draw(s, 2000));
 }

@@ -18,7 +18,7 @@ static struct sim_node *nodes_of(struct sim *s, uint32_t shard)
 
 static bool is_awake(const struct sim *s, const struct sim_node *n)
 {
-    return n->node != NULL && n->paused_until_ms <= s->now_ms;
+    return n->node != nullptr && n->paused_until_ms <= s->now_ms;
 }
 
 struct sim_node *sharded_leader(struct sim *s, uint32_t shard)
@@ -27,7 +27,7 @@ struct sim_node *sharded_leader(struct sim *s, uint32_t shard)
         if (is_awake(s, n) && election_is_leader(&n->node->mesh.election))
             return n;
     }
-    return NULL;
+    return nullptr;
 }
 
 /* --- starts and stops ------------------------------------------------------------------------ */
@@ -37,9 +37,9 @@ void sharded_give_file(struct sim *s, struct sim_node *n)
     const char own[] = {(char)('a' + n->index / SHARD_SIZE), 0};
     char error[SHARDS_FILE_ERROR_BYTES];
     struct clients *clients = &n->node->clients;
-    const bool is_first = clients->shards == NULL;
+    const bool is_first = clients->shards == nullptr;
     struct shard_map *map = allocator_zalloc(&s->allocator.allocator, sizeof *map);
-    CHECK(map != NULL &&
+    CHECK(map != nullptr &&
           shards_file_read(map, bytes_text(s->sharded->files[n->index]), own, error));
     migration_use_file(clients, map, sim_now(s, n));
     if (is_first)
@@ -73,9 +73,9 @@ void sharded_stop_shard(struct sim *s, uint32_t shard)
         return;
     sim_tell(s, "operator: stops shard %c, and wipes its disks", 'a' + shard);
     own->runs = false;
-    own->stopping = NULL;
+    own->stopping = nullptr;
     for (struct sim_node *n = nodes_of(s, shard); n < nodes_of(s, shard + 1); n++) {
-        if (n->node != NULL)
+        if (n->node != nullptr)
             sim_stop_node(s, n, MEMORY_KILL);
         n->restart_ms = n->paused_until_ms = 0;
         disk_close(n);
@@ -155,8 +155,8 @@ static bool may_strike(struct sim *s, uint32_t shard)
         if (!is_awake(s, n) || n->node->replica.joining)
             return false;
     }
-    return !s->healing && !own->is_spared && own->calm_ms <= s->now_ms && own->stopping == NULL &&
-           sharded_leader(s, shard) != NULL;
+    return !s->healing && !own->is_spared && own->calm_ms <= s->now_ms &&
+           own->stopping == nullptr && sharded_leader(s, shard) != nullptr;
 }
 
 void sharded_strike(struct sim *s, uint32_t shard)
@@ -209,14 +209,14 @@ static void end_faults(struct sim *s, uint32_t shard)
     struct sim_shard *own = &s->sharded->shards[shard];
     struct sim_node *n = own->stopping;
     if (own->cut_until_ms != 0 && own->cut_until_ms <= s->now_ms) {
-        set_cut(s, shard, NULL);
+        set_cut(s, shard, nullptr);
         own->cut_until_ms = 0;
     }
-    if (n != NULL && (n->node == NULL || s->now_ms >= own->struck_ms + SHUTDOWN_MS ||
-                      (node_has_handed_over(n->node, sim_now(s, n)) &&
-                       list_is_empty(&n->node->clients.carriers)))) {
-        own->stopping = NULL;
-        if (n->node != NULL)
+    if (n != nullptr && (n->node == nullptr || s->now_ms >= own->struck_ms + SHUTDOWN_MS ||
+                         (node_has_handed_over(n->node, sim_now(s, n)) &&
+                          list_is_empty(&n->node->clients.carriers)))) {
+        own->stopping = nullptr;
+        if (n->node != nullptr)
             kill_node(s, n);
     }
 }

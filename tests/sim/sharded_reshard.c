@@ -38,7 +38,7 @@ static bool is_listed(uint32_t listed, uint32_t shard)
 void sharded_write_file(uint32_t listed, const uint8_t owners[RANGES], char text[FILE_BYTES])
 {
     FILE *out = fmemopen(text, FILE_BYTES, "w");
-    CHECK(out != NULL);
+    CHECK(out != nullptr);
     for (uint32_t shard = 0; shard < SIM_SHARDS; shard++) {
         char before = ' ';
         if (!is_listed(listed, shard))
@@ -117,8 +117,8 @@ static void read_reply(struct tool *t, uint32_t shard)
         give_up(t, shard, "no reply");
     } else if (buffer_bytes(in).data[0] == '-') {
         give_up(t, shard, last_reply(t));
-        if (strstr(last_reply(t), "TRYAGAIN the gateway at") == NULL &&
-            strstr(last_reply(t), "LOADING") == NULL)
+        if (strstr(last_reply(t), "TRYAGAIN the gateway at") == nullptr &&
+            strstr(last_reply(t), "LOADING") == nullptr)
             sim_fail(t->sim, 61, "reshard gets the error %s", last_reply(t));
     }
     buffer_consume(in, size);
@@ -154,7 +154,7 @@ static void send_map(struct tool *t, uint32_t shard, const char *step)
         named |= 1u << t->owners[range] | 1u << t->wanted[range];
     sharded_write_file(named, t->owners, text);
     memset(&t->map, 0, sizeof t->map);
-    CHECK(shards_file_read(&t->map, bytes_text(text), NULL, error));
+    CHECK(shards_file_read(&t->map, bytes_text(text), nullptr, error));
     t->map.version.epoch = t->version.epoch;
     t->map.version.token = t->version.token;
     shard_text_add_map(&t->last_word, &t->map);
@@ -191,7 +191,7 @@ static void sweep(struct tool *t, uint32_t shard)
 {
     uint64_t cursor = 0;
     while (ask(t, shard, "RESHARD SWEEP %" PRIu64, cursor) &&
-           (cursor = strtoull(last_reply(t), NULL, 10)) != 0) {
+           (cursor = strtoull(last_reply(t), nullptr, 10)) != 0) {
     }
 }
 
@@ -216,7 +216,7 @@ static void take_over(struct tool *t)
         if (!is_listed(t->listed, shard))
             continue;
         t->lines[shard] = line_dial(s, &s->nodes[shard * SHARD_SIZE + sharded_draw(s, SHARD_SIZE)]);
-        if (t->lines[shard] == NULL)
+        if (t->lines[shard] == nullptr)
             give_up(t, shard, "connection refused");
         ask(t, shard, "RESHARD");
         ask(t, shard, "RESHARD RUN %" PRIu64, run);
@@ -249,7 +249,7 @@ static void risk_mishap(struct tool *t, uint32_t from, uint32_t to)
     if (way < 4)
         sharded_strike(s, way % 2 == 0 ? from : to);
     else if (way == 4 && plan_has(&s->plan, FAULT_PAUSE))
-        sharded_await(s, NULL, NULL, sharded_draw(s, 2 * PAUSE_MS));
+        sharded_await(s, nullptr, nullptr, sharded_draw(s, 2 * PAUSE_MS));
     else if (way == 5 && plan_has(&s->plan, FAULT_CRASH))
         give_up(t, from, "it is killed");
 }
@@ -322,9 +322,9 @@ static bool run_once(struct tool *t)
     }
     drop_removed(t);
     for (uint32_t shard = 0; shard < SIM_SHARDS; shard++) {
-        if (t->lines[shard] != NULL)
+        if (t->lines[shard] != nullptr)
             line_hang_up(t->lines[shard]);
-        t->lines[shard] = NULL;
+        t->lines[shard] = nullptr;
     }
     return !t->has_failed;
 }
@@ -333,7 +333,7 @@ void sharded_remove(struct sim *s, uint32_t listed, const uint8_t wanted[RANGES]
 {
     struct tool *t = malloc(sizeof *t);
     const uint64_t end_ms = s->now_ms + PATIENCE_MS;
-    CHECK(t != NULL);
+    CHECK(t != nullptr);
     *t = (struct tool){.sim = s,
                        .listed = listed,
                        .wanted = wanted,
@@ -344,7 +344,7 @@ void sharded_remove(struct sim *s, uint32_t listed, const uint8_t wanted[RANGES]
     while (s->failed_invariant == 0 && !run_once(t)) {
         if (s->now_ms >= end_ms)
             sim_fail(s, 61, "reshard never succeeds");
-        sharded_await(s, NULL, NULL, 1 + sharded_draw(s, 2500));
+        sharded_await(s, nullptr, nullptr, 1 + sharded_draw(s, 2500));
     }
     buffer_close(&t->last_word);
     buffer_close(&t->reply);

@@ -6,7 +6,7 @@
 /* Takes the candidate if it fails alike. */
 static bool keep(struct sim_plan *plan, struct sim_plan candidate, struct sim_result *result)
 {
-    struct sim_result r = sim_run(&candidate, NULL);
+    struct sim_result r = sim_run(&candidate, nullptr);
     if (r.passed || r.invariant != result->invariant)
         return false;
     *plan = candidate;

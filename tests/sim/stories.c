@@ -45,13 +45,13 @@ static bool finds(struct sim *s, const struct sim_node *n, struct record *rec)
 {
     char key[16];
     workload_key(s->plan.keys - 1, key);
-    return n->node != NULL && store_find(n->node->replica.store, bytes_text(key), rec);
+    return n->node != nullptr && store_find(n->node->replica.store, bytes_text(key), rec);
 }
 
 static bool lacks(struct sim *s, const struct sim_node *n)
 {
     struct record rec;
-    return n->node != NULL && !finds(s, n, &rec);
+    return n->node != nullptr && !finds(s, n, &rec);
 }
 
 static bool holds_written(struct sim *s, const struct sim_node *n)
@@ -74,8 +74,8 @@ static bool is_calm(const struct sim *s)
 {
     for (uint32_t i = 0; i < s->size; i++) {
         const struct node *n = s->nodes[i].node;
-        if (n == NULL || mesh_linked_count(&n->mesh) != s->size - 1 ||
-            n->mesh.delta_source != NULL || n->mesh.deltas_out > 0)
+        if (n == nullptr || mesh_linked_count(&n->mesh) != s->size - 1 ||
+            n->mesh.delta_source != nullptr || n->mesh.deltas_out > 0)
             return false;
     }
     return true;
@@ -84,8 +84,8 @@ static bool is_calm(const struct sim *s)
 /* The delta that the node is receiving, of everything; NULL = none. */
 static const struct link *delta_of(const struct sim_node *n)
 {
-    const struct link *l = n->node == NULL ? NULL : n->node->mesh.delta_source;
-    return l != NULL && !l->delta_in.scrub && l->member != NULL ? l : NULL;
+    const struct link *l = n->node == nullptr ? nullptr : n->node->mesh.delta_source;
+    return l != nullptr && !l->delta_in.scrub && l->member != nullptr ? l : nullptr;
 }
 
 static struct sim_node *sender_of(struct sim *s, const struct link *l)
@@ -94,21 +94,22 @@ static struct sim_node *sender_of(struct sim *s, const struct link *l)
         if (strcmp(s->nodes[i].name, l->member->name) == 0)
             return &s->nodes[i];
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Whether the node's vector covers the story's delete. */
 static bool covers_delete(const struct sim *s, const struct sim_node *n)
 {
-    return n->node != NULL && vector_covers(&n->node->replica.vector, s->story_told.delete_origin,
-                                            s->story_told.delete_stamp);
+    return n->node != nullptr &&
+           vector_covers(&n->node->replica.vector, s->story_told.delete_origin,
+                         s->story_told.delete_stamp);
 }
 
 static bool all_cover_written(const struct sim *s, const struct story *t)
 {
     for (uint32_t i = 0; i < s->size; i++) {
         const struct node *n = s->nodes[i].node;
-        if (n == NULL || !vector_covers(&n->replica.vector, t->written_origin, t->written_stamp))
+        if (n == nullptr || !vector_covers(&n->replica.vector, t->written_origin, t->written_stamp))
             return false;
     }
     return true;
@@ -134,13 +135,13 @@ static bool delete (struct sim *s, struct sim_node *n)
 static void restart(struct sim *s, struct sim_node *n)
 {
     faults_crash(s, n);
-    if (n->node == NULL)
+    if (n->node == nullptr)
         n->restart_ms = s->now_ms + RESTART_MS;
 }
 
 static void stop_for(struct sim *s, struct sim_node *n, uint32_t ms)
 {
-    if (n->node != NULL)
+    if (n->node != nullptr)
         sim_stop_node(s, n, MEMORY_KILL);
     n->restart_ms = s->now_ms + ms;
 }
@@ -187,10 +188,10 @@ static bool overtaken_end_origin(struct sim *s, struct story *t)
 static bool overtaken_delete(struct sim *s, struct story *t)
 {
     const struct link *l = delta_of(role(s, 1));
-    if (l == NULL || l->delta_in.begun)
+    if (l == nullptr || l->delta_in.begun)
         return false;
     const struct sim_node *sender = sender_of(s, l);
-    for (uint32_t i = 0; i < s->size && sender != NULL && sender->node != NULL; i++) {
+    for (uint32_t i = 0; i < s->size && sender != nullptr && sender->node != nullptr; i++) {
         struct sim_node *n = &s->nodes[i];
         if (n == sender || n == role(s, 1) || !delete (s, n))
             continue;
@@ -208,7 +209,7 @@ static bool overtaken_delete(struct sim *s, struct story *t)
 static bool overtaken_serve(struct sim *s, struct story *t)
 {
     const struct sim_node *to = role(s, 1), *sender = role(s, 2);
-    if (s->now_ms < t->due_ms || to->node == NULL ||
+    if (s->now_ms < t->due_ms || to->node == nullptr ||
         vector_get(&to->node->replica.vector, sender->config.origin) < t->delete_stamp)
         return false;
     network_stand(s, sender->index, to->index, true, false);
@@ -220,7 +221,7 @@ static bool overtaken_serve(struct sim *s, struct story *t)
 static bool overtaken_confirm(struct sim *s, struct story *t)
 {
     const struct node *sender = role(s, 2)->node;
-    if (sender == NULL || sender->replica.counters.deltas_served == t->served ||
+    if (sender == nullptr || sender->replica.counters.deltas_served == t->served ||
         sender->mesh.deltas_out > 0)
         return false;
     network_stand(s, t->roles[3], t->roles[2], false, false);
@@ -243,7 +244,7 @@ static bool third_begin(struct sim *s, struct story *t)
 static bool third_leave(struct sim *s, struct story *t)
 {
     (void)t;
-    if (!all_hold_but(s, NULL) || !delete (s, role(s, 0)))
+    if (!all_hold_but(s, nullptr) || !delete (s, role(s, 0)))
         return false;
     block(s, role(s, 2)->index, true);
     return true;
@@ -256,8 +257,9 @@ static bool third_forget(struct sim *s, struct story *t)
     for (uint32_t i = 0; i < s->size; i++) {
         const struct node *n = s->nodes[i].node;
         const struct member *m =
-            n == NULL ? NULL : members_find(&n->mesh.members, bytes_text(name));
-        if (&s->nodes[i] != role(s, 2) && (m == NULL || m->sender != NULL || m->receiver != NULL))
+            n == nullptr ? nullptr : members_find(&n->mesh.members, bytes_text(name));
+        if (&s->nodes[i] != role(s, 2) &&
+            (m == nullptr || m->sender != nullptr || m->receiver != nullptr))
             return false;
     }
     for (uint32_t i = 0; i < s->size; i++) {
@@ -327,7 +329,7 @@ static bool late_interrupt(struct sim *s, struct story *t)
 static bool late_arrive(struct sim *s, struct story *t)
 {
     const struct link *l = delta_of(role(s, 1));
-    if (l == NULL || !l->delta_in.begun || sender_of(s, l) != role(s, 2))
+    if (l == nullptr || !l->delta_in.begun || sender_of(s, l) != role(s, 2))
         return false;
     network_stand(s, role(s, 2)->index, role(s, 1)->index, false, true);
     network_stand(s, role(s, 0)->index, role(s, 1)->index, false, false);
@@ -340,7 +342,7 @@ static bool late_arrive(struct sim *s, struct story *t)
 static bool forced_delete(struct sim *s, struct story *t)
 {
     (void)t;
-    if (!all_hold_but(s, NULL))
+    if (!all_hold_but(s, nullptr))
         return false;
     network_stand(s, role(s, 0)->index, role(s, 1)->index, false, true);
     if (!delete (s, role(s, 0)))
@@ -364,7 +366,7 @@ static bool walked_delete(struct sim *s, struct story *t)
 static bool walked_snapshot(struct sim *s, struct story *t)
 {
     struct storage *storage = role(s, 1)->disk.storage;
-    if (storage == NULL || s->now_ms < t->due_ms || !covers_delete(s, role(s, 1)) ||
+    if (storage == nullptr || s->now_ms < t->due_ms || !covers_delete(s, role(s, 1)) ||
         lacks(s, role(s, 1)) || storage_snapshot(storage) != 0)
         return false;
     t->served = storage->snapshots;
@@ -375,7 +377,7 @@ static bool walked_arrive(struct sim *s, struct story *t)
 {
     const struct storage *storage = role(s, 1)->disk.storage;
     (void)t;
-    if (storage == NULL || storage->snapshot.dump.stage != DUMP_FILE_WRITING ||
+    if (storage == nullptr || storage->snapshot.dump.stage != DUMP_FILE_WRITING ||
         !storage->snapshot.dump.dump.begun)
         return false;
     network_stand(s, role(s, 0)->index, role(s, 1)->index, false, false);
@@ -386,7 +388,7 @@ static bool walked_arrive(struct sim *s, struct story *t)
 static bool walked_restart(struct sim *s, struct story *t)
 {
     const struct storage *storage = role(s, 1)->disk.storage;
-    if (storage == NULL || storage->snapshots == t->served || !lacks(s, role(s, 1)))
+    if (storage == nullptr || storage->snapshots == t->served || !lacks(s, role(s, 1)))
         return false;
     sim_stop_node(s, role(s, 1), MEMORY_POWER_CUT_LOSES);
     role(s, 1)->restart_ms = s->now_ms + RESTART_MS;
@@ -422,7 +424,7 @@ static bool ahead_begin(struct sim *s, struct story *t)
  * wrong, and takes no more writes. */
 static bool ahead_write(struct sim *s, struct story *t)
 {
-    if (!all_hold_but(s, NULL))
+    if (!all_hold_but(s, nullptr))
         return false;
     for (uint32_t i = 1; i <= count_ahead(t); i++)
         set_clock(s, role(s, i), AHEAD_MS);
@@ -486,7 +488,7 @@ static bool clocks_end(struct sim *s, struct story *t)
 static bool behind_write(struct sim *s, struct story *t)
 {
     struct sim_node *n = role(s, 1);
-    if (!all_hold_but(s, NULL))
+    if (!all_hold_but(s, nullptr))
         return false;
     block(s, n->index, true);
     if (!write(s, n))
@@ -520,7 +522,7 @@ static bool behind_set_right(struct sim *s, struct story *t)
 
 static bool together_write(struct sim *s, struct story *t)
 {
-    if (!all_hold_but(s, NULL))
+    if (!all_hold_but(s, nullptr))
         return false;
     block(s, role(s, 1)->index, true);
     t->due_ms = s->now_ms + REQUEST_MS;
@@ -533,7 +535,7 @@ static bool together_die(struct sim *s, struct story *t)
         return false;
     block(s, role(s, 1)->index, false);
     for (uint32_t i = 0; i < s->size; i++) {
-        if (s->nodes[i].node != NULL)
+        if (s->nodes[i].node != nullptr)
             sim_stop_node(s, &s->nodes[i], MEMORY_KILL);
         s->nodes[i].restart_ms = s->now_ms + DOWN_MS;
         s->nodes[i].paused_until_ms = 0;
@@ -546,7 +548,7 @@ static bool together_ready(struct sim *s, struct story *t)
 {
     (void)t;
     for (uint32_t i = 0; i < s->size; i++) {
-        if (s->nodes[i].node == NULL || s->nodes[i].node->replica.joining)
+        if (s->nodes[i].node == nullptr || s->nodes[i].node->replica.joining)
             return false;
     }
     return true;
@@ -558,7 +560,7 @@ static bool together_ready(struct sim *s, struct story *t)
 static bool confirmed_delete(struct sim *s, struct story *t)
 {
     (void)t;
-    if (!all_hold_but(s, NULL))
+    if (!all_hold_but(s, nullptr))
         return false;
     network_stand(s, role(s, 0)->index, role(s, 1)->index, false, true);
     return delete (s, role(s, 0));
@@ -598,7 +600,7 @@ static void block_pair(struct sim *s, uint32_t a, uint32_t b, bool blocked)
 
 static bool share_begin(struct sim *s, struct story *t)
 {
-    if (!is_calm(s) || role(s, 0)->disk.storage == NULL ||
+    if (!is_calm(s) || role(s, 0)->disk.storage == nullptr ||
         !parts_command(s, role(s, 0), "INCRBY n0 1", 1))
         return false;
     t->due_ms = s->now_ms + 2 * REQUEST_MS; /* until it is synced */
@@ -621,7 +623,7 @@ static bool share_lose(struct sim *s, struct story *t)
 static bool share_crash(struct sim *s, struct story *t)
 {
     const struct node *peer = role(s, 2)->node;
-    if (peer == NULL || role(s, 0)->node == NULL ||
+    if (peer == nullptr || role(s, 0)->node == nullptr ||
         !vector_covers(&peer->replica.vector, t->written_origin, t->written_stamp))
         return false;
     sim_stop_node(s, role(s, 0), MEMORY_POWER_CUT_LOSES);
@@ -761,7 +763,7 @@ static bool reborn_read(struct sim *s, struct story *t)
 
 static bool applications_begin(struct sim *s, struct story *t)
 {
-    t->script = NULL;
+    t->script = nullptr;
     return is_calm(s);
 }
 
@@ -770,7 +772,7 @@ static bool applications_begin(struct sim *s, struct story *t)
 static bool orphan_crash(struct sim *s, struct story *t)
 {
     const struct node *writer = role(s, 1)->node, *third = role(s, 0)->node;
-    if (writer == NULL || third == NULL ||
+    if (writer == nullptr || third == nullptr ||
         !vector_covers(&third->replica.vector, writer->replica.origin, writer->replica.last_write))
         return false;
     network_reset(s, t->roles[1], t->roles[2]);
@@ -813,7 +815,7 @@ static bool search_end(struct sim *s, struct story *t)
 /* Only the first node has run so far, and only it has a disk. */
 static bool part_write(struct sim *s, struct story *t)
 {
-    if (s->nodes[0].node == NULL || s->nodes[0].node->replica.joining || s->nodes[1].exists)
+    if (s->nodes[0].node == nullptr || s->nodes[0].node->replica.joining || s->nodes[1].exists)
         return false;
     for (unsigned i = 0; i < 6; i++) {
         uint64_t stamp =
@@ -837,7 +839,7 @@ static bool part_begin(struct sim *s, struct story *t)
 static bool part_interrupt(struct sim *s, struct story *t)
 {
     const struct node *n = s->nodes[1].node;
-    if (n == NULL || !vector_covers(&n->replica.vector, t->written_origin, t->written_stamp))
+    if (n == nullptr || !vector_covers(&n->replica.vector, t->written_origin, t->written_stamp))
         return false;
     network_reset(s, 0, 1);
     stop_for(s, &s->nodes[0], LONG_WAIT_MS);
@@ -848,7 +850,7 @@ static bool part_interrupt(struct sim *s, struct story *t)
 static bool part_pass_on(struct sim *s, struct story *t)
 {
     const struct node *n = s->nodes[2].node;
-    if (n == NULL || n->replica.counters.records_received == 0)
+    if (n == nullptr || n->replica.counters.records_received == 0)
         return false;
     network_reset(s, 1, 2);
     stop_for(s, &s->nodes[0], DELTA_MS);
@@ -860,7 +862,7 @@ static bool part_pass_on(struct sim *s, struct story *t)
 static bool part_end(struct sim *s, struct story *t)
 {
     const struct node *n = s->nodes[2].node;
-    if (n != NULL && !n->replica.joining && n->replica.counters.records_received > 0 &&
+    if (n != nullptr && !n->replica.joining && n->replica.counters.records_received > 0 &&
         !vector_covers(&n->replica.vector, t->written_origin, t->written_stamp))
         sim_fail(s, 19, "%s serves clients with a part of the data", s->nodes[2].name);
     return s->now_ms >= t->due_ms;
@@ -871,7 +873,7 @@ static bool part_end(struct sim *s, struct story *t)
 static bool is_written_to_disk(const struct sim *s, const struct story *t)
 {
     const struct node *n = s->nodes[0].node;
-    return n != NULL && vector_covers(&n->replica.durable, t->written_origin, t->written_stamp);
+    return n != nullptr && vector_covers(&n->replica.durable, t->written_origin, t->written_stamp);
 }
 
 /* The new run has written nothing, so the second node gets its stream from the beginning, and the data by a delta. */
@@ -887,7 +889,7 @@ static bool witness_restart(struct sim *s, struct story *t)
 static bool witness_interrupt(struct sim *s, struct story *t)
 {
     const struct link *l = delta_of(&s->nodes[1]);
-    if (l == NULL || l->delta_in.records == 0 || !is_written_to_disk(s, t))
+    if (l == nullptr || l->delta_in.records == 0 || !is_written_to_disk(s, t))
         return false;
     network_reset(s, 0, 1);
     block(s, 0, true);
@@ -899,7 +901,7 @@ static bool witness_interrupt(struct sim *s, struct story *t)
 static bool witness_write(struct sim *s, struct story *t)
 {
     t->due_ms = s->now_ms + LATER_MS;
-    return s->nodes[0].node != NULL && visits_ask(s, s->nodes, "SET intact v\n") != 0;
+    return s->nodes[0].node != nullptr && visits_ask(s, s->nodes, "SET intact v\n") != 0;
 }
 
 static bool witness_damage(struct sim *s, struct story *t)
@@ -915,7 +917,7 @@ static bool witness_damage(struct sim *s, struct story *t)
 static bool witness_end(struct sim *s, struct story *t)
 {
     const struct node *n = s->nodes[0].node;
-    if (n != NULL && !n->replica.joining &&
+    if (n != nullptr && !n->replica.joining &&
         !vector_covers(&n->replica.vector, t->written_origin, t->written_stamp))
         sim_fail(s, 19, "%s counts as repaired by a peer that never had its data",
                  s->nodes[0].name);
@@ -939,7 +941,7 @@ static bool first_create_again(struct sim *s, struct story *t)
 {
     struct sim_node *n = role(s, 0);
     struct record rec;
-    if (n->node == NULL || n->node->replica.joining ||
+    if (n->node == nullptr || n->node->replica.joining ||
         store_find_in(n->node->replica.store, VISITS_DATABASE, bytes_text("first"), &rec))
         return false;
     t->written_stamp = visits_ask(s, n, "HSET first new v\n");
@@ -963,7 +965,7 @@ static bool first_read(struct sim *s, struct story *t)
 /* Each telling has a key of its own. */
 static bool types_ask(struct sim *s, uint32_t by, const char *command, const char *rest)
 {
-    if (role(s, by)->node == NULL)
+    if (role(s, by)->node == nullptr)
         return false;
     visits_ask(s, role(s, by), "%s types%llu %s\n", command,
                (unsigned long long)s->story_told.next_ms, rest);
@@ -1047,14 +1049,14 @@ static bool hollow_snapshot(struct sim *s, struct story *t)
 {
     struct storage *storage = role(s, 0)->disk.storage;
     (void)t;
-    return storage != NULL && storage_snapshot(storage) == 0;
+    return storage != nullptr && storage_snapshot(storage) == 0;
 }
 
 static bool hollow_await_walk(struct sim *s, struct story *t)
 {
     char key[24];
     const struct storage *storage = role(s, 0)->disk.storage;
-    if (storage == NULL || storage->snapshot.dump.stage != DUMP_FILE_WRITING)
+    if (storage == nullptr || storage->snapshot.dump.stage != DUMP_FILE_WRITING)
         return false;
     const struct store_cursor *cursor = &storage->snapshot.dump.dump.cursor;
     t->due_ms = s->now_ms + HOLLOW_WAIT_MS;
@@ -1065,7 +1067,7 @@ static bool hollow_delete(struct sim *s, struct story *t)
 {
     char key[24];
     hollow_key(key);
-    return wait_until_due(s, t) && role(s, 0)->node != NULL &&
+    return wait_until_due(s, t) && role(s, 0)->node != nullptr &&
            visits_ask(s, role(s, 0), "DEL %s\n", key) != 0;
 }
 
@@ -1077,7 +1079,7 @@ static bool hollow_delete(struct sim *s, struct story *t)
 static bool base_snapshot(struct sim *s, struct story *t)
 {
     struct storage *storage = role(s, 0)->disk.storage;
-    if (storage == NULL || !wait_until_due(s, t))
+    if (storage == nullptr || !wait_until_due(s, t))
         return false;
     storage->config.snapshot_bytes = UINT32_MAX; /* no other snapshot follows */
     t->due_ms = s->now_ms + REQUEST_MS;
@@ -1087,7 +1089,7 @@ static bool base_snapshot(struct sim *s, struct story *t)
 static bool base_flush(struct sim *s, struct story *t)
 {
     struct sim_node *n = role(s, 0);
-    if (n->disk.storage == NULL || !wait_until_due(s, t))
+    if (n->disk.storage == nullptr || !wait_until_due(s, t))
         return false;
     t->segment = n->disk.storage->current.number;
     return visits_ask(s, n, "FLUSHDB\n") != 0;
@@ -1096,11 +1098,11 @@ static bool base_flush(struct sim *s, struct story *t)
 static bool base_fail_link(struct sim *s, struct story *t)
 {
     struct sim_node *n = role(s, 0);
-    if (n->disk.storage == NULL || n->disk.storage->current.number < t->segment + 2)
+    if (n->disk.storage == nullptr || n->disk.storage->current.number < t->segment + 2)
         return false;
     const struct disk_request *r = &n->disk.storage->history.request;
     n->disk.config.history_bytes = n->disk.storage->config.history_bytes = 1;
-    if (!r->busy || r->operation != DISK_LINK || strstr(r->name, "snapshot") == NULL)
+    if (!r->busy || r->operation != DISK_LINK || strstr(r->name, "snapshot") == nullptr)
         return false;
     n->disk.memory.dials.request_error_one_in = 1;
     n->disk.failing_until_ms = s->now_ms + RESTART_MS;
@@ -1250,7 +1252,7 @@ void story_step(struct sim *s)
         t->give_up_ms = s->now_ms + (s->plan.story >= STORY_AHEAD ? LONG_WAIT_MS : WAIT_MS);
         sim_tell(s, "story '%s': step %u", story_names[s->plan.story], t->step);
     }
-    if (steps[t->step] == NULL)
+    if (steps[t->step] == nullptr)
         end(s, t, "told");
     else if (s->now_ms >= t->give_up_ms)
         end(s, t, "given up");

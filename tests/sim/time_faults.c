@@ -26,7 +26,7 @@ static int64_t draw_error_ms(struct sim *s)
 
 void time_faults_plan(struct sim_plan *plan)
 {
-    if (plan->story != STORY_NONE || operator_story_of(plan) != NULL)
+    if (plan->story != STORY_NONE || operator_story_of(plan) != nullptr)
         plan->features &= ~(1U << FEATURE_TIME);
     else
         plan->faults |= FAULT_BIT(CLOCK);
@@ -52,7 +52,7 @@ static void set_all_clocks(struct sim *s, int64_t offset_ms)
 /* The monotonic clock stands still, and the wall clock goes on. */
 static void suspend(struct sim *s, struct sim_node *n, uint32_t ms)
 {
-    if (n->node == NULL || n->paused_until_ms > s->now_ms || n->wakes_ms > s->now_ms)
+    if (n->node == nullptr || n->paused_until_ms > s->now_ms || n->wakes_ms > s->now_ms)
         return;
     checker_upset(s, n);
     faults_pause(s, n, ms);
@@ -69,8 +69,8 @@ void time_faults_wake(const struct sim *s, struct sim_node *n)
 
 static void reboot(struct sim *s, struct sim_node *n, uint32_t down_ms)
 {
-    if (n->node == NULL || n->disk.dying ||
-        (s->leader != NULL && limits_may_lose_data(s, n) && !limits_allow_crash(s)))
+    if (n->node == nullptr || n->disk.dying ||
+        (s->leader != nullptr && limits_may_lose_data(s, n) && !limits_allow_crash(s)))
         return;
     sim_stop_node(s, n, MEMORY_KILL);
     n->restart_ms = s->now_ms + 1 + down_ms;
@@ -176,7 +176,7 @@ static void check_sweep(struct sim *s, const struct sim_node *n)
 void time_faults_look(struct sim *s, const struct sim_node *n)
 {
     uint64_t first_ms = 0, second_ms = 0;
-    if (s->leader == NULL || !plan_uses(&s->plan, FEATURE_TIME))
+    if (s->leader == nullptr || !plan_uses(&s->plan, FEATURE_TIME))
         return;
     for (uint32_t i = 0; i < s->size; i++) {
         uint64_t ms = sim_now(s, &s->nodes[i]).wall_ms;

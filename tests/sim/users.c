@@ -18,7 +18,7 @@
 
 static struct users_run *users_of(const struct sim *s)
 {
-    return s->plan.parts == PARTS_USERS ? &s->leader->users : NULL;
+    return s->plan.parts == PARTS_USERS ? &s->leader->users : nullptr;
 }
 
 /* It draws no number, so the other seeds keep their stories. */
@@ -45,7 +45,7 @@ static void load_acl_file(struct sim *s, struct sim_node *n, uint32_t password)
 
 void users_started(struct sim *s, struct sim_node *n)
 {
-    if (users_of(s) != NULL && is_in_file(s, 0))
+    if (users_of(s) != nullptr && is_in_file(s, 0))
         load_acl_file(s, n, FILE_PASSWORD);
 }
 
@@ -89,7 +89,7 @@ static void note_unmerged(struct sim *s, const struct sim_node *n)
     struct users_node *un = &run->nodes[n->index];
     const struct replica *r = &n->node->replica;
     const struct link *l = n->node->mesh.election.chosen;
-    if (l == NULL || l->state == LINK_CLOSED || r->request.paused || r->log.must_close)
+    if (l == nullptr || l->state == LINK_CLOSED || r->request.paused || r->log.must_close)
         return;
     const struct candidacy *leader = &l->candidacy;
     if ((leader->request.flags & CANDIDATE_LEADS) == 0 || leader->has_gap ||
@@ -163,7 +163,7 @@ static void log_in(struct sim *s, struct sim_node *n, struct login l)
     if (is_in_file(s, l.name) && r->joining) /* it cannot know yet whether its file is outdated */
         return;
     snprintf(line, sizeof line, "AUTH user%u %u", l.name, l.password);
-    bool works = requests_ask(s, n, line) != NULL;
+    bool works = requests_ask(s, n, line) != nullptr;
     const char *reply = (const char *)buffer_bytes(&s->scratch).data;
     const struct stored_users *stored = &n->node->clients.stored;
     /* Users that were lost for lack of memory cannot be made again from torn pages. */
@@ -259,7 +259,7 @@ static void write_change(struct sim *s, struct users_node *un, struct buffer *te
 void users_step(struct sim *s, struct sim_node *n)
 {
     struct users_run *run = users_of(s);
-    if (run == NULL || s->healing || run->nodes[n->index].admin.open ||
+    if (run == nullptr || s->healing || run->nodes[n->index].admin.open ||
         run->count + SIM_NODES_MAX >= USER_CHANGES_MAX || leader_draw(s, CHANGE_ONE_IN) != 0)
         return;
     struct users_node *un = &run->nodes[n->index];
@@ -383,7 +383,7 @@ void users_turn(struct sim *s, struct sim_node *n)
 {
     struct users_run *run = users_of(s);
     uint64_t fail_one_in = s->allocator.fail_one_in;
-    if (run == NULL)
+    if (run == nullptr)
         return;
     s->allocator.fail_one_in = 0;
     note_commits(s, n);
@@ -399,7 +399,7 @@ void users_turn(struct sim *s, struct sim_node *n)
 void users_close_clients(struct sim *s, const struct sim_node *n)
 {
     struct users_run *run = users_of(s);
-    if (run == NULL || n->node == NULL)
+    if (run == nullptr || n->node == nullptr)
         return;
     struct users_node *un = &run->nodes[n->index];
     if (!(n->disk.dying && n->disk.memory.copied)) /* else its turn has run on after its death */
@@ -412,7 +412,7 @@ void users_close_clients(struct sim *s, const struct sim_node *n)
 void users_check_end(struct sim *s, struct sim_node *n)
 {
     struct users_run *run = users_of(s);
-    if (run == NULL)
+    if (run == nullptr)
         return;
     struct users_node *un = &run->nodes[n->index];
     char line[48];
@@ -429,6 +429,6 @@ void users_check_end(struct sim *s, struct sim_node *n)
         return;
     load_acl_file(s, n, FILE_PASSWORD + 1);
     snprintf(line, sizeof line, "AUTH user0 %u", FILE_PASSWORD + 1);
-    if (requests_ask(s, n, line) == NULL)
+    if (requests_ask(s, n, line) == nullptr)
         sim_fail(s, 47, "%s refuses the password of its changed file", n->name);
 }

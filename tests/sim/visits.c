@@ -145,7 +145,8 @@ static bool has_visit(struct sim *s, struct sim_node *n, const struct visit *v)
     else
         visits_ask(s, n, "XRANGE log %s %s\n", v->id, v->id);
     snprintf(end, sizeof end, "visit\n%u\n", v->number);
-    return v->way == VISIT_BIT ? strcmp(reply_of(s), "1\n") == 0 : strstr(reply_of(s), end) != NULL;
+    return v->way == VISIT_BIT ? strcmp(reply_of(s), "1\n") == 0
+                               : strstr(reply_of(s), end) != nullptr;
 }
 
 /* A crash can take a write that no peer has yet. Then no vector covers it. */

@@ -61,7 +61,7 @@ static const char *fill_in(const struct watchers *w, uint32_t seat, const char *
 
 static void send_now(struct sim *s, struct dialogue *d, const char *commands, const char *reply)
 {
-    if (d == NULL || !d->is_open)
+    if (d == nullptr || !d->is_open)
         return;
     dialogue_say(s, d, commands, reply);
     dialogue_send(s, d, buffer_size(&d->unsent));
@@ -75,11 +75,11 @@ static void prepare_keys(struct sim *s, struct watchers *w)
     uint32_t first_case = leader_draw(s, sizeof CASES / sizeof CASES[0]);
     for (uint32_t seat = 0; seat < ALL_SEATS; seat++) {
         struct dialogue *d = dialogues_of(s)->seats[seat];
-        if (d == NULL || d == first_at(s, w->leader))
+        if (d == nullptr || d == first_at(s, w->leader))
             continue;
         w->all[seat] = d;
         w->cases[seat] = &CASES[first_case++ % (sizeof CASES / sizeof CASES[0])];
-        send_now(s, d, fill_in(w, seat, w->cases[seat]->before, text), NULL);
+        send_now(s, d, fill_in(w, seat, w->cases[seat]->before, text), nullptr);
     }
     await_replies(s);
 }
@@ -91,7 +91,7 @@ static bool seems_written_locally(const struct watchers *w, uint32_t seat)
     snprintf(key, sizeof key, "key%u", w->all[seat]->number);
     uint8_t database = (uint8_t)w->cases[seat]->database;
     const struct node *leader = w->leader->node;
-    return leader != NULL &&
+    return leader != nullptr &&
            (replica_unlogged_stamp(&leader->replica, database, bytes_text(key)) != 0 ||
             replica_unlogged_stamp(&leader->replica, database, bytes_text("calm")) != 0);
 }
@@ -101,14 +101,14 @@ static void watch_keys(struct sim *s, const struct watchers *w)
 {
     char text[COMMANDS_BYTES];
     for (uint32_t seat = 0; seat < ALL_SEATS; seat++) {
-        if (w->all[seat] == NULL)
+        if (w->all[seat] == nullptr)
             continue;
         if (seems_written_locally(w, seat))
             w->all[seat]->must_stay = false;
         snprintf(text, sizeof text, "SELECT %u;WATCH calm key%u;SELECT 0%s",
                  w->cases[seat]->database, w->all[seat]->number,
                  seat % 2 == 0 ? ";MULTI;PING" : "");
-        send_now(s, w->all[seat], text, NULL);
+        send_now(s, w->all[seat], text, nullptr);
     }
     await_replies(s);
 }
@@ -117,8 +117,8 @@ static void change_keys(struct sim *s, const struct watchers *w, struct dialogue
 {
     char text[COMMANDS_BYTES];
     for (uint32_t seat = 0; seat < ALL_SEATS; seat++) {
-        if (w->all[seat] != NULL)
-            send_now(s, writer, fill_in(w, seat, w->cases[seat]->change, text), NULL);
+        if (w->all[seat] != nullptr)
+            send_now(s, writer, fill_in(w, seat, w->cases[seat]->change, text), nullptr);
     }
 }
 
@@ -126,8 +126,8 @@ static void change_keys_at_local_port(struct sim *s, const struct watchers *w, s
 {
     char text[COMMANDS_BYTES];
     for (uint32_t seat = 0; seat < ALL_SEATS && s->failed_invariant == 0; seat++) {
-        if (w->all[seat] != NULL &&
-            requests_ask(s, n, fill_in(w, seat, w->cases[seat]->change, text)) == NULL)
+        if (w->all[seat] != nullptr &&
+            requests_ask(s, n, fill_in(w, seat, w->cases[seat]->change, text)) == nullptr)
             sim_fail(s, 30, "the local port of %s takes no write", n->name);
     }
 }
@@ -136,7 +136,7 @@ static void end_watches(struct sim *s, const struct watchers *w, bool have_chang
 {
     callers_pass(s, EXPIRY_MS + REPLY_MS);
     for (uint32_t seat = 0; seat < ALL_SEATS; seat++) {
-        if (w->all[seat] == NULL)
+        if (w->all[seat] == nullptr)
             continue;
         bool aborts = w->cases[seat]->outcome == EXPIRES ||
                       (have_changed && w->cases[seat]->outcome == ABORTS);
@@ -204,7 +204,7 @@ static void change_meanwhile(struct sim *s)
     prepare_keys(s, &w);
     watch_keys(s, &w);
     uint32_t seat = after(s, w.leader, 1 + leader_draw(s, 2))->index * SEATS;
-    w.all[seat] = NULL;
+    w.all[seat] = nullptr;
     struct dialogue *writer = dialogue_begin(s, seat);
     kill_leader(s, w.leader, 3000);
     change_keys(s, &w, writer);
@@ -223,8 +223,8 @@ static void exec_unheard(struct sim *s)
     mute(s, w.leader, after(s, w.leader, 1));
     for (uint32_t seat = 0; seat < ALL_SEATS; seat++) {
         size_t sent = seat % 2 == 0 ? strlen("MULTI;") : 0;
-        if (w.all[seat] != NULL)
-            send_now(s, w.all[seat], fill_in(&w, seat, "SET # 2", text) + sent, NULL);
+        if (w.all[seat] != nullptr)
+            send_now(s, w.all[seat], fill_in(&w, seat, "SET # 2", text) + sent, nullptr);
     }
     callers_pass(s, REPLY_MS);
     crash(s, w.leader);
@@ -277,7 +277,7 @@ static void change_outside_log(struct sim *s)
     struct watchers w;
     prepare_keys(s, &w);
     watch_keys(s, &w);
-    let_close(s, NULL);
+    let_close(s, nullptr);
     for (uint32_t i = 1; i < s->size; i++)
         s->blocked[after(s, w.leader, i)->index][w.leader->index] = true;
     change_keys_at_local_port(s, &w, after(s, w.leader, 1));
@@ -293,7 +293,7 @@ static void change_forgotten(struct sim *s)
     struct watchers w;
     prepare_keys(s, &w);
     watch_keys(s, &w);
-    let_close(s, NULL);
+    let_close(s, nullptr);
     for (uint32_t i = 0; i < GATEWAYS; i++)
         gateways_deafen(s, i, w.leader, LONG_MS);
     change_keys(s, &w, first_at(s, w.leader));
@@ -316,7 +316,7 @@ static void undo_in_log(struct sim *s, uint32_t database, const char *removal)
     prepare_keys(s, &w);
     play_case(&w, &c);
     watch_keys(s, &w);
-    let_close(s, NULL);
+    let_close(s, nullptr);
     mute(s, w.leader, after(s, w.leader, 1));
     change_keys_at_local_port(s, &w, after(s, w.leader, 2));
     callers_pass(s, REPLY_MS / 2);
@@ -345,5 +345,5 @@ static const struct operator_story STORIES[] = {{"watches", tell_watches, 3, 3},
 
 const struct operator_story *watch_story_at(uint64_t place)
 {
-    return place < sizeof STORIES / sizeof STORIES[0] ? &STORIES[place] : NULL;
+    return place < sizeof STORIES / sizeof STORIES[0] ? &STORIES[place] : nullptr;
 }

@@ -134,7 +134,7 @@ static void check_read_at_once(struct sim *s, struct sim_node *n, struct sim_cli
 {
     const bool is_pending = buffer_size(&c->session.pending) > 0;
     struct bytes reply = buffer_bytes(is_pending ? &c->session.pending_text : &c->session.out);
-    if (!c->reads || reply.size == 0 || c->session.job != NULL || c->session.failed ||
+    if (!c->reads || reply.size == 0 || c->session.job != nullptr || c->session.failed ||
         (reply.size >= 5 && memcmp(reply.data, "ERROR", 5) == 0))
         return;
     checker_read(s, n, c->key, reply);
@@ -143,20 +143,20 @@ static void check_read_at_once(struct sim *s, struct sim_node *n, struct sim_cli
 
 void workload_serve(struct sim *s, struct sim_node *n, struct session *session, struct moment now)
 {
-    struct sim_client *late = NULL;
+    struct sim_client *late = nullptr;
     const struct replica *r = &n->node->replica;
     uint64_t before = r->last_write;
     for (struct sim_client *c = n->clients; c < n->clients + SIM_CLIENTS_MAX; c++)
         late = &c->session == session && c->waiting && c->runs_late ? c : late;
-    if (late != NULL) /* this turn may have changed the key */
+    if (late != nullptr) /* this turn may have changed the key */
         checker_look_at_keys(s, n);
     (void)node_reply(n->node, session, now);
     /* A session forgets its write if the disk refuses it. */
     uint64_t stamp =
         session->last_write != 0 || !session->closing ? session->last_write : r->last_write;
-    if (late != NULL && stamp > before)
+    if (late != nullptr && stamp > before)
         note_late_write(s, n, late, stamp);
-    if (late != NULL && buffer_size(&session->pending) > 0)
+    if (late != nullptr && buffer_size(&session->pending) > 0)
         check_read_at_once(s, n, late);
 }
 
@@ -247,7 +247,7 @@ uint64_t workload_order(struct sim *s, struct sim_node *n, uint32_t key, int kin
     static const char *const commands[] = {
         [WRITE_VALUE] = "SET %s ", [WRITE_DELETE] = "DEL %s", [WRITE_EXPIRY] = "EXPIRE %s 600"};
     char name[16], line[64];
-    if (n->node == NULL || n->paused_until_ms > s->now_ms)
+    if (n->node == nullptr || n->paused_until_ms > s->now_ms)
         return 0;
     workload_key(key, name);
     bool is_brief = kind == WRITE_EXPIRY && is_long(s, n, name);
@@ -329,7 +329,7 @@ static void take_reply(struct sim *s, struct sim_node *n, struct sim_client *c)
     if (error)
         sim_tell(s, "%s answers: %.*s", n->name, (int)reply.size - 1, (const char *)reply.data);
     if (c->acks_wanted == UINT32_MAX && !error)
-        checker_acked(s, n, c->stamp, (uint32_t)strtoul((const char *)reply.data, NULL, 10));
+        checker_acked(s, n, c->stamp, (uint32_t)strtoul((const char *)reply.data, nullptr, 10));
     else if (c->wrote && !error)
         checker_acked(s, n, c->stamp, s->plan.min_acks);
     else if (c->reads && !error)

@@ -64,8 +64,8 @@ void client_log_in(struct pair *p, const char *name)
 bool client_is_refused(struct pair *p, const char *line, const char *part)
 {
     const char *reply = pair_command(p, 0, line);
-    return strncmp(reply, "ERROR ", 6) == 0 && strstr(reply, part) != NULL &&
-           strchr(reply, '\n') == NULL;
+    return strncmp(reply, "ERROR ", 6) == 0 && strstr(reply, part) != nullptr &&
+           strchr(reply, '\n') == nullptr;
 }
 
 const char *client_await_refusal(struct pair *p)
@@ -82,7 +82,7 @@ const char *client_await_refusal(struct pair *p)
 const char *client_finish(struct pair *p, uint32_t node)
 {
     struct session *s = &p->nodes[node].session;
-    while (s->job != NULL)
+    while (s->job != nullptr)
         session_resume(s, pair_now(p, node));
     return pair_replies(p, node);
 }

@@ -57,7 +57,7 @@ void comparing_link(struct comparing *c)
 {
     struct frame_reader payload;
     peer_open(&c->f.x, c->f.node, c->f.pair.now, LINK_RECEIVER);
-    peer_hello(&c->f.x, NULL, 0);
+    peer_hello(&c->f.x, nullptr, 0);
     assert_int_equal(c->f.x.link.state, LINK_LIVE);
     assert_true(peer_take_until(&c->f.x, FRAME_STREAM, &payload));
 }
@@ -66,7 +66,7 @@ void comparing_dial(struct comparing *c)
 {
     struct frame_reader payload;
     peer_open(&c->f.x, c->f.node, c->f.pair.now, LINK_SENDER);
-    peer_hello(&c->f.x, NULL, 0);
+    peer_hello(&c->f.x, nullptr, 0);
     assert_int_equal(c->f.x.link.state, LINK_HOLD);
     assert_true(peer_take_until(&c->f.x, FRAME_MEMBERS, &payload));
 }

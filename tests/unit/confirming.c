@@ -26,7 +26,7 @@ void confirming_limit(struct member *m, uint64_t origin, uint64_t stamp)
 
 void confirming_unlink(struct member *m)
 {
-    m->sender = m->receiver = NULL;
+    m->sender = m->receiver = nullptr;
 }
 
 void confirming_add_tail(struct confirming *t, uint64_t stamp)
@@ -97,7 +97,7 @@ int confirming_tear_down(void **state)
     confirming_unlink(t->b);
     confirming_unlink(t->c);
     list_init(&t->mesh->links);
-    t->mesh->delta_source = NULL;
+    t->mesh->delta_source = nullptr;
     t->mesh->deltas_out = 0;
     pair_close(t->pair);
     free(t->pair);

@@ -31,9 +31,9 @@ void entrance_init(struct entrance *e)
 
 static void release_guest(struct entrance *e)
 {
-    if (e->guest != NULL && e->leader.carrier.link == NULL)
+    if (e->guest != nullptr && e->leader.carrier.link == nullptr)
         tunnel_release(e->guest);
-    e->guest = NULL;
+    e->guest = nullptr;
 }
 
 void entrance_close(struct entrance *e)
@@ -62,7 +62,7 @@ static int read_frame(struct entrance *e, struct tunnels *to, enum frame_type ty
     if (type == FRAME_TUNNEL)
         return tunnels_read(to, payload);
     assert_int_equal(tunnels_read_open(to, payload, &e->guest), 0);
-    if (to->link == NULL) /* otherwise a real leader takes the tunnel */
+    if (to->link == nullptr) /* otherwise a real leader takes the tunnel */
         e->guest->owner = e;
     return 0;
 }

@@ -35,17 +35,17 @@ static void *failing_resize(struct allocator *allocator, void *pointer, size_t s
     h->calls++;
     if (h->calls == h->fail_at) {
         h->failed = true;
-        return NULL;
+        return nullptr;
     }
     CHECK(h->limit_bytes == 0 || size <= h->limit_bytes - h->live_bytes);
     uint8_t *memory = malloc(PREFIX_BYTES + size);
-    if (memory == NULL)
-        return NULL;
+    if (memory == nullptr)
+        return nullptr;
     memcpy(memory, &size, sizeof size);
     *was_moved(memory + PREFIX_BYTES) = false;
     h->live++;
     h->live_bytes += size;
-    if (pointer != NULL) {
+    if (pointer != nullptr) {
         size_t old = size_of(pointer);
         memcpy(memory + PREFIX_BYTES, pointer, old < size ? old : size);
         failing_release(allocator, pointer);
@@ -56,8 +56,8 @@ static void *failing_resize(struct allocator *allocator, void *pointer, size_t s
 static void *failing_move(struct allocator *allocator, void *pointer)
 {
     struct failing_allocator *h = (struct failing_allocator *)(void *)allocator;
-    void *moved = failing_resize(allocator, NULL, size_of(pointer));
-    if (moved == NULL)
+    void *moved = failing_resize(allocator, nullptr, size_of(pointer));
+    if (moved == nullptr)
         return pointer;
     memcpy(moved, pointer, size_of(pointer));
     for (size_t i = 0; i < size_of(pointer); i++)

@@ -50,13 +50,13 @@ void lobby_pass(struct lobby *l, uint64_t ms)
     struct gateway *g = l->gateway;
     for (uint64_t passed_ms = 0; passed_ms < ms; passed_ms += NODE_TICK_MS) {
         l->now.mono_ms += NODE_TICK_MS;
-        if (g->leader != NULL && !l->is_leader_silent)
-            lobby_send_frame(l, g->leader, FRAME_HEARTBEAT, bytes_of(NULL, 0));
+        if (g->leader != nullptr && !l->is_leader_silent)
+            lobby_send_frame(l, g->leader, FRAME_HEARTBEAT, bytes_of(nullptr, 0));
         gateway_tick(g, l->now);
         gateway_turn(g, l->now);
         for (uint32_t i = 0; i < g->carrier_count; i++) {
             if (gateway_carrier_is_finished(&g->carriers[i]))
-                gateway_carrier_close(&g->carriers[i], l->now, NULL);
+                gateway_carrier_close(&g->carriers[i], l->now, nullptr);
         }
     }
 }
@@ -66,7 +66,7 @@ void lobby_pass(struct lobby *l, uint64_t ms)
 void lobby_connect(struct lobby *l, struct gateway_carrier *c)
 {
     if (gateway_carrier_is_finished(c))
-        gateway_carrier_close(c, l->now, NULL);
+        gateway_carrier_close(c, l->now, nullptr);
     if (c->state == GATEWAY_CARRIER_IDLE)
         c->state = GATEWAY_CARRIER_DIALS;
     gateway_carrier_open(c, l->now);
@@ -85,7 +85,7 @@ static void send_frame(struct lobby *l, struct gateway_carrier *c, const struct 
     struct allocator allocator = allocator_of_c_library();
     struct buffer out;
     buffer_init(&out, &allocator);
-    if (news != NULL)
+    if (news != nullptr)
         greeting_put(&out, news);
     else
         greeting_put_frame(&out, type, payload);
@@ -97,12 +97,12 @@ static void send_frame(struct lobby *l, struct gateway_carrier *c, const struct 
 void lobby_send_frame(struct lobby *l, struct gateway_carrier *c, enum frame_type type,
                       struct bytes payload)
 {
-    send_frame(l, c, NULL, type, payload);
+    send_frame(l, c, nullptr, type, payload);
 }
 
 void lobby_greet(struct lobby *l, struct gateway_carrier *c)
 {
-    send_frame(l, c, &l->news, FRAME_MEMBERS, bytes_of(NULL, 0));
+    send_frame(l, c, &l->news, FRAME_MEMBERS, bytes_of(nullptr, 0));
 }
 
 void lobby_lead(struct lobby *l, struct gateway_carrier *c)

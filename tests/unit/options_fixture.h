@@ -23,7 +23,7 @@ struct fixture {
 static inline int set_up(void **state)
 {
     *state = calloc(1, sizeof(struct fixture));
-    return *state == NULL;
+    return *state == nullptr;
 }
 
 static inline int tear_down(void **state)
@@ -40,18 +40,18 @@ static inline int parse(struct fixture *f, const char *const *arguments, const c
 {
     char program[] = "simple-kv";
     char *argv[ARGUMENTS_MAX + 2] = {program};
-    char *none[] = {NULL};
+    char *none[] = {nullptr};
     int argc = 1;
-    for (; *arguments != NULL; arguments++)
+    for (; *arguments != nullptr; arguments++)
         argv[argc++] = (char *)(uintptr_t)*arguments;
     f->error[0] = '\0';
     memset(&f->o, 0xa5, sizeof f->o);
-    return options_parse(&f->o, argc, argv, env == NULL ? none : (char **)(uintptr_t)env, f->error,
-                         sizeof f->error);
+    return options_parse(&f->o, argc, argv, env == nullptr ? none : (char **)(uintptr_t)env,
+                         f->error, sizeof f->error);
 }
 
-#define ARGUMENTS(...) ((const char *const[]){__VA_ARGS__, NULL})
-#define NOTHING        ((const char *const[]){NULL})
+#define ARGUMENTS(...) ((const char *const[]){__VA_ARGS__, nullptr})
+#define NOTHING        ((const char *const[]){nullptr})
 
 static inline void assert_accepted(struct fixture *f, const char *const *arguments,
                                    const char *const *env)
@@ -67,7 +67,7 @@ static inline void assert_refused(struct fixture *f, const char *const *argument
     assert_int_equal(parse(f, arguments, env), -EINVAL);
     assert_true(strlen(f->error) < 400);
     assert_null(strpbrk(f->error, "\r\n"));
-    if (strstr(f->error, first) == NULL || strstr(f->error, second) == NULL)
+    if (strstr(f->error, first) == nullptr || strstr(f->error, second) == nullptr)
         fail_msg("\"%s\" and \"%s\" expected in: %s", first, second, f->error);
 }
 

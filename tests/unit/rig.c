@@ -82,7 +82,7 @@ static void dial(struct rig *r, struct gateway_carrier *l)
     while (i < p->size && strcmp(p->nodes[i].host, l->host) != 0)
         i++;
     r->dials++;
-    if (i == p->size || p->nodes[i].node == NULL) {
+    if (i == p->size || p->nodes[i].node == nullptr) {
         gateway_carrier_close(l, p->now, "connection refused");
         return;
     }
@@ -117,7 +117,7 @@ static bool send_to_node(struct rig *r, struct gateway_carrier *l, struct rig_wi
     struct buffer *out = gateway_carrier_output(l);
     if (buffer_size(out) == 0)
         return gateway_carrier_is_finished(l);
-    if (r->to_leader != NULL && l->state == GATEWAY_CARRIER_SERVES)
+    if (r->to_leader != nullptr && l->state == GATEWAY_CARRIER_SERVES)
         buffer_append(r->to_leader, buffer_bytes(out));
     session_read(&w->session, pair_now(r->pair, w->node), buffer_bytes(out));
     buffer_close(out);
@@ -137,7 +137,7 @@ static bool send_to_gateway(struct rig *r, struct gateway_carrier *l, struct rig
     struct buffer *out = node_reply(p->nodes[w->node].node, &w->session, pair_now(p, w->node));
     bool has_output = buffer_size(out) > 0;
     if (has_output) {
-        if (r->to_gateway != NULL)
+        if (r->to_gateway != nullptr)
             buffer_append(r->to_gateway, buffer_bytes(out));
         gateway_carrier_read(l, p->now, buffer_bytes(out));
         buffer_close(out);
@@ -203,11 +203,11 @@ bool rig_turn(struct rig *r)
     bool moved = false;
     gateway_tick(g, r->pair->now);
     gateway_turn(g, r->pair->now);
-    while (gateway_next_client(g) != NULL)
+    while (gateway_next_client(g) != nullptr)
         ;
     for (uint32_t i = 0; i < RIG_APPS; i++)
         moved |= serve_app(r, &r->apps[i]);
-    while ((l = gateway_next_dial(g, r->pair->now)) != NULL)
+    while ((l = gateway_next_dial(g, r->pair->now)) != nullptr)
         dial(r, l);
     for (uint32_t i = 0; i < g->carrier_count; i++)
         moved |= send_to_node(r, &g->carriers[i], &r->wires[i]);

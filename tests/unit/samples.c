@@ -430,7 +430,7 @@ const struct command *sample_row(const struct pair *p, const struct sample *s)
     assert_non_null(c);
     if (s->call[size] == 0)
         return command_for_words(c, 1);
-    if (c->subcommands == NULL)
+    if (c->subcommands == nullptr)
         return c;
     const char *second = s->call + size + 1;
     return subcommand_find(c, bytes_of(second, strcspn(second, " ")));

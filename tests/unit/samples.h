@@ -24,7 +24,7 @@ struct sample {
 /* Ends with a sample without a call. */
 extern const struct sample SAMPLES[];
 
-#define for_each_sample(s) for (const struct sample *s = SAMPLES; (s)->call != NULL; (s)++)
+#define for_each_sample(s) for (const struct sample *s = SAMPLES; (s)->call != nullptr; (s)++)
 
 /* Writes the keys that the samples use, on a running node. The key k:new is missing. */
 void samples_fill(struct pair *p, uint32_t node);

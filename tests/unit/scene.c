@@ -15,7 +15,7 @@ struct scene scene_of(void **state, uint32_t node)
 {
     struct pair *p = *state;
     struct scene s = {.pair = p, .index = node, .node = &p->nodes[node]};
-    if (s.node->disk == NULL)
+    if (s.node->disk == nullptr)
         pair_add_disks(p);
     for (uint32_t i = 0; i < p->size; i++) /* for the file of the last bypass */
         p->nodes[i].disk->disk.create_now = memory_disk_create_now;
@@ -271,7 +271,7 @@ static void put_entry(struct buffer *out, const struct scene_entry *e)
 {
     uint8_t body[ROSTER_BYTES_MAX];
     size_t size = 0;
-    if (e->key != NULL) {
+    if (e->key != nullptr) {
         struct record rec = {
             .key = bytes_text(e->key), .value = bytes_text("v"), .origin = e->at.term};
         for (rec.stamp = e->at.stamp - e->earlier_writes; rec.stamp <= e->at.stamp; rec.stamp++) {
@@ -284,7 +284,7 @@ static void put_entry(struct buffer *out, const struct scene_entry *e)
     }
     put_position(out, e->after);
     put_position(out, e->at);
-    frame_put_u64(out, size | (uint64_t)(e->key == NULL) << 63);
+    frame_put_u64(out, size | (uint64_t)(e->key == nullptr) << 63);
     buffer_append(out, bytes_of(body, size - e->missing_bytes));
 }
 

@@ -22,7 +22,7 @@ static void bring_into(struct fixture *f, enum situation situation)
     if (situation == RECEIVER_HELLO || situation == SENDER_HELLO)
         goto done;
     bool gap = situation == RECEIVER_HOLD || situation == RECEIVER_DELTA;
-    peer_hello(x, gap ? &vector : NULL, gap ? 100 : 0);
+    peer_hello(x, gap ? &vector : nullptr, gap ? 100 : 0);
     if (situation == SENDER_LIVE)
         peer_number(x, FRAME_STREAM, 0);
 done:
@@ -61,7 +61,7 @@ void situation_close(struct fixture *f)
 void situation_assert_ended(const struct fixture *f, const char *reason)
 {
     assert_int_equal(f->x.link.state, LINK_CLOSED);
-    if (strstr(f->x.link.reason, reason) == NULL)
+    if (strstr(f->x.link.reason, reason) == nullptr)
         fail_msg("ended by \"%s\", not \"%s\"", f->x.link.reason, reason);
     assert_null(strchr(f->x.link.reason, '\n'));
 }

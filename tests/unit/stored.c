@@ -21,7 +21,7 @@ void stored_open(struct stored *t, enum storage_sync sync)
 
 void stored_close(struct stored *t)
 {
-    if (t->node != NULL)
+    if (t->node != nullptr)
         stored_crash(t, MEMORY_KILL);
     memory_disk_close(&t->disk);
     assert_int_equal(t->allocator.live, 0);
@@ -46,14 +46,14 @@ static bool start_node(struct stored *t)
                                  .max_output_total_bytes = 64u << 20,
                                  .max_clock_drift_ms = 5000};
     t->node = node_new(&config, &t->allocator.allocator, t->now);
-    if (t->node == NULL)
+    if (t->node == nullptr)
         return false;
     bool opened = node_open_storage(t->node, &t->disk.disk, &t->config);
     t->storage = t->node->storage;
     if (opened)
         return true;
     node_free(t->node);
-    t->node = NULL;
+    t->node = nullptr;
     return false;
 }
 
@@ -77,8 +77,8 @@ void stored_crash(struct stored *t, enum memory_crash how)
 {
     memory_disk_crash(&t->disk, how);
     node_free(t->node);
-    t->storage = NULL;
-    t->node = NULL;
+    t->storage = nullptr;
+    t->node = nullptr;
 }
 
 bool stored_finish(struct stored *t)
@@ -86,9 +86,9 @@ bool stored_finish(struct stored *t)
     int status;
     t->disk.now_ms = t->now.mono_ms;
     struct disk_request *r = memory_disk_finish(&t->disk, &status);
-    if (r != NULL)
+    if (r != nullptr)
         storage_done(t->storage, r, status, t->now);
-    return r != NULL;
+    return r != nullptr;
 }
 
 /* When which of the writes has come how far. */

@@ -408,7 +408,7 @@ CLIENT_TEST(commands_without_keys_are_known)
     const struct command_index *index = &p->nodes[0].node->clients.commands;
     for (size_t i = 0; i < index->count; i++) {
         const struct command *c = index->sorted[i];
-        bool known = c->keys[0].search != KEYS_NONE || c->subcommands != NULL ||
+        bool known = c->keys[0].search != KEYS_NONE || c->subcommands != nullptr ||
                      c->access == ACCESS_ANYBODY || c->access == ACCESS_MONITOR ||
                      (c->flags & COMMAND_ALL_KEYS) != 0;
         known = known || strcmp(c->group, "pubsub") == 0; /* they check the channels */

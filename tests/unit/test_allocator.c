@@ -11,7 +11,7 @@ TEST(allocator_of_c_library_allocates_grows_and_releases)
     text = allocator_resize(&allocator, text, 100000);
     assert_string_equal(text, "abc");
     allocator_free(&allocator, text);
-    allocator_free(&allocator, NULL);
+    allocator_free(&allocator, nullptr);
 }
 
 TEST(allocator_zalloc_gives_zeroed_memory)

@@ -40,7 +40,7 @@ static void fill(struct pair *p, uint32_t keys)
 /* Everything that the session sends until it ends, a turn after the other. Returned; to be freed. */
 static struct bytes pull(struct pair *p, struct session *s, uint32_t *turns)
 {
-    uint8_t *all = NULL;
+    uint8_t *all = nullptr;
     size_t size = 0;
     *turns = 0;
     session_read(s, p->now, bytes_text("BACKUP\n"));
@@ -86,7 +86,7 @@ static const char *push_backup(struct pair *p, struct bytes data, size_t piece, 
     for (size_t at = 0; at < data.size; at += piece) {
         size_t size = data.size - at < piece ? data.size - at : piece;
         session_read(s, p->now, bytes_of(data.data + at, size));
-        while (s->job != NULL && !s->job->reads)
+        while (s->job != nullptr && !s->job->reads)
             session_resume(s, p->now);
     }
     if (ended)
@@ -184,7 +184,7 @@ static void push(struct pair *p, const char *key, enum position_end end, const c
 {
     struct record rec = {.key = bytes_text(key),
                          .value = bytes_text(item),
-                         .part = bytes_of(NULL, (size_t)end),
+                         .part = bytes_of(nullptr, (size_t)end),
                          .kind = RECORD_ITEM};
     assert_int_equal(replica_write_part(&p->nodes[0].node->replica, p->now, &rec), 0);
 }
@@ -195,8 +195,8 @@ static void add_member(struct pair *p, const char *key, const char *name, const 
     uint8_t stored[SCORE_BYTES];
     struct record rec = {.key = bytes_text(key),
                          .part = bytes_text(name),
-                         .kind = score == NULL ? RECORD_MEMBER : RECORD_SCORE};
-    if (score != NULL)
+                         .kind = score == nullptr ? RECORD_MEMBER : RECORD_SCORE};
+    if (score != nullptr)
         rec.value = score_write(*score, stored);
     assert_int_equal(replica_write_part(&p->nodes[0].node->replica, p->now, &rec), 0);
 }
@@ -234,18 +234,18 @@ TEST(restore_replaces_sets_lists_and_sorted_sets)
     push(&from, "l", POSITION_RIGHT, "b");
     push(&from, "l", POSITION_LEFT, "a");
     push(&from, "l", POSITION_RIGHT, "b");
-    add_member(&from, "s", "x", NULL);
+    add_member(&from, "s", "x", nullptr);
     add_member(&from, "z", "last", &tenth);
     add_member(&from, "z", "first", &infinite);
     memcpy(&bits, &(double){0.2}, sizeof bits);
     write_part(&from, "z", RECORD_SCORE, "last", bits);
     write_part(&from, "z", RECORD_SCORE, "new", bits);
     write_part(&from, "both", RECORD_FIELD, "f", 0); /* two nodes have created it */
-    add_member(&from, "both", "m", NULL);
+    add_member(&from, "both", "m", nullptr);
     struct bytes data = pull(&from, s, &turns);
     start(&to);
     push(&to, "l", POSITION_RIGHT, "old");
-    add_member(&to, "s", "old", NULL);
+    add_member(&to, "s", "old", nullptr);
     assert_string_equal(push_backup(&to, data, 65536, false), "OK 4 keys");
     push(&to, "l", POSITION_RIGHT, "c");
     push(&to, "l", POSITION_LEFT, "0");
@@ -379,7 +379,7 @@ TEST(restore_waits_for_its_peers)
     assert_true(session_is_waiting(s));
     assert_false(session_finished(s));
     assert_int_equal(store_live_count(p.nodes[0].node->replica.store), 0);
-    for (int i = 0; i < 200 && s->job != NULL; i++) {
+    for (int i = 0; i < 200 && s->job != nullptr; i++) {
         pair_run(&p, 10);
         session_resume(s, p.now);
     }
@@ -426,7 +426,7 @@ TEST(what_is_malformed_behind_backup_changes_nothing_of_it)
         size_t pong = resp ? strlen("+PONG\r\n") : strlen("+PONG\n");
         fill(&p, 5);
         send_behind(&p, resp, "BACKUP", bytes_text(MALFORMED[i / 2]));
-        for (int turns = 0; s->job != NULL && turns < 100; turns++)
+        for (int turns = 0; s->job != nullptr && turns < 100; turns++)
             session_resume(s, p.now);
         assert_null(s->job);
         struct bytes sent = buffer_bytes(session_output(s));
@@ -527,7 +527,7 @@ TEST(backup_and_restore_survive_a_failure_at_every_allocation)
         uint64_t live = store_live_count(p.nodes[0].node->replica.store);
         /* Either it is all there, or that is said, or the connection ends without a word. */
         assert_true(s->failed || live == 5 || memcmp(reply, "ERROR ", 6) == 0);
-        assert_true(strstr(reply, "OK 5 keys") == NULL || live == 5);
+        assert_true(strstr(reply, "OK 5 keys") == nullptr || live == 5);
         pair_close(&p);
         if (!failed) {
             assert_true(n > 8);
@@ -540,7 +540,7 @@ TEST(backup_and_restore_survive_a_failure_at_every_allocation)
         fill(&p, 3);
         failing_allocator_arm(&p.allocator, n);
         session_read(s, p.now, bytes_text("BACKUP\n"));
-        while (s->job != NULL && !s->failed)
+        while (s->job != nullptr && !s->failed)
             session_resume(s, p.now);
         bool failed = failing_allocator_disarm(&p.allocator);
         if (failed && !s->failed)
@@ -570,7 +570,7 @@ TEST(restore_trial_writes_nothing_and_survives_a_failure_at_every_allocation)
         session_read(s, p.now, data);
         failed = failing_allocator_disarm(&p.allocator);
         const char *reply = s->failed ? "out of memory" : pair_replies(&p, 0);
-        if (!failed || strstr(reply, "out of memory") == NULL)
+        if (!failed || strstr(reply, "out of memory") == nullptr)
             assert_non_null(strstr(reply, "\nkeys:5\noverwritten_keys:1\n"));
         assert_int_equal(p.nodes[0].node->replica.last_write, last_write);
         pair_close(&p);
@@ -616,7 +616,7 @@ TEST(restore_keeps_expiry_parts_and_skips_expired_and_empty_keys)
 
 TEST(export_keeps_expiry_parts_and_skips_expired_and_empty_keys)
 {
-    char *text = NULL;
+    char *text = nullptr;
     size_t size, lines = 0;
     struct bytes data = backup_with_expiries();
     FILE *in = tmpfile(), *out = open_memstream(&text, &size);

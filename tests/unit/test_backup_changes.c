@@ -35,7 +35,7 @@ static void start(struct pair *p)
 static void run(struct pair *p, const char *lines)
 {
     assert_null(strstr(pair_command(p, 0, lines), "ERROR"));
-    while (p->nodes[0].session.job != NULL || buffer_size(&p->nodes[0].session.in) > 0)
+    while (p->nodes[0].session.job != nullptr || buffer_size(&p->nodes[0].session.in) > 0)
         pair_turn(p);
     assert_null(strstr(pair_replies(p, 0), "ERROR"));
 }
@@ -86,13 +86,13 @@ static int compare_lines(const void *a, const void *b)
 /* Returns the sorted lines of --export, which the caller frees. */
 static char *exported(const struct buffer *file)
 {
-    char *text = NULL, *sorted = NULL, *lines[LINES_MAX];
+    char *text = nullptr, *sorted = nullptr, *lines[LINES_MAX];
     size_t size, count = 0;
     FILE *in = fmemopen(file->data, buffer_size(file), "r"), *out = open_memstream(&text, &size);
     assert_int_equal(exchange_export(in, out, stderr), 0);
     fclose(in);
     fclose(out);
-    for (char *line = strtok(text, "\n"); line != NULL; line = strtok(NULL, "\n")) {
+    for (char *line = strtok(text, "\n"); line != nullptr; line = strtok(nullptr, "\n")) {
         assert_true(count < LINES_MAX);
         lines[count++] = line;
     }
@@ -119,7 +119,7 @@ static char *unordered_contents(struct story *s)
     struct segment_reader reader = {0};
     struct segment_entry e;
     struct new_backup made;
-    char *bytes = NULL;
+    char *bytes = nullptr;
     size_t made_size;
     FILE *out = open_memstream(&bytes, &made_size);
     begin_backup(s);
@@ -153,7 +153,7 @@ static const char *restore(struct pair *p, struct bytes file)
     session_read(session, p->now, bytes_text("RESTORE\n"));
     session_read(session, p->now, file);
     session_read_end(session, p->now);
-    while (session->job != NULL && !session->failed)
+    while (session->job != nullptr && !session->failed)
         session_resume(session, p->now);
     return session->failed ? "" : pair_replies(p, 0);
 }
@@ -192,13 +192,13 @@ static void flatten_once(struct flatten *f, struct bytes rest, struct new_backup
     for (int64_t size = segment_reader_begin(&reader, rest, true); !reader.complete;) {
         rest = bytes_after(rest, (size_t)size);
         size = segment_reader_next(&reader, rest, true, &e);
-        if (made == NULL)
+        if (made == nullptr)
             assert_int_equal(flatten_survey(f, &e), 0);
         else if (e.kind == ENTRY_RECORD && flatten_filter(f, &e.record) == FLATTEN_RECORD)
             assert_int_equal(new_backup_copy(made, &e.record), 0);
     }
     for (enum flatten_step step;
-         made != NULL && (step = flatten_next(f, &e.record)) != FLATTEN_END;) {
+         made != nullptr && (step = flatten_next(f, &e.record)) != FLATTEN_END;) {
         struct record note;
         assert_true(step == FLATTEN_NONE || new_backup_copy(made, &e.record) == 0);
         if (step == FLATTEN_RECORD && place_note_at(&f->cursor, &e.record, &note))
@@ -212,14 +212,14 @@ static void assert_rounds_give(struct story *s, const char *expected)
     struct flatten f;
     struct new_backup made;
     struct buffer flat;
-    char *bytes = NULL;
+    char *bytes = nullptr;
     size_t size;
     FILE *out = open_memstream(&bytes, &size);
     flatten_init(&f, s->replica->allocator);
     f.round_bytes = buffer_size(&s->file) / 16;
     new_backup_init(&made, out, f.allocator);
     assert_int_equal(new_backup_begin(&made, 1, 0), 0);
-    flatten_once(&f, buffer_bytes(&s->file), NULL);
+    flatten_once(&f, buffer_bytes(&s->file), nullptr);
     do
         flatten_once(&f, buffer_bytes(&s->file), &made);
     while (flatten_needs_round(&f) && flatten_begin_round(&f) == 0);
@@ -270,9 +270,9 @@ static void try_everywhere(const char *first, const char *second, const char *du
         s.stamp_between = clock_stamp(&s.replica->clock, s.pair.now);
         run(&s.pair, second);
         walks = walk_on(&s, steps);
-        if (walks && during != NULL)
+        if (walks && during != nullptr)
             run(&s.pair, during);
-        if (walks && act != NULL)
+        if (walks && act != nullptr)
             act(&s);
         assert_backup_is_the_present(&s);
         story_close(&s);
@@ -282,7 +282,7 @@ static void try_everywhere(const char *first, const char *second, const char *du
 TEST(backup_has_the_last_strings_and_deletes)
 {
     try_everywhere("MSET a 1 b 2 c 3 d 4", "SET \"\" 5", "MSET a 6 e 7 f 8\nDEL b c\nSET \"\" 9",
-                   NULL);
+                   nullptr);
 }
 
 TEST(backup_has_the_places_of_fields_that_are_overwritten_during_it)
@@ -322,7 +322,7 @@ TEST(backup_counts_each_share_once)
 TEST(backup_has_a_moved_item_in_one_list)
 {
     try_everywhere("RPUSH a 1 2 3", "RPUSH b 4 5 6",
-                   "LMOVE a b LEFT RIGHT\nLMOVE b a LEFT LEFT\nLINSERT a AFTER 2 7", NULL);
+                   "LMOVE a b LEFT RIGHT\nLMOVE b a LEFT LEFT\nLINSERT a AFTER 2 7", nullptr);
 }
 
 static void move_without_tombstones(struct story *s)
@@ -335,7 +335,7 @@ static void move_without_tombstones(struct story *s)
 
 TEST(backup_lacks_what_a_node_without_peers_has_removed)
 {
-    try_everywhere("RPUSH a 1 2 3", "RPUSH b 4 5 6\nSADD s x y", NULL, move_without_tombstones);
+    try_everywhere("RPUSH a 1 2 3", "RPUSH b 4 5 6\nSADD s x y", nullptr, move_without_tombstones);
 }
 
 TEST(backup_has_the_last_expiries)
@@ -344,19 +344,19 @@ TEST(backup_has_the_last_expiries)
                    "EXPIREAT h 9000000100\nEXPIREAT n 9000000100\nSADD s m",
                    "PERSIST h\nEXPIREAT i 9000000200\nHSET i g 2\nEXPIREAT n 9000000300\n"
                    "PEXPIREAT s 1700000001000",
-                   NULL);
+                   nullptr);
 }
 
 TEST(backup_has_a_renamed_key_under_one_name)
 {
     try_everywhere("HSET a f 1 g 2\nSET c 1", "RPUSH b 1 2", "RENAME a b\nRENAME c a\nMOVE a 1",
-                   NULL);
+                   nullptr);
 }
 
 TEST(backup_lacks_the_keys_of_a_flush)
 {
     try_everywhere("MSET a 1 b 2\nHSET h f 1 g 2", "SET c 3\nMOVE c 1",
-                   "SET d 4\nFLUSHDB\nSET a 5\nHSET h e 6", NULL);
+                   "SET d 4\nFLUSHDB\nSET a 5\nHSET h e 6", nullptr);
 }
 
 /* Returns the number of flushes that come with the changed keys of this round. */
@@ -389,7 +389,7 @@ TEST(backup_gives_a_flush_once_however_many_rounds_read_it)
         walk_on(&s, UINT32_MAX);
         flatten_init(&f, s.replica->allocator);
         f.round_bytes = has_rounds ? buffer_size(&s.file) / 4 : 0;
-        flatten_once(&f, buffer_bytes(&s.file), NULL);
+        flatten_once(&f, buffer_bytes(&s.file), nullptr);
         uint32_t flushes = 0;
         do
             flushes += flushes_of_round(&f, buffer_bytes(&s.file));
@@ -417,8 +417,8 @@ static void flush_late(struct story *s)
 
 TEST(backup_keeps_what_is_newer_than_a_late_delete)
 {
-    try_everywhere("HSET h a 1 b 2 c 3\nSET a 1", "HSET h d 4 e 5\nSET b 2", NULL, delete_late);
-    try_everywhere("HSET h a 1 b 2 c 3\nSET a 1", "HSET h d 4 e 5\nSET b 2", NULL, flush_late);
+    try_everywhere("HSET h a 1 b 2 c 3\nSET a 1", "HSET h d 4 e 5\nSET b 2", nullptr, delete_late);
+    try_everywhere("HSET h a 1 b 2 c 3\nSET a 1", "HSET h d 4 e 5\nSET b 2", nullptr, flush_late);
 }
 
 static void drop_and_get_an_older_value(struct story *s)
@@ -434,7 +434,7 @@ static void drop_and_get_an_older_value(struct story *s)
 
 TEST(backup_has_a_value_that_arrived_after_a_drop)
 {
-    try_everywhere("MSET a 1 b 2 c 3", "DEL a", NULL, drop_and_get_an_older_value);
+    try_everywhere("MSET a 1 b 2 c 3", "DEL a", nullptr, drop_and_get_an_older_value);
 }
 
 /* Removes a key that the walk has not visited, so that a visited key takes its place. */
@@ -455,7 +455,7 @@ TEST(backup_has_a_key_once_that_the_walk_visits_twice)
         snprintf(lines + strlen(lines), sizeof lines - strlen(lines), "\nSET %s 1", key);
         found++;
     }
-    try_everywhere(lines, "DEL a", NULL, drop_first_of_partition);
+    try_everywhere(lines, "DEL a", nullptr, drop_first_of_partition);
 }
 
 TEST(backup_is_the_last_state_after_random_commands)
@@ -523,7 +523,7 @@ static void assert_backup_fails(struct story *s, const char *why)
     struct pair other;
     bool said = false;
     while (notice_take(&s->replica->notices, &notice))
-        said = said || strstr(notice.text, why) != NULL;
+        said = said || strstr(notice.text, why) != nullptr;
     assert_true(said);
     assert_false(walk_on(s, 1));
     start(&other);
@@ -634,7 +634,7 @@ TEST(restore_of_changes_goes_in_steps_and_can_end_after_each)
         session_read(session, p.now, buffer_bytes(&s.file));
         for (uint32_t i = 0; i < turns; i++)
             session_resume(session, p.now);
-        runs = session->job != NULL;
+        runs = session->job != nullptr;
         uint64_t keys = store_live_count(p.nodes[0].node->replica.store);
         assert_in_range(keys, before, before + RESTORE_TURN_RECORDS);
         before = keys;

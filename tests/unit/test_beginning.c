@@ -15,7 +15,7 @@ static void start_with(struct pair *p, uint32_t node, struct beginning_config co
 
 static bool knows_leader(const struct pair *p, uint32_t node)
 {
-    return p->nodes[node].node->mesh.election.leader != NULL;
+    return p->nodes[node].node->mesh.election.leader != nullptr;
 }
 
 PAIR_TEST(3, beginning_waits_for_all_listed_nodes_but_a_running_cluster_does_not)

@@ -33,7 +33,7 @@ FIXTURE_TEST(buffer_that_is_new_owns_nothing)
     struct fixture *f = *state;
     assert_int_equal(buffer_size(&f->b), 0);
     assert_null(buffer_bytes(&f->b).data);
-    buffer_append(&f->b, bytes_of(NULL, 0));
+    buffer_append(&f->b, bytes_of(nullptr, 0));
     assert_int_equal(f->allocator.calls, 0);
 }
 
@@ -200,7 +200,7 @@ FIXTURE_TEST(buffer_keep_rest_keeps_what_was_not_parsed)
     joined = buffer_join(&f->b, bytes_text("ef"));
     assert_bytes_are(joined, "bcdef");
     buffer_keep_rest(&f->b, joined, 3);
-    joined = buffer_join(&f->b, bytes_of(NULL, 0));
+    joined = buffer_join(&f->b, bytes_of(nullptr, 0));
     assert_bytes_are(joined, "ef");
     buffer_keep_rest(&f->b, joined, 0);
     joined = buffer_join(&f->b, bytes_text("g"));

@@ -54,7 +54,7 @@ static void assert_no_room_for(struct pair *p, const char *words, const char *ad
     uint64_t before = n->replica.written_bytes;
     n->clients.host.has_room = has_no_room;
     const char *reply = send_long(p, words);
-    if (strncmp(reply, "-OOM ", 5) != 0 || strstr(reply, advice) == NULL)
+    if (strncmp(reply, "-OOM ", 5) != 0 || strstr(reply, advice) == nullptr)
         fail_msg("%s: %.200s", words, reply);
     assert_int_equal(n->replica.written_bytes, before);
 }

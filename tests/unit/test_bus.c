@@ -41,7 +41,7 @@ static int64_t carry(struct pair *p, const char *shard, size_t spoiled)
     int64_t used = 0;
     buffer_init(&wire, &p->allocator.allocator);
     bus_greet(clients_at(p, 0), only_target(p), shard, &wire);
-    while (only_target(p)->next != NULL)
+    while (only_target(p)->next != nullptr)
         bus_write(clients_at(p, 0), only_target(p), p->now, &wire, buffer_size(&wire) + 35);
     if (spoiled > 0 && spoiled <= buffer_size(&wire))
         wire.data[spoiled - 1] ^= 0xff;

@@ -6,7 +6,7 @@ TEST(bytes_equal_compares_size_and_content)
     assert_true(bytes_equal(bytes_text("ab"), bytes_text("ab")));
     assert_false(bytes_equal(bytes_text("ab"), bytes_text("ac")));
     assert_false(bytes_equal(bytes_text("ab"), bytes_text("abc")));
-    assert_true(bytes_equal(bytes_of(NULL, 0), bytes_text("")));
+    assert_true(bytes_equal(bytes_of(nullptr, 0), bytes_text("")));
     assert_false(bytes_equal(bytes_of("a\0b", 3), bytes_of("a\0c", 3)));
 }
 
@@ -19,14 +19,14 @@ TEST(bytes_compare_puts_a_prefix_first)
             assert_true(i < k ? order < 0 : i > k ? order > 0 : order == 0);
         }
     }
-    assert_int_equal(bytes_compare(bytes_of(NULL, 0), bytes_of(NULL, 0)), 0);
+    assert_int_equal(bytes_compare(bytes_of(nullptr, 0), bytes_of(nullptr, 0)), 0);
 }
 
 TEST(bytes_after_skips_from_the_front)
 {
     assert_bytes_are(bytes_after(bytes_text("abc"), 1), "bc");
     assert_bytes_are(bytes_after(bytes_text("abc"), 3), "");
-    assert_null(bytes_after(bytes_of(NULL, 0), 0).data);
+    assert_null(bytes_after(bytes_of(nullptr, 0), 0).data);
 }
 
 TEST(bytes_equal_ignoring_case_ignores_that_of_letters_only)

@@ -214,7 +214,7 @@ static void *refuse_memory(struct allocator *allocator, void *pointer, size_t si
     (void)allocator;
     (void)pointer;
     (void)size;
-    return NULL;
+    return nullptr;
 }
 
 PAIR_TEST(3, leader_rule_3_a_report_is_not_adopted_while_the_log_has_no_memory_for_it)

@@ -99,7 +99,7 @@ STAGE_TEST(failover_rule_7_a_carrier_without_a_whole_hello_ends_after_the_leader
     struct moment now = g->s.pair->now;
     for (uint64_t ms = 0; ms < g->s.replica->config.leader_timeout_ms; ms += NODE_TICK_MS) {
         assert_false(v->session.closing);
-        session_read(&v->session, now, bytes_of(NULL, 0));
+        session_read(&v->session, now, bytes_of(nullptr, 0));
         now.mono_ms += NODE_TICK_MS;
         carriers_tick(g->clients, now);
     }

@@ -247,7 +247,7 @@ PAIR_TEST(1, carrier_is_not_read_while_it_has_too_many_tunnels)
         tunnel_send(t);
         session_read(s, r.pair->now, buffer_bytes(gateway_carrier_output(l)));
         buffer_close(&l->out);
-        t->owner = NULL;
+        t->owner = nullptr;
         node_turn(r.pair->nodes[0].node, r.pair->now);
     }
     rig_close(&r);
@@ -257,9 +257,9 @@ PAIR_TEST(1, carrier_is_not_read_while_it_has_too_many_tunnels)
 static const struct user *try_ticket(struct rig *r, struct bytes ticket)
 {
     const uint64_t number = 1000000;
-    const struct user *user = NULL;
+    const struct user *user = nullptr;
     struct buffer frame;
-    while (r->gateway->leader == NULL) /* the last ticket was malformed */
+    while (r->gateway->leader == nullptr) /* the last ticket was malformed */
         rig_run(r, PAIR_STEP_MS);
     rig_settle(r);
     struct rig_wire *w = rig_leader_wire(r);
@@ -272,7 +272,7 @@ static const struct user *try_ticket(struct rig *r, struct bytes ticket)
     frame_end(&frame, begun, FRAME_TUNNEL_OPEN);
     session_read(&w->session, r->pair->now, buffer_bytes(&frame));
     rig_run(r, NODE_TICK_MS);
-    if (!list_is_empty(&n->clients.routes) && guest_of(n)->tunnel != NULL &&
+    if (!list_is_empty(&n->clients.routes) && guest_of(n)->tunnel != nullptr &&
         guest_of(n)->tunnel->number == number)
         user = guest_of(n)->session->user;
     buffer_close(&frame);
@@ -320,7 +320,7 @@ PAIR_TEST(3, carrier_survives_any_wrong_byte_of_a_ticket_and_logs_in_only_with_t
         for (unsigned flip = 1; flip <= 0x80; flip <<= 7) {
             ticket.data[at] ^= (uint8_t)flip;
             const struct user *user = try_ticket(&r, buffer_bytes(&ticket));
-            bool is_logged_in = user != NULL && bytes_equal(user->name, bytes_text("app"));
+            bool is_logged_in = user != nullptr && bytes_equal(user->name, bytes_text("app"));
             assert_true(!is_logged_in || has_text(buffer_bytes(&ticket), "sesame"));
             logins += is_logged_in;
             ticket.data[at] ^= (uint8_t)flip;
@@ -343,7 +343,7 @@ PAIR_TEST(3, carrier_admits_no_ticket_of_another_term)
     for (shown.term = term - 1; shown.term <= term + 1; shown.term++) {
         buffer_truncate(&ticket, 0);
         ticket_put(&ticket, &shown);
-        assert_int_equal(try_ticket(&r, buffer_bytes(&ticket)) != NULL, shown.term == term);
+        assert_int_equal(try_ticket(&r, buffer_bytes(&ticket)) != nullptr, shown.term == term);
     }
     buffer_close(&ticket);
     rig_close(&r);

@@ -13,7 +13,7 @@ static void link_writer(struct fixture *f)
     peer_open(&f->other, f->node, f->pair.now, LINK_RECEIVER);
     f->other.name = "writer";
     f->other.origin = WRITER;
-    peer_hello(&f->other, NULL, 0);
+    peer_hello(&f->other, nullptr, 0);
 }
 
 TEST(catch_up_asks_the_writer_only_for_what_follows_the_delta)
@@ -54,7 +54,7 @@ TEST(catch_up_scrubs_only_when_the_streams_have_caught_up)
     buffer_append(peer_begin(&f.x), bytes_of(digests, sizeof digests));
     peer_send(&f.x, FRAME_DIGEST);
     assert_false(peer_take_until(&f.x, FRAME_DELTA_REQUEST, &payload));
-    peer_records(&f.other, 0, ahead.stamp / 2, NULL, 0);
+    peer_records(&f.other, 0, ahead.stamp / 2, nullptr, 0);
     assert_true(peer_take_until(&f.x, FRAME_DELTA_REQUEST, &payload));
     situation_close(&f);
 }

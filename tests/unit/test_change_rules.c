@@ -111,7 +111,7 @@ PAIR_TEST(3, voters_rule_7_a_forgotten_node_that_still_claims_its_seat_is_no_suc
     for (int entries = 0; entries < 2; entries++)
         scene_acknowledge(&s, C);
     assert_non_null(orders_failover(s.mesh, s.pair->now, scene_link_to(&s, B)->member, 0));
-    assert_null(orders_failover(s.mesh, s.pair->now, NULL, 0));
+    assert_null(orders_failover(s.mesh, s.pair->now, nullptr, 0));
     assert_string_equal(s.election->order.name, "c");
 }
 

@@ -104,7 +104,7 @@ static bool runs_after(struct pair *p, const char *line)
     assert_answer(p, "WATCH k", "OK");
     pair_command(p, 1, line);
     pair_settle(p);
-    return strstr(pair_command(p, 0, "MULTI\nPING\nEXEC"), "PONG") != NULL;
+    return strstr(pair_command(p, 0, "MULTI\nPING\nEXEC"), "PONG") != nullptr;
 }
 
 PAIR_TEST(2, changed_aborts_only_transactions_whose_key_it_concerns)
@@ -139,7 +139,7 @@ static bool runs_after_late_delete(struct pair *p, const char *before, const cha
     p->stalled[1][0] = false;
     pair_settle(p);
     assert_answer(p, "EXISTS k", "1");
-    return strstr(pair_command(p, 0, "MULTI\nPING\nEXEC"), "PONG") != NULL;
+    return strstr(pair_command(p, 0, "MULTI\nPING\nEXEC"), "PONG") != nullptr;
 }
 
 PAIR_TEST(2, changed_aborts_no_transaction_for_a_delete_that_deletes_nothing)

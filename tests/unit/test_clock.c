@@ -45,20 +45,20 @@ static void send_ahead(struct comparing *c, enum way way, uint64_t ms)
     comparing_vector(c, &v, rec.stamp, 0);
     x->clock_ahead_ms = way == BY_HELLO_CLOCK || way == BY_HEARTBEAT_CLOCK ? (int64_t)ms : 0;
     if (way == BY_HELLO_CLOCK || way == BY_HELLO_VECTOR)
-        peer_hello(x, way == BY_HELLO_VECTOR ? &v : NULL, 0);
+        peer_hello(x, way == BY_HELLO_VECTOR ? &v : nullptr, 0);
     else if (way == BY_HEARTBEAT_CLOCK || way == BY_HEARTBEAT_VECTOR)
-        peer_heartbeat(x, way == BY_HEARTBEAT_VECTOR ? &v : NULL);
+        peer_heartbeat(x, way == BY_HEARTBEAT_VECTOR ? &v : nullptr);
     else if (way == BY_HEARTBEAT_DURABLE)
-        peer_heartbeat_durable(x, NULL, &v);
+        peer_heartbeat_durable(x, nullptr, &v);
     else if (way == BY_STREAM_RECORD || way == BY_STREAM_THROUGH)
         peer_records(x, 0, rec.stamp, &rec, way == BY_STREAM_RECORD);
     else
-        peer_delta_begin(x, 0, way == BY_DELTA_BEGIN ? &v : NULL);
+        peer_delta_begin(x, 0, way == BY_DELTA_BEGIN ? &v : nullptr);
     if (way == BY_DELTA_RECORD)
         peer_delta_records(x, &rec, 1);
     if (way == BY_DELTA_DROPPED || way == BY_DELTA_FORCED) {
         peer_mark(x, STORE_PARTITIONS);
-        peer_delta_end(x, way == BY_DELTA_DROPPED ? &v : NULL,
+        peer_delta_end(x, way == BY_DELTA_DROPPED ? &v : nullptr,
                        way == BY_DELTA_FORCED ? rec.stamp : 0);
     }
     vector_close(&v);
@@ -96,7 +96,7 @@ TEST(link_refuses_what_is_further_ahead_and_merges_nothing_of_it)
         assert_int_equal(vector_get(&n->replica.dropped, FIRST_ORIGIN), 0);
         assert_int_equal(n->replica.unconfirmed_stamp, 0);
         bool by_hello = way == BY_HELLO_CLOCK || way == BY_HELLO_VECTOR;
-        assert_int_equal(members_find(&n->mesh.members, bytes_text("peer")) == NULL, by_hello);
+        assert_int_equal(members_find(&n->mesh.members, bytes_text("peer")) == nullptr, by_hello);
         situation_close(&c.f);
     }
 }
@@ -110,7 +110,7 @@ TEST(link_takes_no_member_for_one_with_data_by_a_heartbeat_that_it_refuses)
     struct member *m = c.f.x.link.member;
     m->refusals |= MEMBER_IS_NEW;
     c.f.x.clock_ahead_ms = DRIFT_MS + 1;
-    peer_heartbeat(&c.f.x, NULL);
+    peer_heartbeat(&c.f.x, nullptr);
     assert_int_equal(m->refusals, MEMBER_IS_NEW);
     situation_close(&c.f);
 }
@@ -121,8 +121,8 @@ TEST(link_takes_what_is_behind_by_any_amount)
     comparing_open(&c);
     peer_open(&c.f.x, c.f.node, c.f.pair.now, LINK_RECEIVER);
     c.f.x.clock_ahead_ms = -86400000;
-    peer_hello(&c.f.x, NULL, 0);
-    peer_heartbeat(&c.f.x, NULL);
+    peer_hello(&c.f.x, nullptr, 0);
+    peer_heartbeat(&c.f.x, nullptr);
     assert_int_equal(c.f.x.link.state, LINK_LIVE);
     assert_true(c.f.x.link.member->clock_difference_ms == -86400000);
     situation_close(&c.f);

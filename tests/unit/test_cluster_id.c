@@ -353,7 +353,7 @@ PAIR_TEST(5, cluster_id_refuses_the_delta_of_another_log)
     start_production(p);
     start_two(p, C, D);
     dial(p, C, A);
-    while (pair_link(p, C, A, LINK_SENDER) == NULL ||
+    while (pair_link(p, C, A, LINK_SENDER) == nullptr ||
            pair_link(p, C, A, LINK_SENDER)->state != LINK_HELLO)
         pair_turn(p);
     put(p, C, "FLUSHALL");
@@ -367,7 +367,7 @@ static void assert_one_cluster(struct pair *p, const char *keys)
     pair_run(p, SETTLE_MS);
     assert_true(pair_is_meshed(p) && pair_is_equal(p));
     for (uint32_t node = 0; node < p->size; node++)
-        assert_false(p->nodes[node].node != NULL && sets_aside(p, node));
+        assert_false(p->nodes[node].node != nullptr && sets_aside(p, node));
     assert_string_equal(pair_command(p, A, "DBSIZE"), keys);
 }
 

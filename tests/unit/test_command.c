@@ -191,9 +191,9 @@ COMMAND_TEST(command_help_has_a_line_for_every_command)
     char reply[32768], start[16];
     size_t count = p->nodes[0].node->clients.commands.count;
     snprintf(reply, sizeof reply, "%s", pair_command(p, 0, "HELP"));
-    assert_int_equal(strtol(reply, NULL, 10), count);
+    assert_int_equal(strtol(reply, nullptr, 10), count);
     size_t lines = 0;
-    for (const char *at = reply; (at = strchr(at, '\n')) != NULL; at++)
+    for (const char *at = reply; (at = strchr(at, '\n')) != nullptr; at++)
         lines++;
     assert_int_equal(lines, count);
     for (size_t i = 0; i < COMMAND_COUNT; i++) {

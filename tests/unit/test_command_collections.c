@@ -13,7 +13,7 @@ static void push(struct pair *p, const char *key, enum position_end end, const c
 {
     write_part(p, &(struct record){.key = bytes_text(key),
                                    .value = bytes_text(item),
-                                   .part = bytes_of(NULL, (size_t)end),
+                                   .part = bytes_of(nullptr, (size_t)end),
                                    .kind = RECORD_ITEM});
 }
 
@@ -47,13 +47,13 @@ static void assert_list(struct pair *p, uint8_t database, const char *key, struc
     char number[16];
     assert_true(parts_use(&list, database, bytes_text(key), pair_now(p, 0).wall_ms));
     struct parts_walk w = parts_walk(&list, 0);
-    if (items.first != NULL)
+    if (items.first != nullptr)
         assert_next(&w, items.first);
     for (int i = items.from; i < items.to; i++) {
         snprintf(number, sizeof number, "%d", i);
         assert_next(&w, number);
     }
-    if (items.last != NULL)
+    if (items.last != nullptr)
         assert_next(&w, items.last);
     assert_false(parts_next(&w, &item));
 }
@@ -132,7 +132,7 @@ CLIENT_TEST(memory_usage_counts_members_and_items)
         }
         uint64_t memory = store_memory_bytes(s) - before;
         snprintf(name, sizeof name, "MEMORY USAGE %c", *key);
-        assert_in_range(strtoull(client_send(p, name) + 1, NULL, 10), memory * 9 / 10,
+        assert_in_range(strtoull(client_send(p, name) + 1, nullptr, 10), memory * 9 / 10,
                         memory * 11 / 10);
     }
 }
@@ -148,13 +148,13 @@ CLIENT_TEST(a_copied_list_keeps_its_order_and_both_ends)
     push(p, "m", POSITION_LEFT, "first");
     assert_list(p, 0, "m", (struct wanted){"first", 0, 50, "last"});
     assert_resp(p, "RENAME l m", "+OK");
-    assert_list(p, 0, "m", (struct wanted){NULL, 0, 50, NULL});
+    assert_list(p, 0, "m", (struct wanted){nullptr, 0, 50, nullptr});
     assert_resp(p, "MOVE m 3", ":1");
     push(p, "other", POSITION_RIGHT, "7");
     assert_resp(p, "SWAPDB 0 3", "+OK");
     push(p, "m", POSITION_LEFT, "first");
-    assert_list(p, 0, "m", (struct wanted){"first", 0, 50, NULL});
-    assert_list(p, 3, "other", (struct wanted){NULL, 7, 8, NULL});
+    assert_list(p, 0, "m", (struct wanted){"first", 0, 50, nullptr});
+    assert_list(p, 3, "other", (struct wanted){nullptr, 7, 8, nullptr});
     assert_resp(p, "DBSIZE", ":1");
 }
 
@@ -194,7 +194,7 @@ CLIENT_TEST(a_large_list_is_renamed_without_a_third_copy)
     p->allocator.limit_bytes = p->allocator.live_bytes + (p->allocator.live_bytes - before) * 3 / 2;
     assert_resp(p, "RENAME l m", "+OK");
     p->allocator.limit_bytes = 0;
-    assert_list(p, 0, "m", (struct wanted){NULL, 0, 50000, NULL});
+    assert_list(p, 0, "m", (struct wanted){nullptr, 0, 50000, nullptr});
     assert_resp(p, "EXISTS l", ":0");
 }
 
@@ -210,7 +210,8 @@ CLIENT_TEST(sets_and_sorted_sets_are_copied_whole)
         add_member(p, "s", name);
         add_score(p, "z", name, -i);
     }
-    for (const char *const *key = (const char *const[]){"s", "z", NULL}; *key != NULL; key++) {
+    for (const char *const *key = (const char *const[]){"s", "z", nullptr}; *key != nullptr;
+         key++) {
         struct parts parts = {.store = s, .kind = **key == 's' ? RECORD_MEMBER : RECORD_SCORE};
         struct part part;
         snprintf(name, sizeof name, "COPY %s c", *key);

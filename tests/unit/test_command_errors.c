@@ -12,7 +12,7 @@ TEST(an_error_is_one_line_whatever_it_shows)
     pair_start(&p, 0);
     for (size_t i = 0; i < sizeof lines / sizeof lines[0]; i++) {
         const char *reply = pair_command(&p, 0, lines[i]);
-        if (strncmp(reply, "ERROR ", 6) != 0 || strchr(reply, '\n') != NULL)
+        if (strncmp(reply, "ERROR ", 6) != 0 || strchr(reply, '\n') != nullptr)
             fail_msg("%s was answered: %s", lines[i], reply);
     }
     pair_close(&p);
@@ -34,7 +34,7 @@ static bool check_text(const char *command, uint64_t n)
     bool failed = failing_allocator_disarm(&p.allocator);
     const char *reply = pair_replies(&p, 0);
     if (!p.nodes[0].session.failed && strncmp(reply, "ERROR ", 6) != 0)
-        assert_int_equal(strtoul(reply, NULL, 10), strtoul(whole, NULL, 10));
+        assert_int_equal(strtoul(reply, nullptr, 10), strtoul(whole, nullptr, 10));
     pair_close(&p);
     return failed;
 }
@@ -63,7 +63,7 @@ static bool check_without_memory(const char *words, uint64_t n)
     failing_allocator_arm(&p.allocator, n);
     session_read(&p.nodes[0].session, p.now, bytes_text(array));
     bool failed = failing_allocator_disarm(&p.allocator);
-    bool refused = strstr(pair_replies(&p, 0), "out of memory") != NULL;
+    bool refused = strstr(pair_replies(&p, 0), "out of memory") != nullptr;
     if (!p.nodes[0].session.failed) {
         struct record rec;
         assert_true(!failed || refused);

@@ -106,9 +106,9 @@ static uint64_t scan(struct pair *p, uint64_t cursor, uint8_t *seen)
     char words[64];
     snprintf(words, sizeof words, "HSCAN h %" PRIu64 " COUNT 7", cursor);
     const char *reply = pair_command(p, 0, words);
-    uint64_t next = strtoull(strchr(reply, '\n') + 1, NULL, 10);
-    while ((reply = strstr(reply, "\nf")) != NULL)
-        seen[strtoul(reply += 2, NULL, 10)]++;
+    uint64_t next = strtoull(strchr(reply, '\n') + 1, nullptr, 10);
+    while ((reply = strstr(reply, "\nf")) != nullptr)
+        seen[strtoul(reply += 2, nullptr, 10)]++;
     return next;
 }
 
@@ -154,7 +154,7 @@ CLIENT_TEST(a_scan_returns_every_field_that_stays)
 static unsigned count_digits(const char *reply, unsigned *counts)
 {
     unsigned count = 0;
-    for (reply = strchr(reply, '\n'); reply != NULL; reply = strchr(reply + 1, '\n'), count++)
+    for (reply = strchr(reply, '\n'); reply != nullptr; reply = strchr(reply + 1, '\n'), count++)
         counts[reply[1] - '0']++;
     return count;
 }

@@ -48,13 +48,13 @@ CLIENT_TEST(command_tells_of_every_command)
     snprintf(text, sizeof text, "*%s\r\n*10\r\n", count);
     assert_int_equal(strncmp(client_send(p, "COMMAND"), text, strlen(text)), 0);
     size_t commands = 0;
-    for (const char *at = client_send(p, "COMMAND INFO"); (at = strstr(at, "\r\n*10\r\n")) != NULL;
-         at++)
+    for (const char *at = client_send(p, "COMMAND INFO");
+         (at = strstr(at, "\r\n*10\r\n")) != nullptr; at++)
         commands++;
     snprintf(text, sizeof text, "*%zu\r\n", commands);
     assert_int_equal(strncmp(client_send(p, "COMMAND LIST"), text, strlen(text)), 0);
     for (size_t i = 0; i < index->row_count; i++)
-        commands -= index->rows[i].name != NULL;
+        commands -= index->rows[i].name != nullptr;
     assert_int_equal(commands, 0);
     client_send(p, "HELLO 3");
     snprintf(text, sizeof text, "%%%s\r\n", count);

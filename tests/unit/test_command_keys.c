@@ -8,7 +8,7 @@ static const char *send_many(struct pair *p, const char *command, int count, con
     size_t size = (size_t)snprintf(words, sizeof words, "%s", command);
     for (int i = 0; i < count; i++)
         size += (size_t)snprintf(words + size, sizeof words - size,
-                                 value != NULL ? " k%d %s" : " k%d", i, value);
+                                 value != nullptr ? " k%d %s" : " k%d", i, value);
     return client_send(p, words);
 }
 
@@ -22,14 +22,14 @@ CLIENT_TEST(commands_of_many_keys_treat_each_of_them)
         snprintf(number, sizeof number, ":%d", count);
         snprintf(reply, sizeof reply, "*%d\r\n$1\r\nw", count);
         assert_string_equal(send_many(p, "MSETNX", count, "v"), ":1");
-        assert_string_equal(send_many(p, "EXISTS", count, NULL), number);
+        assert_string_equal(send_many(p, "EXISTS", count, nullptr), number);
         assert_string_equal(send_many(p, "MSETNX", count + 1, "v"), ":0");
         assert_string_equal(send_many(p, "MSET", count, "w"), "+OK");
-        assert_string_equal(send_many(p, "TOUCH", count + 1, NULL), number);
-        const char *values = send_many(p, "MGET", count, NULL);
+        assert_string_equal(send_many(p, "TOUCH", count + 1, nullptr), number);
+        const char *values = send_many(p, "MGET", count, nullptr);
         assert_memory_equal(values, reply, strlen(reply));
         assert_null(strstr(values, "$-1"));
-        assert_string_equal(send_many(p, count % 2 ? "DEL" : "UNLINK", count + 1, NULL), number);
+        assert_string_equal(send_many(p, count % 2 ? "DEL" : "UNLINK", count + 1, nullptr), number);
         assert_int_equal(store_live_count(p->nodes[0].node->replica.store), 0);
     }
 }
@@ -42,7 +42,7 @@ CLIENT_TEST(keys_refuses_a_store_over_the_limit)
     p->nodes[0].config.keys_limit = 2;
     pair_start(p, 0);
     pair_command(p, 0, "SET a 1\nSET b 1");
-    assert_int_equal(strtol(pair_command(p, 0, "KEYS *"), NULL, 10), 2);
+    assert_int_equal(strtol(pair_command(p, 0, "KEYS *"), nullptr, 10), 2);
     pair_command(p, 0, "SET c 1");
     assert_true(client_is_refused(p, "KEYS *", "at most 2 (--keys-limit); there are 3; use SCAN"));
     assert_answer(p, "COUNT", "3");
@@ -182,7 +182,7 @@ CLIENT_TEST(memory_usage_adds_up_to_what_the_store_takes)
     }
     for (int i = 0; i < 20000; i++) {
         snprintf(line, sizeof line, "MEMORY USAGE key%d", i);
-        sum += strtoull(client_send(p, line) + 1, NULL, 10);
+        sum += strtoull(client_send(p, line) + 1, nullptr, 10);
     }
     /* Each key's share of its table is rounded down. */
     uint64_t memory = store_memory_bytes(p->nodes[0].node->replica.store);

@@ -62,7 +62,7 @@ static bool fail_to_wait(uint64_t n)
     assert_true(failed != blocking_is_blocked(s));
     assert_int_equal(changes->listeners, failed ? 0 : 2);
     if (failed)
-        assert_true(s->failed || strstr(pair_replies(&p, 0), "out of memory") != NULL);
+        assert_true(s->failed || strstr(pair_replies(&p, 0), "out of memory") != nullptr);
     else
         blocking_end(s, p.now, BLOCKING_TIMEOUT);
     assert_int_equal(changes->listeners, 0);

@@ -36,7 +36,7 @@ static struct outcome run_with_pieces(const char *call, uint64_t n)
     failing_allocator_arm(&p.allocator, n);
     session_read(session, p.now, bytes_text(line));
     o.failed = failing_allocator_disarm(&p.allocator);
-    o.told = session->failed || strstr(pair_replies(&p, 0), "out of memory") != NULL;
+    o.told = session->failed || strstr(pair_replies(&p, 0), "out of memory") != nullptr;
     session_close(session);
     session_init(session, &p.nodes[0].node->clients);
     snprintf(

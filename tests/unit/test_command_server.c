@@ -8,7 +8,7 @@
 /* Whether the reply of PEERS at node a holds that text. */
 static bool peers_tell(struct pair *p, const char *text)
 {
-    return strstr(pair_command(p, 0, "PEERS"), text) != NULL;
+    return strstr(pair_command(p, 0, "PEERS"), text) != nullptr;
 }
 
 PAIR_TEST(2, command_ping_answers_pong_or_the_text)
@@ -80,8 +80,8 @@ PAIR_TEST(2, command_info_has_every_field_once)
     size_t lines = 0, size = 0;
     pair_start(p, 0);
     const char *at = pair_command(p, 0, "INFO");
-    size_t announced = strtoul(at, NULL, 10);
-    while ((at = strchr(at, '\n')) != NULL) {
+    size_t announced = strtoul(at, nullptr, 10);
+    while ((at = strchr(at, '\n')) != nullptr) {
         size_t name = strcspn(++at, ":\n");
         lines++;
         if (at[name] == ':' && size + name + 2 < sizeof found)
@@ -273,7 +273,7 @@ PAIR_TEST(2, command_info_tells_the_truth)
 static void assert_state(struct pair *p, const char *lines)
 {
     const char *info = pair_command(p, 0, "INFO simple-kv");
-    if (strstr(info, lines) == NULL)
+    if (strstr(info, lines) == nullptr)
         fail_msg("\"%s\" expected in: %s", lines, info);
 }
 
@@ -383,7 +383,7 @@ PAIR_TEST(2, command_peers_shows_how_far_a_clock_is_off_and_when_it_was_heard)
     p->now.mono_ms += 5000;
     const char *field = strstr(pair_command(p, 0, "PEERS"), " last_seen_ms=");
     assert_non_null(field);
-    assert_in_range(strtoul(field + strlen(" last_seen_ms="), NULL, 10), 5000, 6100);
+    assert_in_range(strtoul(field + strlen(" last_seen_ms="), nullptr, 10), 5000, 6100);
 }
 
 PAIR_TEST(2, command_peers_shows_who_refuses_and_why)

@@ -64,8 +64,8 @@ CLIENT_TEST(random_members_are_equally_likely)
     for (unsigned i = 0; i < 5000; i++) {
         const char *reply = strchr(pair_command(p, 0, "SRANDMEMBER s 4"), '\n');
         unsigned long last = 100;
-        for (; reply != NULL; reply = strchr(reply + 1, '\n')) {
-            unsigned long member = strtoul(reply + 1, NULL, 10);
+        for (; reply != nullptr; reply = strchr(reply + 1, '\n')) {
+            unsigned long member = strtoul(reply + 1, nullptr, 10);
             assert_true(member != last);
             last = member;
             drawn[member]++;

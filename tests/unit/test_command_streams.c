@@ -9,7 +9,8 @@ CLIENT_TEST(xadd_and_xtrim_remove_large_entries_in_short_steps)
     for (int i = 0; i < 120; i++) {
         snprintf(words, sizeof words, "XADD x MAXLEN ~ 20 * data %0*d", i % 2 == 0 ? 1 : 1000, i);
         pair_command(p, 0, words);
-        assert_in_range(strtoul(pair_command(p, 0, "XLEN x"), NULL, 10), i < 20 ? i + 1 : 20, 35);
+        assert_in_range(strtoul(pair_command(p, 0, "XLEN x"), nullptr, 10), i < 20 ? i + 1 : 20,
+                        35);
     }
     assert_answer(p, "XTRIM x MAXLEN ~ 19", "0");
     pair_command(p, 0, "XTRIM x MAXLEN ~ 3");
@@ -52,7 +53,7 @@ CLIENT_TEST(commands_on_one_consumer_do_not_read_the_pending_entries_of_others)
     for (size_t i = 0; i < sizeof ASKED / sizeof ASKED[0]; i++) {
         uint64_t steps = store_steps(s);
         const char *answer = pair_command(p, 0, ASKED[i][0]);
-        if (strstr(answer, ASKED[i][1]) == NULL)
+        if (strstr(answer, ASKED[i][1]) == nullptr)
             fail_msg("%s: %s", ASKED[i][0], answer);
         assert_in_range(store_steps(s) - steps, 1, 30);
     }

@@ -268,7 +268,7 @@ CLIENT_TEST(memory_usage_counts_the_fields)
         put_field(p, "h", name, "v");
     }
     uint64_t memory = store_memory_bytes(s) - before;
-    uint64_t usage = strtoull(client_send(p, "MEMORY USAGE h") + 1, NULL, 10);
+    uint64_t usage = strtoull(client_send(p, "MEMORY USAGE h") + 1, nullptr, 10);
     assert_in_range(usage, memory * 9 / 10, memory * 11 / 10);
 }
 

@@ -49,7 +49,7 @@ COMPARING_TEST(compare_deletes_what_is_neither_listed_nor_sent)
     peer_mark_listed(&c->f.x, c->partition + 1);
     assert_true(comparing_deleted(c, c->keys[0], 10, FIRST_ORIGIN));
     assert_true(comparing_has(c, c->keys[1], 11));
-    end(c, NULL, 0);
+    end(c, nullptr, 0);
     assert_int_equal(c->f.node->replica.counters.divergence_repaired, 0);
     assert_int_equal(c->f.node->replica.counters.comparisons_received, 1);
     assert_true(was_told(c->f.node, ": 1 keys had been deleted meanwhile")); /* by somebody */
@@ -83,7 +83,7 @@ COMPARING_TEST(compare_keeps_what_was_sent_and_leaves_other_partitions_alone)
     begin(c, PEER_CHECKED | PEER_BEHIND);
     peer_delta_records(&c->f.x, &newer, 1);
     peer_mark_listed(&c->f.x, c->partition + 1);
-    end(c, NULL, 0);
+    end(c, nullptr, 0);
     assert_true(comparing_has(c, c->keys[0], PAST_STAMP + 50));
     assert_true(comparing_has(c, "k", 12));
 }
@@ -113,7 +113,7 @@ COMPARING_TEST(compare_judges_late_arrivals_in_partitions_that_are_not_listed_to
     assert_true(comparing_deleted(c, c->keys[1], PAST_STAMP + 5, FIRST_ORIGIN));
     assert_true(comparing_has(c, c->keys[2], PAST_STAMP + 6));
     assert_true(comparing_has(c, c->keys[3], PAST_STAMP + 500));
-    end(c, NULL, 0);
+    end(c, nullptr, 0);
     assert_int_equal(c->f.node->replica.counters.divergence_repaired, 0);
 }
 
@@ -127,7 +127,7 @@ COMPARING_TEST(compare_looks_at_nothing_in_a_delta_that_is_not_checked)
     /* If that was deleted at the sender, it has the tombstone still, and sends it. */
     assert_int_equal(replica_receive(&c->f.node->replica, &late), 0);
     peer_mark(&c->f.x, c->partition + 1);
-    end(c, NULL, 0);
+    end(c, nullptr, 0);
     assert_true(comparing_has(c, c->keys[0], 10));
     assert_true(comparing_has(c, c->keys[1], PAST_STAMP + 5));
     assert_int_equal(c->f.node->replica.counters.comparisons_received, 0);
@@ -170,7 +170,7 @@ TEST(compare_counts_a_divergence_only_where_nothing_explains_it)
         begin(c, CASES[i].flags);
         peer_mark_listed(&c->f.x, c->partition + 1);
         assert_true(comparing_deleted(c, c->keys[0], 10, CASES[i].origin));
-        end(c, NULL, 0);
+        end(c, nullptr, 0);
         if (c->f.node->replica.counters.divergence_repaired != CASES[i].counts)
             fail_msg("case %zu", i);
         assert_int_equal(was_told(c->f.node, "1 records differed from peer's without a reason"),
@@ -273,7 +273,7 @@ COMPARING_TEST(compare_takes_as_many_turns_as_it_needs_and_reads_nothing_meanwhi
     peer_delta_begin(&c->f.x, PEER_CHECKED, &theirs);
     vector_close(&theirs);
     peer_mark(&c->f.x, STORE_PARTITIONS);
-    peer_delta_end(&c->f.x, NULL, 0);
+    peer_delta_end(&c->f.x, nullptr, 0);
     uint64_t left = store_live_count(c->f.node->replica.store);
     assert_true(left < count && count - left <= LINK_TURN_ENTRIES);
     uint32_t turns = 1;
@@ -306,7 +306,7 @@ COMPARING_TEST(link_wants_no_more_input_while_much_waits_for_checks)
     assert_true(link_is_busy(l));
     uint64_t sent = 0;
     for (; link_wants_input(l); sent++) {
-        peer_heartbeat(&c->f.x, NULL);
+        peer_heartbeat(&c->f.x, nullptr);
         assert_true(sent < LINK_INPUT_BYTES && buffer_size(&l->in) < LINK_INPUT_BYTES + 100);
     }
     assert_true(sent * 30 > LINK_INPUT_BYTES / 2);
@@ -314,6 +314,6 @@ COMPARING_TEST(link_wants_no_more_input_while_much_waits_for_checks)
         link_output(l, c->f.x.now);
     assert_true(link_wants_input(l));
     assert_int_equal(buffer_size(&l->in), 0);
-    peer_delta_end(&c->f.x, NULL, 0);
+    peer_delta_end(&c->f.x, nullptr, 0);
     assert_null(c->f.node->mesh.delta_source);
 }

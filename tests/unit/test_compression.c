@@ -13,7 +13,7 @@ struct ends {
 static int set_up(void **state)
 {
     struct ends *e = *state = calloc(1, sizeof *e);
-    if (e == NULL)
+    if (e == nullptr)
         return -1;
     situation_open(&e->f, RECEIVER_LIVE);
     e->sender.replica = &e->f.node->replica;
@@ -103,7 +103,7 @@ FIXTURE_TEST(compression_keeps_the_order_while_frames_wait_for_the_store)
     e->f.node->replica.request.paused = true;
     put_write(e, 1, 100);
     compress_and_deliver(e);
-    peer_heartbeat(&e->f.x, NULL);
+    peer_heartbeat(&e->f.x, nullptr);
     put_write(e, 2, 100);
     deliver(e, buffer_size(&e->sender.out));
     assert_int_equal(merged(e), 0);
@@ -128,7 +128,7 @@ FIXTURE_TEST(compression_allows_no_plain_frame_within_an_inner_one)
     put_write(e, 1, 200);
     buffer_truncate(&e->sender.out, 100);
     compress_and_deliver(e);
-    peer_heartbeat(&e->f.x, NULL);
+    peer_heartbeat(&e->f.x, nullptr);
     situation_assert_ended(&e->f, "out of place");
 }
 

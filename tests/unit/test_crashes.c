@@ -82,8 +82,8 @@ static bool waits(const char *input)
 TEST(crashes_spare_exactly_the_commands_that_can_block)
 {
     char text[128];
-    for (const struct command *const *table = command_tables; *table != NULL; table++) {
-        for (const struct command *c = *table; c->name != NULL; c++) {
+    for (const struct command *const *table = command_tables; *table != nullptr; table++) {
+        for (const struct command *c = *table; c->name != nullptr; c++) {
             snprintf(text, sizeof text, "*3\r\n$%zu\r\n%s\r\n$5\r\nBLOCK\r\n$1\r\n0\r\n",
                      strlen(c->name), c->name);
             if (waits(text) != ((c->flags & COMMAND_BLOCKS) != 0))

@@ -38,7 +38,7 @@ TEST(decimal_print_has_the_layout_of_redis)
                                         "nan"};
     char text[DECIMAL_BYTES_MAX];
     for (size_t i = 0; i < sizeof TEXTS / sizeof TEXTS[0]; i++)
-        assert_string_equal(printed(strtod(TEXTS[i], NULL), text), TEXTS[i]);
+        assert_string_equal(printed(strtod(TEXTS[i], nullptr), text), TEXTS[i]);
 }
 
 static void assert_shortest(double number)
@@ -46,13 +46,13 @@ static void assert_shortest(double number)
     char text[DECIMAL_BYTES_MAX];
     char shorter[DECIMAL_BYTES_MAX];
     int digits = 0;
-    assert_true(strtod(printed(number, text), NULL) == number);
+    assert_true(strtod(printed(number, text), nullptr) == number);
     for (const char *at = text + strspn(text, "0."); *at != 0 && *at != 'e'; at++)
         digits += *at != '.';
-    if (digits == 1 || strchr(text, '.') == NULL)
+    if (digits == 1 || strchr(text, '.') == nullptr)
         return;
     (void)snprintf(shorter, sizeof shorter, "%.*e", digits - 2, number);
-    assert_true(strtod(shorter, NULL) != number);
+    assert_true(strtod(shorter, nullptr) != number);
 }
 
 TEST(decimal_print_reads_back_and_needs_all_its_digits)

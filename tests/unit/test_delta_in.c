@@ -141,7 +141,7 @@ PAIR_TEST(3, delta_in_starts_over_when_the_link_breaks)
     p->chunk_bytes = 2000;
     pair_start(p, 2);
     for (int i = 0; i < 5; i++) {
-        while (p->nodes[2].node->mesh.delta_source == NULL) {
+        while (p->nodes[2].node->mesh.delta_source == nullptr) {
             pair_tick(p);
             pair_turn(p);
         }
@@ -167,8 +167,8 @@ PAIR_TEST(3, delta_in_looks_at_a_bounded_number_of_entries_a_turn)
     pair_start(p, 0);
     write_keys(p, 0, "a", 3 * LINK_TURN_ENTRIES);
     peer_open(&x, p->nodes[0].node, p->now, LINK_SENDER);
-    peer_hello(&x, NULL, 0);
-    peer_ask(&x, NULL);
+    peer_hello(&x, nullptr, 0);
+    peer_ask(&x, nullptr);
     assert_int_equal(p->nodes[0].node->mesh.deltas_out, 1);
     uint32_t turns = 0;
     for (; p->nodes[0].node->mesh.deltas_out == 1; turns++) {
@@ -205,7 +205,7 @@ PAIR_TEST(3, node_receive_discards_what_its_vector_covers_and_the_store_lacks)
     struct peer x;
     pair_start(p, 0);
     peer_open(&x, p->nodes[0].node, p->now, LINK_RECEIVER);
-    peer_hello(&x, NULL, 0);
+    peer_hello(&x, nullptr, 0);
     struct record rec = make(&x, "k", 5, 0), again = make(&x, "k", 6, 0);
     peer_records(&x, 0, 10, &rec, 1);
     rec.tombstone = true;
@@ -279,12 +279,12 @@ PAIR_TEST(3, delta_in_counts_what_came_live_meanwhile_once_it_is_complete)
     peer_delta_begin(&x, 0, &vector);
     struct record live = make(&x, "live", 150, 0);
     peer_records(&x, 100, 200, &live, 1);
-    peer_records(&x, 200, 300, NULL, 0);
+    peer_records(&x, 200, 300, nullptr, 0);
     assert_true(pending(p, "live"));
     assert_int_equal(vector_get(ours, x.origin), 0);
     peer_delta_finish(&x);
     assert_int_equal(vector_get(ours, x.origin), 300);
-    peer_records(&x, 300, 400, NULL, 0);
+    peer_records(&x, 300, 400, nullptr, 0);
     assert_int_equal(vector_get(ours, x.origin), 400);
     assert_int_equal(x.link.state, LINK_LIVE);
     vector_close(&vector);
@@ -323,7 +323,7 @@ PAIR_TEST(3, link_waits_with_an_old_ring_until_the_delta_is_complete)
     open_old_ring(p);
     p->nodes[2].peers = 2;
     pair_start(p, 2);
-    while (p->nodes[2].node->mesh.delta_source == NULL)
+    while (p->nodes[2].node->mesh.delta_source == nullptr)
         pair_turn(p);
     p->stalled[1][2] = true;
     pair_run(p, 1000);

@@ -115,13 +115,13 @@ COMPARING_TEST(delta_out_asks_for_digests_who_missed_a_dropped_tombstone)
     struct frame_reader payload;
     note_dropped(c);
     comparing_dial(c);
-    request(c, FLAGS_NONE, 49, 0, NULL);
+    request(c, FLAGS_NONE, 49, 0, nullptr);
     assert_int_equal(c->f.node->mesh.deltas_out, 0);
-    request(c, FLAGS_NONE, 49, 0, NULL);
+    request(c, FLAGS_NONE, 49, 0, nullptr);
     assert_true(peer_take_until(&c->f.x, FRAME_DIGESTS_WANTED, &payload));
     assert_false(peer_take_until(&c->f.x, FRAME_DIGESTS_WANTED, &payload)); /* once is enough */
     assert_int_equal(c->f.x.link.state, LINK_HOLD);
-    request(c, FLAGS_NONE, 49, STORE_GROUPS, NULL);
+    request(c, FLAGS_NONE, 49, STORE_GROUPS, nullptr);
     assert_int_equal(begin_flags(c), PEER_CHECKED | PEER_BEHIND);
     assert_int_equal(c->f.x.link.state, LINK_LIVE);
 }
@@ -133,7 +133,7 @@ COMPARING_TEST(delta_out_serves_without_lists_who_has_seen_all_that_was_dropped)
     hold(c, c->keys[0], 10, FIRST_ORIGIN);
     hold(c, c->keys[1], 60, FIRST_ORIGIN);
     comparing_dial(c);
-    request(c, FLAGS_NONE, 50, 0, NULL);
+    request(c, FLAGS_NONE, 50, 0, nullptr);
     assert_int_equal(begin_flags(c), 0);
     struct served s = take_all(c);
     assert_int_equal(s.records, 1);
@@ -149,7 +149,7 @@ COMPARING_TEST(delta_out_needs_no_digests_of_an_empty_receiver)
     note_dropped(c);
     hold(c, c->keys[0], 60, FIRST_ORIGIN);
     comparing_dial(c);
-    request(c, PEER_IS_EMPTY, 0, 0, NULL);
+    request(c, PEER_IS_EMPTY, 0, 0, nullptr);
     assert_int_equal(begin_flags(c), PEER_CHECKED | PEER_BEHIND);
     struct served s = take_all(c);
     assert_int_equal(s.records, 1);
@@ -167,10 +167,10 @@ COMPARING_TEST(delta_out_lists_the_live_records_that_the_receiver_is_said_to_hav
     hold(c, c->keys[1], 45, FIRST_ORIGIN); /* sent */
     hold(c, c->keys[3], 5, SECOND_ORIGIN); /* sent */
     gone.tombstone = true; /* covered and dead: neither */
-    gone.value = bytes_of(NULL, 0);
+    gone.value = bytes_of(nullptr, 0);
     comparing_hold(c, &gone);
     comparing_dial(c);
-    request(c, FLAGS_NONE, 40, STORE_GROUPS, NULL);
+    request(c, FLAGS_NONE, 40, STORE_GROUPS, nullptr);
     struct served s = take_all(c);
     assert_int_equal(s.records, 2);
     assert_int_equal(s.entries, 1);
@@ -211,7 +211,7 @@ COMPARING_TEST(delta_out_of_a_group_stays_within_it)
     assert_true(store_partition(bytes_text("k")) / STORE_GROUP_PARTITIONS != group);
     comparing_dial(c);
     comparing_vector(c, &has, PAST_STAMP, 0);
-    peer_request(&c->f.x, PEER_SCRUBS, group, 1, &has, NULL);
+    peer_request(&c->f.x, PEER_SCRUBS, group, 1, &has, nullptr);
     vector_close(&has);
     assert_int_equal(begin_flags(c), PEER_CHECKED);
     assert_int_equal(c->f.x.link.state, LINK_HOLD); /* a scrub closes no gap */
@@ -235,7 +235,7 @@ COMPARING_TEST(delta_out_lists_in_frames_of_bounded_size_and_turns_of_bounded_wo
     }
     note_dropped(c);
     comparing_dial(c);
-    request(c, FLAGS_NONE, 40, STORE_GROUPS, NULL);
+    request(c, FLAGS_NONE, 40, STORE_GROUPS, nullptr);
     struct served s = {0};
     uint32_t turns = 0;
     for (; c->f.node->mesh.deltas_out != 0; turns++) {
@@ -264,7 +264,7 @@ COMPARING_TEST(delta_out_takes_turns_for_partitions_that_it_skips_too)
 {
     struct comparing *c = *state;
     comparing_dial(c);
-    request(c, FLAGS_NONE, 40, 0, NULL);
+    request(c, FLAGS_NONE, 40, 0, nullptr);
     for (uint32_t before = 0; c->f.x.link.delta_out.active;) {
         link_output(&c->f.x.link, c->f.x.now);
         uint32_t now = c->f.x.link.delta_out.partition;
@@ -289,7 +289,7 @@ COMPARING_TEST(delta_out_of_a_huge_partition_takes_several_turns)
     free(keys);
     note_dropped(c);
     comparing_dial(c);
-    request(c, FLAGS_NONE, 40, STORE_GROUPS, NULL);
+    request(c, FLAGS_NONE, 40, STORE_GROUPS, nullptr);
     uint32_t turns_within = 0;
     for (size_t before = 0; scan->partition <= c->partition && scan->active;) {
         link_output(&c->f.x.link, c->f.x.now);
@@ -315,7 +315,7 @@ COMPARING_TEST(delta_out_sends_something_every_second_even_if_the_receiver_has_i
         hold(c, keys[i], i == 0 ? 50 : 10, FIRST_ORIGIN);
     free(keys);
     comparing_dial(c);
-    request(c, FLAGS_NONE, 40, 0, NULL);
+    request(c, FLAGS_NONE, 40, 0, nullptr);
     uint32_t silent_turns = 0, turns = 0;
     for (size_t before = 0; c->f.node->mesh.deltas_out != 0; turns++) {
         c->f.x.now.mono_ms += LINK_HEARTBEAT_MS / 2;
@@ -357,7 +357,7 @@ COMPARING_TEST(delta_out_ends_with_the_stamp_of_unconfirmed_drops)
     hold_much(c);
     note_dropped(c);
     comparing_dial(c);
-    request(c, FLAGS_NONE, 40, STORE_GROUPS, NULL);
+    request(c, FLAGS_NONE, 40, STORE_GROUPS, nullptr);
     fill_until_in(c);
     c->f.node->replica.unconfirmed_stamp = 33;
     assert_int_equal(take_all(c).unconfirmed_stamp, 33);
@@ -390,7 +390,7 @@ COMPARING_TEST(delta_out_sends_a_flush_before_it_marks_what_that_has_changed)
     hold_much(c);
     comparing_dial(c);
     comparing_hold(c, &first);
-    request(c, FLAGS_NONE, 40, 0, NULL);
+    request(c, FLAGS_NONE, 40, 0, nullptr);
     fill_until_in(c);
     comparing_hold(c, &second);
     assert_int_equal(flush_before_mark(c, 0), 45);
@@ -411,7 +411,7 @@ TEST(delta_out_marks_nothing_as_listed_whose_list_it_had_no_memory_for)
         hold(c, "k", 100, FIRST_ORIGIN);
         comparing_dial(c);
         failing_allocator_arm(&c->f.pair.allocator, n);
-        request(c, FLAGS_NONE, 40, STORE_GROUPS, NULL);
+        request(c, FLAGS_NONE, 40, STORE_GROUPS, nullptr);
         struct served s = {0};
         take(c, &s);
         failed = failing_allocator_disarm(&c->f.pair.allocator);

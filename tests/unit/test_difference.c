@@ -96,7 +96,7 @@ static void change_at_random(struct pair *p, size_t type, struct random *random,
 {
     static const char *const REMOVALS[] = {"LPOP from 3", "RPOP from 3", "XGROUP DESTROY from g1"};
     size_t count = 0;
-    while (CHANGES[type][count] != NULL)
+    while (CHANGES[type][count] != nullptr)
         count++;
     for (uint64_t left = random_below(random, 12); left > 0; left--)
         change(p, CHANGES[type][random_below(random, count)], (unsigned)random_below(random, bound),

@@ -45,7 +45,7 @@ TEST(distance_is_known_from_the_handshake_but_only_heartbeats_cause_a_warning)
     config->min_acks = 1;
     config->ack_timeout_ms = 1000;
     f.x.now.mono_ms += 400;
-    peer_hello(&f.x, NULL, 0);
+    peer_hello(&f.x, nullptr, 0);
     assert_true(distance_is_far(f.x.link.member));
     assert_int_equal(regions_short_timeouts(&f.node->mesh, found), 0);
     exchange(&f.x, 400, 2);

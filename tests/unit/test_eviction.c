@@ -223,7 +223,7 @@ static unsigned count_keys(struct pair *p, uint32_t node, const char *prefix)
 {
     char line[64];
     snprintf(line, sizeof line, "KEYS %s*", prefix);
-    return (unsigned)strtoul(pair_command(p, node, line), NULL, 10);
+    return (unsigned)strtoul(pair_command(p, node, line), nullptr, 10);
 }
 
 PAIR_TEST(2, eviction_spares_the_newest_keys_of_a_node_that_writes_little)
@@ -298,7 +298,7 @@ PAIR_TEST(1, eviction_by_frequency_forgets_what_was_popular_long_ago)
 
 static unsigned frequency_of(struct pair *p, uint32_t node)
 {
-    return (unsigned)strtoul(pair_command(p, node, "OBJECT FREQ k"), NULL, 10);
+    return (unsigned)strtoul(pair_command(p, node, "OBJECT FREQ k"), nullptr, 10);
 }
 
 /* Redis counts 10 after 100 uses, and 18 after 1,000. */
@@ -509,5 +509,5 @@ PAIR_TEST(2, eviction_of_a_key_that_all_nodes_write_to_comes_to_an_end)
         pair_turn(p);
     }
     pair_run(p, 200);
-    assert_in_range(strtoul(pair_command(p, 0, "HLEN user"), NULL, 10), 380, 400);
+    assert_in_range(strtoul(pair_command(p, 0, "HLEN user"), nullptr, 10), 380, 400);
 }

@@ -79,7 +79,7 @@ static int import_all(FILE *in, FILE *out, FILE *messages)
 static int run(int (*exchange)(FILE *, FILE *, FILE *), const char *in, size_t in_bytes, char **out,
                size_t *out_bytes)
 {
-    char *messages = NULL;
+    char *messages = nullptr;
     size_t messages_bytes;
     FILE *from = tmpfile(), *to = open_memstream(out, out_bytes);
     FILE *said = open_memstream(&messages, &messages_bytes);
@@ -100,7 +100,7 @@ TEST(exchange_returns_the_lines_that_it_was_given)
                                 "{\"key\":\"b\",\"value\":\"\\u0000 \\\" \\\\ \\n\"}\n"
                                 "{\"key_base64\":\"/w==\",\"value_base64\":\"gA==\"}\n"
                                 "{\"key\":\"c\",\"value\":\"x\",\"expires_ms\":9999999999999}\n";
-    char *backup = NULL, *back = NULL;
+    char *backup = nullptr, *back = nullptr;
     size_t backup_bytes, back_bytes;
     (void)state;
     assert_int_equal(run(import_all, lines, sizeof lines - 1, &backup, &backup_bytes), 0);
@@ -113,7 +113,7 @@ TEST(exchange_returns_the_lines_that_it_was_given)
 /* Imports the lines and exports them again. *back: to be freed. */
 static struct bytes there_and_back(struct bytes lines, char **back)
 {
-    char *backup = NULL;
+    char *backup = nullptr;
     size_t backup_bytes, back_bytes;
     assert_int_equal(run(import_all, (const char *)lines.data, lines.size, &backup, &backup_bytes),
                      0);
@@ -129,7 +129,7 @@ TEST(exchange_returns_the_empty_key)
         "{\"key\":\"\",\"hash\":{\"f\":\"v\"},\"expires_ms\":9999999999999}\n",
         "{\"key\":\"a\",\"set\":[\"m\"]}\n{\"key\":\"\",\"list\":[\"1\",\"2\"]}\n"};
     for (size_t i = 0; i < sizeof LINES / sizeof LINES[0]; i++) {
-        char *back = NULL;
+        char *back = nullptr;
         assert_bytes_are(there_and_back(bytes_text(LINES[i]), &back), LINES[i]);
         free(back);
     }
@@ -147,7 +147,7 @@ TEST(exchange_returns_streams)
         "{\"id\":\"5-0\",\"fields\":[\"f\",\"\\u0000\",\"f\",\"\"]},"
         "{\"id\":\"5-1\",\"fields\":[\"Zg==\",\"/"
         "w==\"],\"base64\":true}],\"expires_ms\":9999999999999}\n";
-    char *back = NULL;
+    char *back = nullptr;
     assert_bytes_are(there_and_back(bytes_text(lines), &back), lines);
     free(back);
 }
@@ -167,7 +167,7 @@ TEST(exchange_refuses_streams_of_another_form)
         "[{\"group\":\"g\",\"last_id\":\"1-0\",\"entries_read\":-2}]",
         "[{\"consumer\":\"c\",\"seen_ms\":1}]"};
     for (size_t i = 0; i < sizeof STREAMS / sizeof STREAMS[0]; i++) {
-        char line[200], *backup = NULL;
+        char line[200], *backup = nullptr;
         size_t backup_bytes;
         snprintf(line, sizeof line, "{\"key\":\"s\",\"stream\":%s}\n", STREAMS[i]);
         assert_int_equal(run(import_all, line, strlen(line), &backup, &backup_bytes), 1);
@@ -184,7 +184,7 @@ TEST(exchange_returns_hashes)
         "\"database\":3}\n"
         "{\"key\":\"i\",\"value\":\"v\"}\n"
         "{\"key_base64\":\"/w==\",\"hash\":{\"f\":\"v\"}}\n";
-    char *back = NULL;
+    char *back = nullptr;
     assert_bytes_are(there_and_back(bytes_text(lines), &back), lines);
     free(back);
 }
@@ -202,7 +202,7 @@ TEST(exchange_returns_sets_lists_and_sorted_sets)
         "\"zset_base64\":{\"/w==\":-3,\"AA==\":0}}\n"
         "{\"key\":\"y\",\"zset\":{\"a\":0.30000000000000004,\"b\":9007199254740992,\"c\":1e17}}\n";
     static const char edited[] = "{\"key\":\"z\",\"zset\":{\"a\":1.50,\"b\":\"INF\",\"c\":2e1}}";
-    char *back = NULL;
+    char *back = nullptr;
     assert_bytes_are(there_and_back(bytes_text(lines), &back), lines);
     free(back);
     assert_bytes_are(
@@ -218,7 +218,7 @@ TEST(exchange_returns_sets_lists_and_sorted_sets)
 
 TEST(exchange_divides_a_large_hash_into_lines)
 {
-    char *back = NULL, *again = NULL;
+    char *back = nullptr, *again = nullptr;
     struct allocator allocator = allocator_of_c_library();
     struct buffer lines;
     buffer_init(&lines, &allocator);
@@ -246,7 +246,7 @@ TEST(exchange_divides_a_large_hash_into_lines)
 TEST(exchange_leaves_out_what_has_expired)
 {
     static const char line[] = "{\"key\":\"a\",\"value\":\"x\",\"expires_ms\":1}\n";
-    char *backup = NULL, *back = NULL;
+    char *backup = nullptr, *back = nullptr;
     size_t backup_bytes, back_bytes;
     (void)state;
     assert_int_equal(run(import_all, line, sizeof line - 1, &backup, &backup_bytes), 0);
@@ -260,7 +260,7 @@ TEST(exchange_finds_every_flipped_byte_and_every_cut)
 {
     static const char lines[] =
         "{\"key\":\"a\",\"value\":\"one\"}\n{\"key\":\"b\",\"value\":\"2\"}\n";
-    char *backup = NULL, *back = NULL;
+    char *backup = nullptr, *back = nullptr;
     size_t backup_bytes, back_bytes;
     (void)state;
     assert_int_equal(run(import_all, lines, sizeof lines - 1, &backup, &backup_bytes), 0);
@@ -280,7 +280,7 @@ TEST(exchange_reads_lines_as_windows_writes_them)
     static const char lines[] = "\xef\xbb\xbf{\"key\":\"a\",\"value\":\"1\"}\r\n"
                                 "\xef\xbb\xbf{\"key\":\"b\",\"value\":\"2\"}\r\n\r\n";
     static const char utf16[] = "\xff\xfe{\0\"\0";
-    char *backup = NULL, *back = NULL;
+    char *backup = nullptr, *back = nullptr;
     size_t backup_bytes, back_bytes;
     (void)state;
     assert_int_equal(run(import_all, lines, sizeof lines - 1, &backup, &backup_bytes), 0);
@@ -296,7 +296,7 @@ TEST(exchange_reads_lines_as_windows_writes_them)
 TEST(exchange_exports_what_zstd_has_packed_unless_it_is_cut)
 {
     static const char line[] = "{\"key\":\"a\",\"value\":\"one\"}\n";
-    char *backup = NULL, *back = NULL, packed[1024];
+    char *backup = nullptr, *back = nullptr, packed[1024];
     size_t backup_bytes, back_bytes;
     (void)state;
     assert_int_equal(run(import_all, line, sizeof line - 1, &backup, &backup_bytes), 0);
@@ -315,7 +315,7 @@ TEST(exchange_exports_what_zstd_has_packed_unless_it_is_cut)
 /* Returns what the import says of lines that it refuses; to be freed. */
 static char *import_refuses(const char *lines, size_t bytes)
 {
-    char *backup = NULL, *messages = NULL;
+    char *backup = nullptr, *messages = nullptr;
     size_t backup_bytes, messages_bytes;
     FILE *in = tmpfile(), *out = open_memstream(&backup, &backup_bytes);
     FILE *said = open_memstream(&messages, &messages_bytes);
@@ -359,7 +359,7 @@ TEST(exchange_says_what_is_wrong_with_a_line)
         char line[200];
         snprintf(line, sizeof line, "{\"key\":\"k\",%s}", lines[i][0]);
         char *said = import_refuses(line, strlen(line));
-        if (strstr(said, "simple-kv: line 1: ") != said || strstr(said, lines[i][1]) == NULL)
+        if (strstr(said, "simple-kv: line 1: ") != said || strstr(said, lines[i][1]) == nullptr)
             fail_msg("%s: %s", line, said);
         free(said);
     }

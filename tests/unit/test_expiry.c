@@ -391,7 +391,7 @@ static bool write_without_memory(const char *const step[3], uint64_t n)
     session_read(&p->nodes[B].session, p->now, bytes_text(step[1]));
     bool failed = failing_allocator_disarm(&p->allocator);
     if (!p->nodes[B].session.failed) {
-        if (strstr(pair_replies(p, B), "out of memory") != NULL)
+        if (strstr(pair_replies(p, B), "out of memory") != nullptr)
             session_read(&p->nodes[B].session, p->now, bytes_text(step[1]));
         pair_replies(p, B);
         pair_run(p, HEALING_MS);

@@ -16,7 +16,7 @@ static uintptr_t guard_bytes_below(uintptr_t address)
     uintptr_t guard_begin = 0, guard_end = 0, found = 0;
     FILE *maps = fopen("/proc/self/maps", "r");
     assert_non_null(maps);
-    while (fgets(line, sizeof line, maps) != NULL) {
+    while (fgets(line, sizeof line, maps) != nullptr) {
         char *rest;
         uintptr_t begin = strtoul(line, &rest, 16), end = strtoul(rest + 1, &rest, 16);
         if (begin <= address && address < end && begin == guard_end)

@@ -252,24 +252,24 @@ FIXTURE_TEST(a_directory_is_locked_for_one_and_may_be_looked_at)
     char reason[FILE_DISK_REASON_BYTES] = "";
     assert_int_equal(request(f, &r, DISK_CREATE, "a", ""), 0);
     f->disk.disk.close(&f->disk.disk, r.file);
-    assert_int_equal(file_disk_open(&other, f->path, FILE_DISK_OWN, &f->allocator, NULL, reason),
+    assert_int_equal(file_disk_open(&other, f->path, FILE_DISK_OWN, &f->allocator, nullptr, reason),
                      -EBUSY);
     assert_non_null(strstr(reason, "in use by another process"));
-    assert_int_equal(file_disk_open(&other, f->path, FILE_DISK_REPAIR, &f->allocator, NULL, reason),
-                     -EBUSY);
-    assert_int_equal(file_disk_open(&other, f->path, FILE_DISK_LOOK, &f->allocator, NULL, reason),
-                     0);
+    assert_int_equal(
+        file_disk_open(&other, f->path, FILE_DISK_REPAIR, &f->allocator, nullptr, reason), -EBUSY);
+    assert_int_equal(
+        file_disk_open(&other, f->path, FILE_DISK_LOOK, &f->allocator, nullptr, reason), 0);
     assert_true(other.in_use);
     assert_int_equal(other.disk.open(&other.disk, "a", &file, &size), 0);
     assert_int_equal(other.disk.write(&other.disk, file, 0, bytes_text("x")), -EBADF);
     other.disk.close(&other.disk, file);
     file_disk_close(&other);
     file_disk_close(&f->disk);
-    assert_int_equal(file_disk_open(&other, f->path, FILE_DISK_LOOK, &f->allocator, NULL, reason),
-                     0);
+    assert_int_equal(
+        file_disk_open(&other, f->path, FILE_DISK_LOOK, &f->allocator, nullptr, reason), 0);
     assert_false(other.in_use);
     file_disk_close(&other);
-    assert_int_equal(file_disk_open(&other, f->path, FILE_DISK_OWN, &f->allocator, NULL, reason),
+    assert_int_equal(file_disk_open(&other, f->path, FILE_DISK_OWN, &f->allocator, nullptr, reason),
                      0);
     file_disk_close(&other);
 }
@@ -301,15 +301,15 @@ FIXTURE_TEST(what_is_no_directory_is_refused_with_its_path)
     struct file_disk other;
     char reason[FILE_DISK_REASON_BYTES] = "", path[256];
     snprintf(path, sizeof path, "%s/lock", f->path);
-    assert_int_equal(file_disk_open(&other, path, FILE_DISK_OWN, &f->allocator, NULL, reason),
+    assert_int_equal(file_disk_open(&other, path, FILE_DISK_OWN, &f->allocator, nullptr, reason),
                      -ENOTDIR);
     assert_non_null(strstr(reason, path));
     assert_non_null(strstr(reason, "expected a directory"));
     snprintf(path, sizeof path, "%s/no/such", f->path);
-    assert_int_equal(file_disk_open(&other, path, FILE_DISK_OWN, &f->allocator, NULL, reason),
+    assert_int_equal(file_disk_open(&other, path, FILE_DISK_OWN, &f->allocator, nullptr, reason),
                      -ENOENT);
     snprintf(path, sizeof path, "%s/none", f->path);
-    assert_int_equal(file_disk_open(&other, path, FILE_DISK_LOOK, &f->allocator, NULL, reason),
+    assert_int_equal(file_disk_open(&other, path, FILE_DISK_LOOK, &f->allocator, nullptr, reason),
                      -ENOENT);
     assert_int_equal(size_of(f, "none"), -1);
 }

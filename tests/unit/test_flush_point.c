@@ -32,7 +32,7 @@ static struct flush_undo flush_point_undo(struct pair *p, uint32_t node)
 {
     struct rewind rewind;
     struct replica r = {0};
-    rewind_init(&rewind, &p->wire_allocator, NULL, &p->nodes[node].disk->disk);
+    rewind_init(&rewind, &p->wire_allocator, nullptr, &p->nodes[node].disk->disk);
     assert_int_equal(rewind_scan(&rewind, REWIND_LATEST), 0);
     const struct rewind_flush *f = rewind_meant_flush(&rewind);
     assert_non_null(f);
@@ -258,7 +258,7 @@ static void flush_point_flush_apart(struct pair *p, const char *write)
     flush_point_start(p);
     flush_point_isolate(p, 1, true);
     pair_run(p, 4000);
-    if (write != NULL)
+    if (write != nullptr)
         pair_command(p, 1, write);
     pair_run(p, 1000);
     pair_command(p, 0, "FLUSHALL");
@@ -277,7 +277,7 @@ PAIR_TEST(3, flush_point_counts_the_writes_of_a_peer_that_was_cut_off)
 PAIR_TEST(3, flush_point_is_exact_if_the_peer_that_was_cut_off_has_not_written)
 {
     struct pair *p = *state;
-    flush_point_flush_apart(p, NULL);
+    flush_point_flush_apart(p, nullptr);
     flush_point_isolate(p, 1, false);
     pair_run(p, 10000);
     flush_point_assert(flush_point_undo(p, 0), (struct flush_undo){.keys = 1});

@@ -204,8 +204,8 @@ PAIR_TEST(3, leader_rule_5_a_start_ignores_the_notes_that_a_snapshot_has_overtak
     put_u64(position + 8, s.start.stamp);
     struct record entry = {.key = bytes_text("E"), .value = e.whole};
     struct record commit = {.key = bytes_text("M"), .value = bytes_of(position, sizeof position)};
-    assert_int_equal(replica_restore_note(s.replica, &entry, &pending, refuse_record, NULL), 0);
-    assert_int_equal(replica_restore_note(s.replica, &commit, &pending, refuse_record, NULL), 0);
+    assert_int_equal(replica_restore_note(s.replica, &entry, &pending, refuse_record, nullptr), 0);
+    assert_int_equal(replica_restore_note(s.replica, &commit, &pending, refuse_record, nullptr), 0);
     buffer_close(&pending);
     assert_position_equal(s.log->now.end, scene_at(&s, 0, 2));
 }
@@ -282,7 +282,7 @@ PAIR_TEST(3, leader_rule_6_a_start_does_not_merge_what_a_running_delta_has_refus
     assert_true(oplog_first(s.log, &e));
     s.replica->claim.vector = &claimed;
     assert_int_equal(replica_commit_entry(s.replica, &e), 0);
-    s.replica->claim.vector = NULL;
+    s.replica->claim.vector = nullptr;
     pair_run(s.pair, 500);
     pair_stop(s.pair, C);
     scene_start(&s);
@@ -301,7 +301,7 @@ PAIR_TEST(3, leader_rule_6_a_large_entry_goes_to_the_journal_in_parts_during_a_d
         (struct scene_entry){.after = s.start, .at = at, .key = "k", .earlier_writes = 39});
     s.replica->claim = (struct claim){.vector = &claimed};
     follower_apply(s.mesh, pair_now(s.pair, C), at);
-    s.replica->claim.vector = NULL;
+    s.replica->claim.vector = nullptr;
     assert_in_range(s.replica->outbox.records, 1, 10);
     pair_run(s.pair, 500);
     pair_stop(s.pair, C);
@@ -318,7 +318,7 @@ PAIR_TEST(3, leader_rule_6_a_start_keeps_what_was_committed_during_a_delta)
     struct vector claimed = {.entries = &end, .count = 1};
     s.replica->claim = (struct claim){.vector = &claimed};
     scene_lead(&s, A, s.start.term, scene_at(&s, 0, 1));
-    s.replica->claim.vector = NULL;
+    s.replica->claim.vector = nullptr;
     assert_true(scene_shows(&s, "k"));
     pair_run(s.pair, 500);
     pair_stop(s.pair, C);

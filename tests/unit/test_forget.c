@@ -26,7 +26,7 @@ static bool forgotten(struct pair *p, uint32_t node, const char *name)
 
 static bool peers_tell(struct pair *p, uint32_t node, const char *text)
 {
-    return strstr(pair_command(p, node, "PEERS"), text) != NULL;
+    return strstr(pair_command(p, node, "PEERS"), text) != nullptr;
 }
 
 static uint64_t tombstones(struct pair *p, uint32_t node)
@@ -58,7 +58,7 @@ PAIR_TEST(3, command_forget_refuses_who_is_linked)
     /* In one direction is enough. */
     struct member *b = members_find(&p->nodes[0].node->mesh.members, bytes_text("b"));
     struct link *sender = b->sender;
-    b->sender = NULL;
+    b->sender = nullptr;
     assert_non_null(b->receiver);
     assert_string_equal(pair_command(p, 0, "FORGET b"),
                         "ERROR member 'b' is linked; only one that is gone can be forgotten");
@@ -179,7 +179,7 @@ PAIR_TEST(3, node_keeps_deleted_what_it_got_before_a_delta_was_complete)
     assert_int_equal(replica_restore(c, &covered, &dropped), 0);
     vector_close(&covered);
     struct link *l;
-    while ((l = pair_link(p, 1, 2, LINK_RECEIVER)) == NULL || !l->delta_in.begun) {
+    while ((l = pair_link(p, 1, 2, LINK_RECEIVER)) == nullptr || !l->delta_in.begun) {
         p->chunk_bytes = 300;
         if (!pair_turn(p))
             pair_tick(p);
@@ -297,7 +297,7 @@ PAIR_TEST(3, node_listens_to_who_has_forgotten_somebody_it_has_not_met_since)
     /* Clocks may differ by this much. */
     uint64_t met = member(p, 0, "b")->clock_ms - n->replica.config.max_clock_drift_ms;
     peer_open(&x, n, p->now, LINK_RECEIVER);
-    peer_hello(&x, NULL, 0);
+    peer_hello(&x, nullptr, 0);
     peer_members_forgotten(&x, "b", met);
     pair_run(p, 1000);
     assert_false(forgotten(p, 0, "b"));
@@ -362,7 +362,7 @@ PAIR_TEST(3, node_is_not_misled_by_what_a_dead_member_has_said)
     peer_open(&x, p->nodes[1].node, p->now, LINK_RECEIVER);
     x.name = "c";
     x.clock_ahead_ms = -61000;
-    peer_hello(&x, NULL, 0);
+    peer_hello(&x, nullptr, 0);
     assert_false(forgotten(p, 1, "c"));
     peer_close(&x);
     pair_run(p, 10000);
@@ -379,7 +379,7 @@ PAIR_TEST(3, link_does_not_call_back_by_hearsay_who_was_forgotten)
     pair_run(p, 1000);
     assert_string_equal(pair_command(p, 0, "FORGET c"), "OK");
     peer_open(&x, p->nodes[0].node, p->now, LINK_RECEIVER);
-    peer_hello(&x, NULL, 0);
+    peer_hello(&x, nullptr, 0);
     peer_members(&x, "c", "10.0.0.3", 8080);
     assert_true(forgotten(p, 0, "c"));
     peer_close(&x);
@@ -419,7 +419,7 @@ PAIR_TEST(3, forget_without_the_mark_of_a_removal_is_a_timeout)
     start_meshed(p);
     pair_stop(p, 2);
     peer_open(&x, p->nodes[0].node, p->now, LINK_RECEIVER);
-    peer_hello(&x, NULL, 0);
+    peer_hello(&x, nullptr, 0);
     peer_members_forgotten(&x, "c", p->now.wall_ms);
     pair_run(p, 1000);
     for (uint32_t i = 0; i < 2; i++)

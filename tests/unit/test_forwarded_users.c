@@ -15,7 +15,7 @@ static void send_change(struct visitor *v)
 
 static bool has_user(const struct visitor *v)
 {
-    return user_table_find(&visitor_node(v)->clients.users.stored, bytes_text("app")) != NULL;
+    return user_table_find(&visitor_node(v)->clients.users.stored, bytes_text("app")) != nullptr;
 }
 
 /* After so many turns, the leader's bytes are delayed. They then arrive together with the end of the link. */

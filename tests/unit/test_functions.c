@@ -7,7 +7,7 @@ static void fail_each_allocation_of(const char *request)
 {
     bool failed = true;
     for (uint64_t n = 1; failed; n++) {
-        void *state = NULL;
+        void *state = nullptr;
         client_set_up(&state);
         struct pair *p = state;
         struct session *session = &p->nodes[0].session;

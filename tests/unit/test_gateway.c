@@ -18,7 +18,7 @@ static void assert_health(const struct rig *r, bool is_healthy, const char *part
 {
     char text[NOTICE_TEXT_BYTES];
     bool is = gateway_is_healthy(r->gateway, r->pair->now, text);
-    if (is != is_healthy || strstr(text, part) == NULL)
+    if (is != is_healthy || strstr(text, part) == nullptr)
         fail_msg("the health is %d: %s", is, text);
 }
 
@@ -36,7 +36,7 @@ PAIR_TEST(3, gateway_follows_the_hint_of_its_only_node_and_outlives_it)
     r.stalled[2] = true;
     rig_stop(&r, 0);
     rig_run(&r, 500);
-    assert_true(r.gateway->leader == NULL || rig_leader_wire(&r)->node == 1);
+    assert_true(r.gateway->leader == nullptr || rig_leader_wire(&r)->node == 1);
     r.stalled[2] = false;
     rig_run(&r, 500);
     assert_string_equal(rig_ask(&r, 0, "INCR n\n"), "2\n");
@@ -348,7 +348,7 @@ PAIR_TEST(1, gateway_answers_rightly_or_closes_whichever_allocation_fails)
         has_failed = failing_allocator_disarm(&p->allocator);
         rig_run(&r, 100);
         const char *got = rig_wait(&r, 0);
-        if (strstr(got, "hello") == NULL && strstr(got, "ERROR") == NULL)
+        if (strstr(got, "hello") == nullptr && strstr(got, "ERROR") == nullptr)
             assert_true(has_failed && got[0] == 0 && !r.apps[0].is_open);
         rig_close(&r);
     }

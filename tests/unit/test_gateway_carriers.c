@@ -14,7 +14,7 @@ static struct gateway_carrier *last_carrier(const struct lobby *l)
 static bool dials(struct lobby *l, const struct gateway_carrier *c)
 {
     bool is_dialled = false;
-    for (struct gateway_carrier *next; (next = gateway_next_dial(l->gateway, l->now)) != NULL;)
+    for (struct gateway_carrier *next; (next = gateway_next_dial(l->gateway, l->now)) != nullptr;)
         is_dialled = is_dialled || next == c;
     return is_dialled;
 }
@@ -153,7 +153,7 @@ LOBBY_TEST(gateway_gives_up_a_node_that_does_not_answer_or_does_not_finish_its_t
     lobby_connect(l, l->a);
     assert_int_equal(ms_until_idle(l, l->a), 2 * LOBBY_ELECTION_MS + LOBBY_TIMEOUT_MS);
     lobby_lead(l, l->a);
-    lobby_send_frame(l, l->a, FRAME_REFUSED, bytes_of(NULL, 0));
+    lobby_send_frame(l, l->a, FRAME_REFUSED, bytes_of(nullptr, 0));
     assert_int_equal(ms_until_idle(l, l->a), LOBBY_TIMEOUT_MS);
 }
 
@@ -186,7 +186,7 @@ LOBBY_TEST(gateway_ends_its_pauses_when_it_loses_its_leader)
     lobby_break(l, l->b);
     lobby_say(l, l->c, NO_LEADER);
     lobby_break(l, l->a);
-    gateway_carrier_close(l->c, l->now, NULL);
+    gateway_carrier_close(l->c, l->now, nullptr);
     assert_int_equal(l->b->due_mono_ms + l->c->due_mono_ms, 0);
 }
 
@@ -243,7 +243,7 @@ LOBBY_TEST(gateway_warns_only_of_a_misfit)
     lobby_say(l, l->a, "-NOAUTH log in\r\n");
     assert_int_equal(unit_notices(&l->gateway->notices, "cannot use"), 1);
     lobby_lead(l, l->b);
-    gateway_carrier_close(l->b, l->now, NULL);
+    gateway_carrier_close(l->b, l->now, nullptr);
     assert_int_equal(unit_notices(&l->gateway->notices, "the connection has ended"), 1);
 }
 
@@ -255,13 +255,13 @@ LOBBY_TEST(gateway_opens_no_cluster_to_clients_without_the_login_or_tls_that_it_
         l->news.is_open = first;
         l->gateway->config.needs_logins = second;
         lobby_lead(l, l->a);
-        assert_int_equal(l->gateway->leader == NULL, first && second);
+        assert_int_equal(l->gateway->leader == nullptr, first && second);
 
         lobby_reset(l);
         l->news.needs_tls = first;
         l->a->bypasses_tls = second;
         lobby_lead(l, l->a);
-        assert_int_equal(l->gateway->leader == NULL, first && second);
+        assert_int_equal(l->gateway->leader == nullptr, first && second);
     }
 }
 
@@ -271,12 +271,12 @@ LOBBY_TEST(gateway_ends_a_carrier_at_a_frame_that_is_malformed_or_out_of_place)
     l->news.committed = (struct oplog_position){7, 5};
     for (size_t i = 0; i < sizeof types / sizeof *types; i++) {
         lobby_lead(l, l->a);
-        lobby_send_frame(l, l->a, types[i], bytes_of(NULL, 0));
+        lobby_send_frame(l, l->a, types[i], bytes_of(nullptr, 0));
         assert_string_equal(l->a->problem, "it sent a malformed frame");
         assert_int_equal(l->gateway->committed.stamp, 5);
     }
     lobby_say(l, l->b, "+OK\r\n");
-    lobby_send_frame(l, l->b, FRAME_HEARTBEAT, bytes_of(NULL, 0));
+    lobby_send_frame(l, l->b, FRAME_HEARTBEAT, bytes_of(nullptr, 0));
     assert_true(gateway_carrier_is_finished(l->b));
 }
 
@@ -296,7 +296,7 @@ LOBBY_TEST(gateway_ignores_what_a_finished_carrier_still_brings)
 {
     lobby_say(l, l->a, NO_LEADER);
     gateway_carrier_open(l->a, l->now);
-    gateway_carrier_close(l->a, l->now, NULL);
+    gateway_carrier_close(l->a, l->now, nullptr);
     gateway_carrier_read(l->a, l->now, bytes_text("-ERR late\r\n"));
     gateway_carrier_close(l->a, l->now, "again");
     assert_string_equal(l->a->problem, "no quorum");
@@ -369,12 +369,12 @@ LOBBY_TEST(gateway_takes_only_tunnels_from_a_leader_whose_term_is_over)
 {
     static const uint8_t progress[16] = {7, [8] = 9};
     lobby_lead(l, l->a);
-    lobby_send_frame(l, l->a, FRAME_REFUSED, bytes_of(NULL, 0));
+    lobby_send_frame(l, l->a, FRAME_REFUSED, bytes_of(nullptr, 0));
     assert_int_equal(l->gateway->carrier_count, 3); /* without tunnels, it needs no twin */
     lobby_greet(l, l->a);
     lobby_send_frame(l, l->a, FRAME_PROGRESS, bytes_of(progress, sizeof progress));
-    assert_true(l->gateway->leader == NULL && l->gateway->committed.stamp == 0);
-    lobby_send_frame(l, l->a, FRAME_REFUSED, bytes_of(NULL, 0));
+    assert_true(l->gateway->leader == nullptr && l->gateway->committed.stamp == 0);
+    lobby_send_frame(l, l->a, FRAME_REFUSED, bytes_of(nullptr, 0));
     assert_true(gateway_carrier_is_finished(l->a));
 }
 
@@ -382,7 +382,7 @@ LOBBY_TEST(gateway_dials_its_last_leader_again_while_the_old_tunnels_drain)
 {
     lobby_lead(l, l->a);
     lobby_client(l, "PING\n");
-    lobby_send_frame(l, l->a, FRAME_REFUSED, bytes_of(NULL, 0));
+    lobby_send_frame(l, l->a, FRAME_REFUSED, bytes_of(nullptr, 0));
     assert_true(last_carrier(l) != l->a && dials(l, last_carrier(l)));
     assert_string_equal(last_carrier(l)->host, l->a->host);
 }
@@ -392,7 +392,7 @@ LOBBY_TEST(gateway_suspects_no_request_if_its_leader_has_stepped_down)
 {
     lobby_lead(l, l->a);
     const struct gateway_client *client = lobby_client(l, "INCR n\n");
-    lobby_send_frame(l, l->a, FRAME_REFUSED, bytes_of(NULL, 0));
+    lobby_send_frame(l, l->a, FRAME_REFUSED, bytes_of(nullptr, 0));
     lobby_break(l, l->a);
     assert_int_equal(client->passage.state, PASSAGE_CUT);
     assert_false(client->passage.was_lost);
@@ -404,20 +404,20 @@ static bool leaves_after(struct lobby *l, bool is_twin, const char *answer)
     lobby_reset(l);
     lead_and_fall_silent(l);
     struct gateway_carrier *c = is_twin ? last_carrier(l) : l->b;
-    if (answer == NULL)
+    if (answer == nullptr)
         lobby_break(l, c);
     else
         lobby_say(l, c, answer);
     lobby_pass(l, LOBBY_TIMEOUT_MS / 2);
-    return l->gateway->leader == NULL;
+    return l->gateway->leader == nullptr;
 }
 
 LOBBY_TEST(gateway_leaves_a_silent_leader_only_at_a_sign_that_it_is_not_just_busy)
 {
-    assert_true(leaves_after(l, true, NULL));
+    assert_true(leaves_after(l, true, nullptr));
     assert_true(leaves_after(l, true, "-BUSY script\r\n"));
     assert_true(leaves_after(l, false, NO_LEADER));
-    assert_false(leaves_after(l, false, NULL));
+    assert_false(leaves_after(l, false, nullptr));
     assert_false(leaves_after(l, false, "-BUSY script\r\n"));
 }
 

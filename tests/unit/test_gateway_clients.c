@@ -18,7 +18,7 @@ static void reply(struct lobby *l, const struct gateway_client *client, size_t s
 static bool was_woken(struct lobby *l, const struct gateway_client *client)
 {
     bool is_ready = false;
-    for (struct gateway_client *next; (next = gateway_next_client(l->gateway)) != NULL;)
+    for (struct gateway_client *next; (next = gateway_next_client(l->gateway)) != nullptr;)
         is_ready = is_ready || next == client;
     return is_ready;
 }
@@ -56,8 +56,8 @@ LOBBY_TEST(gateway_refuses_a_far_client_only_if_the_leader_needs_no_login)
         l->news.is_open = is_open;
         lobby_lead(l, l->a);
         lobby_pass(l, NODE_TICK_MS);
-        assert_int_equal(strstr(lobby_output(l, client), "-DENIED") != NULL, is_open && is_far);
-        assert_int_equal(client->passage.tunnel == NULL, is_open && is_far);
+        assert_int_equal(strstr(lobby_output(l, client), "-DENIED") != nullptr, is_open && is_far);
+        assert_int_equal(client->passage.tunnel == nullptr, is_open && is_far);
     }
 }
 
@@ -152,9 +152,9 @@ static uint64_t wait_after(struct lobby *l, const char *a, const char *b, const 
 {
     const char *answers[] = {a, b, c};
     for (size_t i = 0; i < 3; i++) {
-        if (answers[i] != NULL && strcmp(answers[i], "x") == 0)
+        if (answers[i] != nullptr && strcmp(answers[i], "x") == 0)
             lobby_break(l, &l->a[i]);
-        else if (answers[i] != NULL)
+        else if (answers[i] != nullptr)
             lobby_say(l, &l->a[i], answers[i]);
     }
     uint64_t waited_ms = ms_until_end(l, lobby_client(l, "PING\n"));
@@ -168,11 +168,11 @@ LOBBY_TEST(failover_rule_8_a_gateway_refuses_new_clients_early_only_if_no_electi
     assert_int_equal(wait_after(l, NO_LEADER, "x", "x"), early_ms);
     assert_int_equal(wait_after(l, MISFIT, "x", "x"), early_ms);
     assert_int_equal(wait_after(l, "x", "x", "x"), LOBBY_ELECTION_MS);
-    assert_int_equal(wait_after(l, NO_LEADER, "x", NULL), LOBBY_ELECTION_MS);
+    assert_int_equal(wait_after(l, NO_LEADER, "x", nullptr), LOBBY_ELECTION_MS);
     lobby_break(l, l->c);
     assert_int_equal(wait_after(l, NO_LEADER, "x", ""), LOBBY_ELECTION_MS);
     lobby_hint(l, l->c);
-    assert_int_equal(wait_after(l, NO_LEADER, "x", NULL), LOBBY_ELECTION_MS);
+    assert_int_equal(wait_after(l, NO_LEADER, "x", nullptr), LOBBY_ELECTION_MS);
 
     lobby_lead(l, l->a); /* afterwards, only the misfit of a proven address counts */
     assert_int_equal(wait_after(l, "x", MISFIT, "x"), LOBBY_ELECTION_MS);
@@ -213,7 +213,7 @@ LOBBY_TEST(failover_rule_8_a_waiting_client_goes_on_as_soon_as_a_silent_leader_s
     l->is_leader_silent = true;
     lobby_pass(l, LOBBY_TIMEOUT_MS / 2);
     struct gateway_client *client = lobby_client(l, "PING\n");
-    lobby_send_frame(l, l->a, FRAME_HEARTBEAT, bytes_of(NULL, 0));
+    lobby_send_frame(l, l->a, FRAME_HEARTBEAT, bytes_of(nullptr, 0));
     gateway_turn(l->gateway, l->now);
     assert_int_equal(client->passage.state, PASSAGE_OPEN);
 }
@@ -240,7 +240,7 @@ LOBBY_TEST(failover_rule_8_a_gateway_takes_no_client_that_has_left_to_the_next_l
 
 LOBBY_TEST(failover_rule_8_a_gateway_that_cannot_poll_its_clients_takes_them_on)
 {
-    l->gateway->config.has_ended = l->gateway->config.is_abandoned = NULL;
+    l->gateway->config.has_ended = l->gateway->config.is_abandoned = nullptr;
     struct gateway_client *client = lobby_client(l, "INCR n\n");
     lobby_pass(l, NODE_TICK_MS);
     lobby_lead(l, l->a);
@@ -301,7 +301,7 @@ LOBBY_TEST(failover_rule_7_input_of_a_lone_node_is_in_a_term_only_after_a_positi
     lobby_pass(l, NODE_TICK_MS);
     assert_true(before->passage.term == 0 && after->passage.term == 7);
 
-    lobby_send_frame(l, l->a, FRAME_REFUSED, bytes_of(NULL, 0));
+    lobby_send_frame(l, l->a, FRAME_REFUSED, bytes_of(nullptr, 0));
     draining->passage.last.point.position.term = l->news.term = 8;
     lobby_pass(l, NODE_TICK_MS);
     lobby_lead(l, l->b);
@@ -330,7 +330,7 @@ LOBBY_TEST(gateway_is_busy_exactly_while_a_turn_would_do_something)
     buffer_close(gateway_carrier_output(l->a));
     g->waiting_is_due = true;
     assert_false(gateway_is_busy(g));
-    gateway_carrier_close(l->a, l->now, NULL);
+    gateway_carrier_close(l->a, l->now, nullptr);
     assert_true(gateway_is_busy(g)); /* a tunnel has ended */
 }
 

@@ -8,7 +8,7 @@ struct saved {
 
 static bool is_dialled(struct lobby *l, const struct gateway_carrier *c)
 {
-    while (gateway_next_dial(l->gateway, l->now) != NULL)
+    while (gateway_next_dial(l->gateway, l->now) != nullptr)
         ;
     return c->state == GATEWAY_CARRIER_DIALS;
 }
@@ -76,7 +76,7 @@ LOBBY_TEST(gateway_recalls_nothing_that_is_damaged_foreign_or_late)
     }
     l->gateway->config.user = "another";
     assert_false(gateway_recall(l->gateway, l->now, memory));
-    l->gateway->config.user = NULL;
+    l->gateway->config.user = nullptr;
     lobby_lead(l, l->a);
     assert_true(gateway_recall(l->gateway, l->now, memory));
     assert_int_equal(l->gateway->carrier_count, 3);

@@ -11,7 +11,7 @@
 /* Returns true if the gateway asks for a relay. */
 static bool shake(struct lobby *l, struct gateway_carrier *c, uint32_t us)
 {
-    gateway_carrier_close(c, l->now, NULL);
+    gateway_carrier_close(c, l->now, nullptr);
     c->handshake_us = us;
     lobby_connect(l, c);
     return buffer_bytes(&c->out).data[buffer_size(&c->out) - 3] == GREETING_RELAYS[0];
@@ -91,7 +91,7 @@ static uint32_t dials_in_20_s(struct lobby *l)
     lobby_hint(l, l->c);
     for (int tick = 0; tick < 200; tick++) {
         lobby_pass(l, NODE_TICK_MS);
-        for (struct gateway_carrier *c; (c = gateway_next_dial(l->gateway, l->now)) != NULL;
+        for (struct gateway_carrier *c; (c = gateway_next_dial(l->gateway, l->now)) != nullptr;
              count++)
             lobby_hint(l, c);
     }
@@ -228,7 +228,7 @@ LOBBY_TEST(nearest_way_holds_input_back_briefly_and_seldom)
     assert_false(goes_by(l, l->b));
     const struct gateway_client *newcomer = lobby_client(l, "PING\n");
     assert_int_equal(newcomer->passage.state, PASSAGE_NEW);
-    while (gateway_next_client(l->gateway) != NULL)
+    while (gateway_next_client(l->gateway) != nullptr)
         ;
     lobby_pass(l, NODE_TICK_MS);
     assert_int_equal(gateway_tick(l->gateway, l->now), l->now.mono_ms + 1);

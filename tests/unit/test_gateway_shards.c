@@ -66,7 +66,7 @@ static void hall_close(struct hall *h)
 static struct gateway_shard *shard(struct hall *h, const char *name)
 {
     struct gateway_shard *at = h->s.list;
-    while (at != NULL && strcmp(at->name, name) != 0)
+    while (at != nullptr && strcmp(at->name, name) != 0)
         at = gateway_shards_next(&h->s, at);
     return at;
 }
@@ -99,7 +99,7 @@ static void greet(struct hall *h, const char *name, const char *words)
         h->l.news.places[0].host = bytes_text(name);
         h->l.news.place_count = 1;
     }
-    if (core->leader == NULL)
+    if (core->leader == nullptr)
         lobby_lead(&h->l, core->carriers);
     else
         lobby_greet(&h->l, core->leader);
@@ -114,15 +114,16 @@ static void pass(struct hall *h, uint64_t ms)
     for (uint64_t passed_ms = 0; passed_ms < ms; passed_ms += NODE_TICK_MS) {
         lobby_pass(&h->l, NODE_TICK_MS);
         gateway_shards_step(&h->s, h->l.now);
-        for (struct gateway_shard *at = h->s.list; (at = gateway_shards_next(&h->s, at)) != NULL;) {
+        for (struct gateway_shard *at = h->s.list;
+             (at = gateway_shards_next(&h->s, at)) != nullptr;) {
             struct gateway *g = at->core;
-            if (g->leader != NULL)
-                lobby_send_frame(&h->l, g->leader, FRAME_HEARTBEAT, bytes_of(NULL, 0));
+            if (g->leader != nullptr)
+                lobby_send_frame(&h->l, g->leader, FRAME_HEARTBEAT, bytes_of(nullptr, 0));
             gateway_tick(g, h->l.now);
             gateway_turn(g, h->l.now);
             for (uint32_t i = 0; i < g->carrier_count; i++) {
                 if (gateway_carrier_is_finished(&g->carriers[i]))
-                    gateway_carrier_close(&g->carriers[i], h->l.now, NULL);
+                    gateway_carrier_close(&g->carriers[i], h->l.now, nullptr);
             }
         }
     }

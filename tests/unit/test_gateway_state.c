@@ -91,10 +91,10 @@ TEST(gateway_state_gives_nothing_that_the_user_could_not_ask_for)
     static const struct {
         const char *rules, *channel;
         uint8_t database, flags;
-    } cases[] = {{"-select", NULL, 1, 0},
-                 {"-client|no-evict", NULL, 0, SETTINGS_NO_EVICT},
-                 {"-client|no-touch", NULL, 0, SETTINGS_NO_TOUCH},
-                 {"-multi", NULL, 0, SETTINGS_IN_MULTI},
+    } cases[] = {{"-select", nullptr, 1, 0},
+                 {"-client|no-evict", nullptr, 0, SETTINGS_NO_EVICT},
+                 {"-client|no-touch", nullptr, 0, SETTINGS_NO_TOUCH},
+                 {"-multi", nullptr, 0, SETTINGS_IN_MULTI},
                  {"-subscribe", "news", 0, 0},
                  {"", "other", 0, 0}};
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
@@ -103,8 +103,8 @@ TEST(gateway_state_gives_nothing_that_the_user_could_not_ask_for)
         pair_open(&p, 3);
         start(&r, &p, cases[i].rules);
         claim_settings(state_of(&r, 0), 0, cases[i].database, cases[i].flags);
-        state_put_item(state_of(&r, 0), ITEM_QUEUE, 1, bytes_of(NULL, 0));
-        if (cases[i].channel != NULL)
+        state_put_item(state_of(&r, 0), ITEM_QUEUE, 1, bytes_of(nullptr, 0));
+        if (cases[i].channel != nullptr)
             state_put_item(state_of(&r, 0), ITEM_SUBSCRIBE, TOPIC_CHANNEL,
                            bytes_text(cases[i].channel));
         assert_refused(&r, OBSTACLE_LOGIN);
@@ -121,7 +121,7 @@ PAIR_TEST(3, gateway_state_does_not_take_the_id_of_another_client)
     start(&r, *state, "");
     assert_true(visitor_open(&v, r.pair, 2));
     snprintf(id, sizeof id, "%.31s", visitor_ask(&v, "CLIENT ID\n"));
-    claim_settings(state_of(&r, 0), strtoull(id, NULL, 10), 0, 0);
+    claim_settings(state_of(&r, 0), strtoull(id, nullptr, 10), 0, 0);
     fail_over(&r);
     assert_string_equal(visitor_ask(&v, "CLIENT ID\n"), id);
     assert_false(r.apps[0].is_open);
@@ -137,7 +137,7 @@ PAIR_TEST(3, gateway_state_gives_an_id_back_to_the_client_that_comes_later)
     start(&r, *state, "");
     assert_true(visitor_open(&v, r.pair, 2));
     snprintf(id, sizeof id, "%.31s", visitor_ask(&v, "CLIENT ID\n"));
-    claim_settings(state_of(&r, 0), strtoull(id, NULL, 10), 0, 0);
+    claim_settings(state_of(&r, 0), strtoull(id, nullptr, 10), 0, 0);
     pair_cut(r.pair, OLD, 2);
     pair_reset(r.pair, OLD, 2);
     rig_leader_wire(&r)->session.killed = true;

@@ -9,7 +9,7 @@
 
 static bool asks_for_relay(struct lobby *l, struct gateway_carrier *c)
 {
-    gateway_carrier_close(c, l->now, NULL);
+    gateway_carrier_close(c, l->now, nullptr);
     lobby_connect(l, c);
     return bytes_equal(buffer_bytes(&c->out), bytes_text("*2\r\n$7\r\nGATEWAY\r\n$1\r\n2\r\n"));
 }
@@ -131,7 +131,7 @@ LOBBY_TEST(gateway_returns_soon_and_later_after_each_new_break_in_the_term)
     lobby_pass(l, QUIET_MS);
     break_and_assert_return_after(l, SOON_MS);
     break_and_assert_return_after(l, 4 * SOON_MS);
-    lobby_send_frame(l, l->a, FRAME_REFUSED, bytes_of(NULL, 0));
+    lobby_send_frame(l, l->a, FRAME_REFUSED, bytes_of(nullptr, 0));
     l->news.term++;
     assert_return_after(l, SOON_MS);
 }
@@ -169,7 +169,7 @@ LOBBY_TEST(gateway_takes_a_way_that_keeps_breaking_if_it_has_no_other)
 static uint32_t fail_due_dials(struct lobby *l)
 {
     uint32_t count = 0;
-    for (struct gateway_carrier *c; (c = gateway_next_dial(l->gateway, l->now)) != NULL; count++)
+    for (struct gateway_carrier *c; (c = gateway_next_dial(l->gateway, l->now)) != nullptr; count++)
         lobby_break(l, c);
     return count;
 }
@@ -187,7 +187,7 @@ LOBBY_TEST(gateway_dials_all_addresses_only_while_its_return_is_due)
     }
     assert_true(takes(l, l->a));
     lobby_pass(l, 2 * QUIET_MS);
-    for (struct gateway_carrier *c; (c = gateway_next_dial(l->gateway, l->now)) != NULL;)
+    for (struct gateway_carrier *c; (c = gateway_next_dial(l->gateway, l->now)) != nullptr;)
         lobby_hint(l, c); /* the gateway checks that it reaches the followers */
     lobby_pass(l, 2 * SOON_MS);
     assert_int_equal(fail_due_dials(l), 0);
@@ -250,7 +250,7 @@ LOBBY_TEST(gateway_keeps_the_direct_way_open_briefly_while_its_term_lasts)
         assert_false(takes(l, l->a));
         lobby_lead(l, l->c); /* as an alias of a */
         lobby_send_frame(l, l->a, c == TERM_ENDS ? FRAME_REFUSED : FRAME_HEARTBEAT,
-                         bytes_of(NULL, 0));
+                         bytes_of(nullptr, 0));
         if (c == BREAKS || c == RELAY_BREAKS)
             lobby_break(l, c == BREAKS ? l->a : l->b);
         lobby_pass(l, 2 * PATIENCE_MS + (c == TOO_LATE ? NODE_TICK_MS : 0));

@@ -197,7 +197,7 @@ STAGE_TEST(guest_without_a_login_closes_after_the_login_timeout)
     assert_string_equal(stage_ask(g, "PING\n"), "+PONG\n");
 
     stage_reconnect(g);
-    stage_route(g)->session->user = NULL;
+    stage_route(g)->session->user = nullptr;
     stage_tick(g);
     stage_wait(g);
     assert_int_equal(g->e.passage.state, PASSAGE_OPEN);
@@ -272,9 +272,9 @@ STAGE_TEST(failover_rule_9_a_leader_refuses_a_state_that_ends_within_an_item)
 STAGE_TEST(failover_rule_9_a_leader_refuses_a_queue_that_it_would_not_have_taken)
 {
     static const char *const commands[][2] = {
-        {NULL}, {"NONSENSE"}, {"GET"}, {"CLIENT", "SETNAME"}, {"CONFIG", "RESETSTAT"}, {"EXEC"}};
+        {nullptr}, {"NONSENSE"}, {"GET"}, {"CLIENT", "SETNAME"}, {"CONFIG", "RESETSTAT"}, {"EXEC"}};
     for (size_t i = 0; i < sizeof commands / sizeof *commands; i++) {
-        uint64_t count = (uint64_t)(commands[i][0] != NULL) + (commands[i][1] != NULL);
+        uint64_t count = (uint64_t)(commands[i][0] != nullptr) + (commands[i][1] != nullptr);
         struct buffer queue;
         buffer_init(&queue, g->e.replies.allocator);
         frame_put_u64(&queue, count);

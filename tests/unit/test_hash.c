@@ -5,14 +5,14 @@
 
 TEST(hash_key_is_xxh3_on_every_node)
 {
-    assert_true(hash_key(bytes_of(NULL, 0)) == 0x2d06800538d394c2);
+    assert_true(hash_key(bytes_of(nullptr, 0)) == 0x2d06800538d394c2);
     assert_true(hash_key(bytes_text("a")) == 0xe6c632b61e964e1f);
     assert_true(hash_key(bytes_text("abc")) == 0x78af5f94892f3950);
 }
 
 TEST(hash_checksum_is_the_low_half_of_xxh3)
 {
-    assert_int_equal(hash_checksum(bytes_of(NULL, 0)), 0x38d394c2);
+    assert_int_equal(hash_checksum(bytes_of(nullptr, 0)), 0x38d394c2);
     assert_int_equal(hash_checksum(bytes_text("abc")), 0x892f3950);
 }
 

@@ -39,7 +39,7 @@ static int tear_down(void **state)
     struct fixture *f = *state;
     if (f->node > 0) {
         kill(f->node, SIGKILL);
-        waitpid(f->node, NULL, 0);
+        waitpid(f->node, nullptr, 0);
     }
     if (f->listener >= 0)
         close(f->listener);
@@ -55,12 +55,12 @@ static void answer(int listener, const char *text)
     static const char ASKED[] = "\t \t \tPING\r\nQUIT\r\n";
     char asked[sizeof ASKED] = "";
     size_t half = strlen(text) / 2;
-    int fd = accept(listener, NULL, NULL);
+    int fd = accept(listener, nullptr, nullptr);
     ssize_t bytes = recv(fd, asked, strlen(ASKED), MSG_WAITALL);
     if (bytes != (ssize_t)strlen(ASKED) || strcmp(asked, ASKED) != 0)
         _exit(1);
     send(fd, text, half, MSG_NOSIGNAL);
-    nanosleep(&(struct timespec){.tv_nsec = 20000000}, NULL);
+    nanosleep(&(struct timespec){.tv_nsec = 20000000}, nullptr);
     send(fd, text + half, strlen(text) - half, MSG_NOSIGNAL);
     shutdown(fd, SHUT_WR);
     recv(fd, asked, 1, 0);
@@ -96,7 +96,7 @@ static void assert_unhealthy(struct fixture *f, const char *text)
 {
     assert_int_equal(run(f), 1);
     assert_ptr_equal(strchr(f->line, '\n'), f->line + strlen(f->line) - 1);
-    if (strstr(f->line, text) == NULL)
+    if (strstr(f->line, text) == nullptr)
         fail_msg("\"%s\" expected in: %s", text, f->line);
 }
 

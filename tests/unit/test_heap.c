@@ -17,17 +17,17 @@ static uint8_t *take(struct fixture *f, size_t i, size_t size)
 {
     f->blocks[i] = allocator_alloc(&f->heap.allocator, size);
     f->sizes[i] = size;
-    assert_true(f->blocks[i] != NULL && (uintptr_t)f->blocks[i] % HEAP_GRAIN == 0);
+    assert_true(f->blocks[i] != nullptr && (uintptr_t)f->blocks[i] % HEAP_GRAIN == 0);
     return memset(f->blocks[i], (uint8_t)i, size);
 }
 
 static void give(struct fixture *f, size_t i)
 {
     uint8_t *block = f->blocks[i];
-    assert_true(block == NULL ||
+    assert_true(block == nullptr ||
                 (block[0] == (uint8_t)i && memcmp(block, block + 1, f->sizes[i] - 1) == 0));
     allocator_free(&f->heap.allocator, block);
-    f->blocks[i] = NULL;
+    f->blocks[i] = nullptr;
 }
 
 static int set_up(void **state)
@@ -58,7 +58,7 @@ FIXTURE_TEST(heap_keeps_the_contents_of_its_blocks)
         struct heap_zone *zone = &f->heap.zones[i % ZONES];
         if (round % 500 == 0 && zone->used_bytes > 0)
             heap_drain(&f->heap, zone, !zone->drains);
-        else if (f->blocks[i] == NULL)
+        else if (f->blocks[i] == nullptr)
             take(f, i,
                  (i % 50 == 0 ? HEAP_BLOCK_BYTES - 50 : 1) +
                      random_below(&random, i % 2 == 0 ? 60 : 2000));
@@ -100,5 +100,5 @@ FIXTURE_TEST(heap_returns_empty_zones_in_steps_and_uses_them_again)
 TEST(heap_leaves_each_block_to_memcheck_and_the_sanitizer)
 {
     extern void __asan_init(void) __attribute__((weak)); /* NOLINT: the sanitizer's own name */
-    assert_true((!unit_in_valgrind() && __asan_init == NULL) || heap_region_bytes() == 0);
+    assert_true((!unit_in_valgrind() && __asan_init == nullptr) || heap_region_bytes() == 0);
 }

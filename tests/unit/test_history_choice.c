@@ -177,7 +177,7 @@ static struct rewind_source read_source(char *word)
     uint64_t number = strtoul(word + 1, &rest, 10);
     if (word[0] == 'R')
         return (struct rewind_source){.origin = restore_origin(EPOCH_MS + number * 1000),
-                                      .known = strtoul(rest + 1, NULL, 10)};
+                                      .known = strtoul(rest + 1, nullptr, 10)};
     struct rewind_source s = {
         .origin = number + (word[0] == 'T' ? OPLOG_TERM_MARK : (uint64_t)word[0] << 8)};
     s.written = stamp_of_wall(take_ms(&rest, '='));
@@ -195,19 +195,19 @@ static int compare_sources(const void *a, const void *b)
 static struct candidate read_candidate(const char *description, struct made *m)
 {
     struct candidate c = {.sources = m->sources, .heard = &m->heard, .is_exact = true};
-    struct rewind_source *last_run = NULL;
-    char text[200], *state = NULL;
+    struct rewind_source *last_run = nullptr;
+    char text[200], *state = nullptr;
     uint64_t at_ms = 0;
     snprintf(text, sizeof text, "%s", description);
-    for (char *word = strtok_r(text, " ", &state); word != NULL;
-         word = strtok_r(NULL, " ", &state)) {
+    for (char *word = strtok_r(text, " ", &state); word != nullptr;
+         word = strtok_r(nullptr, " ", &state)) {
         char *value = strchr(word, '=');
         if (strncmp(word, "at=", 3) == 0) {
             at_ms = take_ms(&value, '=');
         } else if (strncmp(word, "end=", 4) == 0) {
             c.ended_ms = take_ms(&value, '=');
         } else if (strncmp(word, "flaws=", 6) == 0) {
-            c.flaws = (unsigned)strtoul(value + 1, NULL, 10);
+            c.flaws = (unsigned)strtoul(value + 1, nullptr, 10);
         } else {
             struct rewind_source s = read_source(word + (word[0] == '+'));
             assert_int_equal(vector_advance(&m->heard, s.origin, s.known), 0);
@@ -219,7 +219,7 @@ static struct candidate read_candidate(const char *description, struct made *m)
             c.moment_ms = stamp_greater(c.moment_ms, stamp_wall_ms(s.known));
         }
     }
-    if (last_run != NULL)
+    if (last_run != nullptr)
         last_run->is_last_run = true;
     qsort(m->sources, c.source_count, sizeof *m->sources, compare_sources);
     c.ended_ms = stamp_greater(c.ended_ms, c.moment_ms);
@@ -257,7 +257,7 @@ static void check_stories(const struct story *stories, size_t count)
         if (verdict == s->verdict && strcmp(standings, s->standings) == 0 &&
             choose(s, true, reversed) == verdict &&
             strcspn(reversed, "x") == strcspn(standings, "x") &&
-            (strchr(reversed, 'R') == NULL) == (strchr(standings, 'R') == NULL))
+            (strchr(reversed, 'R') == nullptr) == (strchr(standings, 'R') == nullptr))
             continue;
         print_error("%s: verdict %d, %s; reversed: %s\n", s->name, verdict, standings, reversed);
         are_right = false;
@@ -268,7 +268,7 @@ static void check_stories(const struct story *stories, size_t count)
 TEST(history_choice_refuses_no_ordinary_case)
 {
     check_stories(ORDINARY, sizeof ORDINARY / sizeof *ORDINARY);
-    assert_int_equal(choose_history(NULL, 0), VERDICT_NONE);
+    assert_int_equal(choose_history(nullptr, 0), VERDICT_NONE);
 }
 
 TEST(history_choice_takes_the_side_of_the_leader_or_the_greater_one)

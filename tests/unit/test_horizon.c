@@ -102,7 +102,7 @@ CONFIRMING_TEST(horizon_is_before_what_a_member_writes_under_an_expiry)
     confirming_limit(t->c, CONFIRMING_WRITER, t->now);
     assert_int_equal(horizon(t), t->past - 2);
     part.tombstone = true;
-    part.value = bytes_of(NULL, 0);
+    part.value = bytes_of(nullptr, 0);
     part.stamp += 2;
     confirming_hold(t, part);
     assert_int_equal(horizon(t), 0);

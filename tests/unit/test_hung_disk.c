@@ -33,7 +33,7 @@ static bool has_told(struct pair *p, const char *text)
     struct notice notice;
     bool found = false;
     while (notice_take(&p->nodes[A].node->replica.notices, &notice))
-        found = found || strstr(notice.text, text) != NULL;
+        found = found || strstr(notice.text, text) != nullptr;
     return found;
 }
 

@@ -116,7 +116,7 @@ JOIN_TEST(a_node_that_comes_back_has_what_it_missed_before_it_answers)
     assert_string_equal(pair_command(p, 0, "SET k new"), "OK");
     pair_start(p, 1);
     uint32_t refused = 0;
-    while (strstr(pair_command(p, 1, "GET k"), "ERROR LOADING") != NULL) {
+    while (strstr(pair_command(p, 1, "GET k"), "ERROR LOADING") != nullptr) {
         refused++;
         if (!pair_turn(p))
             pair_tick(p);
@@ -174,7 +174,7 @@ JOIN_TEST(what_is_written_after_the_link_was_made_does_not_prolong_the_joining)
     start_two(p);
     pair_stop(p, 1);
     pair_start(p, 1);
-    while (pair_link(p, 1, 0, LINK_RECEIVER) == NULL ||
+    while (pair_link(p, 1, 0, LINK_RECEIVER) == nullptr ||
            pair_link(p, 1, 0, LINK_RECEIVER)->state != LINK_LIVE)
         assert_true(pair_turn(p) || (pair_tick(p), true));
     for (uint32_t i = 0; !is_ready(p, 1); i++) {
@@ -202,7 +202,7 @@ JOIN_TEST(nobody_is_given_up_while_a_delta_takes_several_turns)
     pair_start(p, 2);
     for (uint32_t turns = 0; !is_ready(p, 2); turns++) {
         const struct link *source = p->nodes[2].node->mesh.delta_source;
-        if (source != NULL && source->delta_in.begun)
+        if (source != nullptr && source->delta_in.begun)
             p->unreachable[1][2] = p->unreachable[2][1] = false;
         pair_turn(p);
         pair_tick(p);
@@ -245,7 +245,7 @@ JOIN_TEST(the_next_peer_is_asked_if_the_first_one_hangs)
     start_all_but_a(p);
     pair_start(p, 0);
     const struct mesh *mesh = &p->nodes[0].node->mesh;
-    for (uint32_t i = 0; mesh->delta_source == NULL; i++) {
+    for (uint32_t i = 0; mesh->delta_source == nullptr; i++) {
         assert_true(i < 100);
         pair_turn(p);
     }
@@ -284,8 +284,8 @@ JOIN_TEST(peers_that_hang_by_turns_do_not_prevent_a_start)
         for (uint32_t turns = 0; turns < 20; turns++) {
             pair_turn(p);
             for (uint32_t i = 1; i < 3; i++)
-                p->stalled[i][0] =
-                    mesh->delta_source != NULL && mesh->delta_source->member->name[0] == "abc"[i];
+                p->stalled[i][0] = mesh->delta_source != nullptr &&
+                                   mesh->delta_source->member->name[0] == "abc"[i];
         }
     }
 }
@@ -901,7 +901,7 @@ JOIN_TEST(a_new_node_waits_for_a_peer_that_was_down_and_has_begun_to_link)
     pair_start(p, 0);
     struct mesh *mesh = &p->nodes[0].node->mesh;
     peer_open(&x, p->nodes[0].node, p->now, LINK_RECEIVER);
-    peer_hello(&x, NULL, 0);
+    peer_hello(&x, nullptr, 0);
     for (uint32_t i = 0; i < mesh->members.address_count; i++) {
         mesh->members.addresses[i]->member = x.link.member;
         mesh->members.addresses[i]->absent = true;

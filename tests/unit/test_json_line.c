@@ -13,7 +13,7 @@ static const char *fault_of_line(const char *head, const char *unit, size_t coun
     struct allocator allocator = allocator_of_c_library();
     struct buffer text, line;
     uint64_t number = 0;
-    const char *fault = NULL;
+    const char *fault = nullptr;
     buffer_init(&text, &allocator);
     buffer_init(&line, &allocator);
     buffer_append_text(&text, head);
@@ -22,12 +22,12 @@ static const char *fault_of_line(const char *head, const char *unit, size_t coun
     FILE *in = fmemopen(text.data, buffer_size(&text), "r");
     const struct json_line_limits limits = {SHORT_VALUE_BYTES, UINT64_MAX};
     int result = json_line_read(in, limits, &line, &number, &fault);
-    assert_int_equal(result, fault != NULL ? -EINVAL : 1);
+    assert_int_equal(result, fault != nullptr ? -EINVAL : 1);
     assert_true(ftell(in) <= read_max);
     assert_int_equal(fclose(in), 0);
     buffer_close(&text);
     buffer_close(&line);
-    return fault != NULL ? fault : "";
+    return fault != nullptr ? fault : "";
 }
 
 TEST(json_line_gives_up_a_line_without_an_end)

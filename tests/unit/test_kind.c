@@ -33,7 +33,7 @@ static struct record record_of_kind(uint8_t kind, uint8_t room[POSITION_BYTES])
     rec.value = bytes_of(ZEROS, kind == RECORD_EXPIRY  ? EXPIRY_VALUE_BYTES
                                 : kind == RECORD_COUNT ? RECORD_SHARE_BYTES
                                                        : 0);
-    if (kind < KINDS && record_kinds[kind].is_valid != NULL)
+    if (kind < KINDS && record_kinds[kind].is_valid != nullptr)
         find_valid_part(&rec);
     if (kind == RECORD_SCORE)
         rec.value = score_write(1, room);

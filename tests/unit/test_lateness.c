@@ -59,7 +59,7 @@ static void suffer(struct pair *p, uint64_t ms, const struct sickness *nodes)
         p->now.mono_ms += PAIR_STEP_MS;
         for (uint32_t i = 0; i < p->size; i++) {
             const struct sickness *s = &nodes[i];
-            if (p->nodes[i].node != NULL)
+            if (p->nodes[i].node != nullptr)
                 step_node(p, i, s, s->period_ms != 0 && passed_ms % s->period_ms != 0);
         }
         pair_settle(p);

@@ -33,7 +33,7 @@ static void assert_reply(struct pair *p, uint32_t node, const char *line, const 
     struct visitor v;
     assert_true(visitor_open(&v, p, node));
     const char *got = visitor_ask(&v, line);
-    if (strstr(got, reply) == NULL)
+    if (strstr(got, reply) == nullptr)
         fail_msg("%s got '%s'", line, got);
     session_close(&v.session);
 }

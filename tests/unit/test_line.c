@@ -53,7 +53,7 @@ FIXTURE_TEST(line_next_asks_for_more_without_a_line_end)
     struct bytes line;
     assert_int_equal(line_next(bytes_text("GET a"), 0, &line), 0);
     assert_int_equal(line_next(bytes_text("GET a\r"), 0, &line), 0);
-    assert_int_equal(line_next(bytes_of(NULL, 0), 0, &line), 0);
+    assert_int_equal(line_next(bytes_of(nullptr, 0), 0, &line), 0);
 }
 
 FIXTURE_TEST(line_next_goes_on_where_it_searched)
@@ -70,7 +70,7 @@ FIXTURE_TEST(line_last_leaves_a_return_out)
     assert_bytes_are(line_last(bytes_text("GET a")), "GET a");
     assert_bytes_are(line_last(bytes_text("GET a\r")), "GET a");
     assert_bytes_are(line_last(bytes_text("\r")), "");
-    assert_int_equal(line_last(bytes_of(NULL, 0)).size, 0);
+    assert_int_equal(line_last(bytes_of(nullptr, 0)).size, 0);
 }
 
 FIXTURE_TEST(line_first_word_skips_spaces)
@@ -78,7 +78,7 @@ FIXTURE_TEST(line_first_word_skips_spaces)
     assert_bytes_are(line_first_word(bytes_text(" \t GET a")), "GET");
     assert_bytes_are(line_first_word(bytes_text("GET")), "GET");
     assert_int_equal(line_first_word(bytes_text("  \t")).size, 0);
-    assert_int_equal(line_first_word(bytes_of(NULL, 0)).size, 0);
+    assert_int_equal(line_first_word(bytes_of(nullptr, 0)).size, 0);
 }
 
 /* --- words --------------------------------------------------------------------------------- */
@@ -245,5 +245,5 @@ FIXTURE_TEST(line_second_words_are_those_of_complete_lines)
     text = bytes_text("  GET\tb  \nGET cut");
     assert_int_equal(line_second_words(text, seconds, 3), 1);
     assert_true(bytes_equal(seconds[0], bytes_text("b")));
-    assert_int_equal(line_second_words(bytes_of(NULL, 0), seconds, 3), 0);
+    assert_int_equal(line_second_words(bytes_of(nullptr, 0), seconds, 3), 0);
 }

@@ -113,7 +113,7 @@ PAIR_TEST(3, link_refuses_another_cluster_and_both_say_so)
     pair_run(p, 100);
     assert_true(noticed(p, 1, ": cluster name 'test', this node is of cluster 'other'"));
     assert_true(noticed(p, 0, "refused by b: cluster name 'test'"));
-    assert_true(strstr(pair_command(p, 0, "PEERS"), "state=refused") != NULL);
+    assert_true(strstr(pair_command(p, 0, "PEERS"), "state=refused") != nullptr);
     assert_int_equal(p->nodes[1].node->mesh.members.count, 0);
 }
 
@@ -198,7 +198,7 @@ PAIR_TEST(3, link_that_dialled_another_protocol_version_gives_up)
     assert_int_equal(peer_take(&x, &payload), FRAME_REFUSED);
     assert_true(link_is_finished(&x.link));
     peer_close(&x);
-    assert_true(strstr(pair_command(p, 0, "PEERS"), "state=refused") != NULL);
+    assert_true(strstr(pair_command(p, 0, "PEERS"), "state=refused") != nullptr);
 }
 
 PAIR_TEST(3, link_refuses_when_there_is_no_room_for_a_member)
@@ -213,7 +213,7 @@ PAIR_TEST(3, link_refuses_when_there_is_no_room_for_a_member)
         assert_non_null(members_add(&p->nodes[0].node->mesh.members, bytes_text(name)));
     }
     peer_open(&x, p->nodes[0].node, p->now, LINK_RECEIVER);
-    peer_hello(&x, NULL, 0);
+    peer_hello(&x, nullptr, 0);
     assert_int_equal(peer_take(&x, &payload), FRAME_REFUSED);
     assert_int_equal(frame_read_u16(&payload), 5);
     peer_close(&x);
@@ -268,7 +268,7 @@ PAIR_TEST(3, link_closes_when_the_handshake_is_not_answered)
     assert_false(list_is_empty(&p->wires));
     pair_run(p, 200);
     assert_true(strstr(p->nodes[0].node->mesh.members.addresses[0]->reason,
-                       "no answer to the handshake for 5000 ms") != NULL);
+                       "no answer to the handshake for 5000 ms") != nullptr);
 }
 
 PAIR_TEST(3, link_that_goes_on_talking_slowly_stays)
@@ -277,7 +277,7 @@ PAIR_TEST(3, link_that_goes_on_talking_slowly_stays)
     struct peer x;
     pair_start(p, 0);
     peer_open(&x, p->nodes[0].node, p->now, LINK_RECEIVER);
-    peer_hello(&x, NULL, 0);
+    peer_hello(&x, nullptr, 0);
     peer_begin(&x);
     for (uint32_t i = 0; i < 40; i++)
         frame_put_u64(&x.frame, i);
@@ -354,12 +354,12 @@ PAIR_TEST(3, link_from_the_same_run_takes_the_place_of_a_dead_one)
     struct peer first, second;
     pair_start(p, 0);
     peer_open(&first, p->nodes[0].node, p->now, LINK_RECEIVER);
-    peer_hello(&first, NULL, 0);
+    peer_hello(&first, nullptr, 0);
     peer_open(&second, p->nodes[0].node, p->now, LINK_RECEIVER);
-    peer_hello(&second, NULL, 0);
+    peer_hello(&second, nullptr, 0);
     assert_ptr_equal(first.link.member->receiver, &first.link);
     assert_int_equal(first.link.state, LINK_LIVE);
-    peer_heartbeat(&second, NULL);
+    peer_heartbeat(&second, nullptr);
     assert_ptr_equal(second.link.member->receiver, &second.link);
     assert_true(link_is_finished(&first.link));
     peer_close(&first);

@@ -25,7 +25,7 @@ COMPARING_TEST(gap_stays_if_the_delta_ends_before_the_stream_begins)
     struct comparing *c = *state;
     comparing_ask(c);
     begin_until(c, 100);
-    peer_records(&c->f.x, 102, 200, NULL, 0);
+    peer_records(&c->f.x, 102, 200, nullptr, 0);
     peer_delta_finish(&c->f.x);
     situation_assert_ended(&c->f, "hole");
     assert_int_equal(merged(c), 100);
@@ -36,13 +36,13 @@ COMPARING_TEST(gap_during_a_delta_needs_another_delta)
     struct comparing *c = *state;
     comparing_ask(c);
     begin_until(c, 100);
-    peer_records(&c->f.x, 100, 200, NULL, 0);
+    peer_records(&c->f.x, 100, 200, nullptr, 0);
     peer_number(&c->f.x, FRAME_GAP, 300);
     peer_delta_finish(&c->f.x);
     assert_int_equal(merged(c), 100);
     assert_true(catch_up_is_under_way(&c->f.node->mesh));
     begin_until(c, 300);
-    peer_records(&c->f.x, 300, 400, NULL, 0);
+    peer_records(&c->f.x, 300, 400, nullptr, 0);
     peer_delta_finish(&c->f.x);
     assert_int_equal(merged(c), 400);
     assert_false(catch_up_is_under_way(&c->f.node->mesh));
@@ -71,7 +71,7 @@ COMPARING_TEST(gap_discards_the_beginning_of_a_request)
     peer_unfinished(&c->f.x, 0, 10, &rec, 1);
     peer_number(&c->f.x, FRAME_GAP, 300);
     begin_until(c, 300);
-    peer_records(&c->f.x, 300, 400, NULL, 0);
+    peer_records(&c->f.x, 300, 400, nullptr, 0);
     assert_int_equal(c->f.x.link.state, LINK_LIVE);
     assert_false(comparing_has(c, "half", 10));
 }
@@ -89,7 +89,7 @@ COMPARING_TEST(gap_is_not_closed_by_stamps_from_the_future)
     uint64_t future = stamp_of_wall(c->f.pair.now.wall_ms + 60000);
     struct vector dropped;
     comparing_link(c);
-    peer_records(&c->f.x, 0, future, NULL, 0);
+    peer_records(&c->f.x, 0, future, nullptr, 0);
     assert_refused(c);
     comparing_ask(c);
     begin_until(c, future);
@@ -99,7 +99,7 @@ COMPARING_TEST(gap_is_not_closed_by_stamps_from_the_future)
         comparing_ask(c);
         begin_until(c, 100);
         peer_mark(&c->f.x, STORE_PARTITIONS);
-        peer_delta_end(&c->f.x, i == 0 ? &dropped : NULL, i == 0 ? 0 : future);
+        peer_delta_end(&c->f.x, i == 0 ? &dropped : nullptr, i == 0 ? 0 : future);
         assert_refused(c);
     }
     vector_close(&dropped);
@@ -185,7 +185,7 @@ COMPARING_TEST(gap_in_the_log_stops_the_flow_of_its_term)
     assert_false(link_origin_flows(mesh, term + 1));
     c->f.x.link.candidacy.has_gap = true;
     assert_false(link_origin_flows(mesh, term));
-    mesh->election.chosen = NULL;
+    mesh->election.chosen = nullptr;
     mesh->replica->log.term = term;
     assert_true(link_origin_flows(mesh, term));
     mesh->replica->log.term = 0;
@@ -217,7 +217,7 @@ COMPARING_TEST(gap_in_the_log_waits_for_an_election_that_is_under_way)
     mesh->election.leaderless_mono_ms = now.mono_ms + LINK_AHEAD_MS;
     for (int i = 0; i < 4; i++, now.mono_ms += LINK_AHEAD_MS) {
         assert_null(mesh->delta_source);
-        mesh->election.leader_link = i == 2 ? &c->f.x.link : NULL; /* a leader that is silent */
+        mesh->election.leader_link = i == 2 ? &c->f.x.link : nullptr; /* a leader that is silent */
         catch_up_tick(mesh, now);
     }
     assert_non_null(mesh->delta_source);

@@ -43,7 +43,7 @@ static void send_frame(struct peer *x, enum frame_type type)
     struct peer_entry entry;
     switch (type) {
     case FRAME_HELLO:
-        peer_hello(x, NULL, 0);
+        peer_hello(x, nullptr, 0);
         break;
     case FRAME_REFUSED:
         frame_put_u16(peer_begin(x), 3);
@@ -51,7 +51,7 @@ static void send_frame(struct peer *x, enum frame_type type)
         peer_send(x, type);
         break;
     case FRAME_HEARTBEAT:
-        peer_heartbeat(x, NULL);
+        peer_heartbeat(x, nullptr);
         break;
     case FRAME_MEMBERS:
         peer_members(x, "m", "", 0);
@@ -74,10 +74,10 @@ static void send_frame(struct peer *x, enum frame_type type)
         peer_send(x, type);
         break;
     case FRAME_DELTA_REQUEST:
-        peer_ask(x, NULL);
+        peer_ask(x, nullptr);
         break;
     case FRAME_DELTA_BEGIN:
-        peer_delta_begin(x, 0, NULL);
+        peer_delta_begin(x, 0, nullptr);
         break;
     case FRAME_DELTA_RECORDS:
         peer_delta_records(x, &rec, 1);
@@ -93,7 +93,7 @@ static void send_frame(struct peer *x, enum frame_type type)
         peer_delta_parts(x, "k", 7, 7, 0);
         break;
     case FRAME_DELTA_END:
-        peer_delta_end(x, NULL, 0);
+        peer_delta_end(x, nullptr, 0);
         break;
     case FRAME_DIGEST:
         peer_digest(x, x->node->replica.store);

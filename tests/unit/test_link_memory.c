@@ -76,7 +76,7 @@ static void drain(struct fixture *f)
 
 static void ask_delta(struct fixture *f)
 {
-    peer_ask(&f->x, NULL);
+    peer_ask(&f->x, nullptr);
     drain(f);
 }
 
@@ -141,7 +141,7 @@ static void ask_lists(struct fixture *f)
     struct vector has;
     vector_init(&has, &f->x.allocator);
     vector_advance(&has, f->node->replica.origin, f->node->replica.last_write);
-    peer_request(&f->x, PEER_SCRUBS, 0, STORE_GROUPS, &has, NULL);
+    peer_request(&f->x, PEER_SCRUBS, 0, STORE_GROUPS, &has, nullptr);
     vector_close(&has);
     while (f->node->mesh.deltas_out != 0 && f->x.link.state != LINK_CLOSED)
         drain(f);
@@ -302,8 +302,8 @@ TEST(node_new_returns_null_without_memory)
         failing_allocator_arm(&p.allocator, n);
         struct node *node = node_new(&p.nodes[0].config, &p.allocator.allocator, p.now);
         bool failed = failing_allocator_disarm(&p.allocator);
-        assert_int_equal(node == NULL, failed);
-        if (node != NULL)
+        assert_int_equal(node == nullptr, failed);
+        if (node != nullptr)
             node_free(node);
         assert_int_equal(p.allocator.live, 0);
         if (!failed)

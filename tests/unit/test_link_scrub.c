@@ -52,7 +52,7 @@ static void serve(struct comparing *c, uint32_t group, const struct vector *vect
     for (size_t i = 0; i < count; i += most)
         peer_delta_list(&c->f.x, entries + i, count - i < most ? count - i : most);
     peer_mark(&c->f.x, (group + 1) * STORE_GROUP_PARTITIONS);
-    peer_delta_end(&c->f.x, NULL, 0);
+    peer_delta_end(&c->f.x, nullptr, 0);
     assert_int_equal(c->f.x.link.state, LINK_LIVE);
 }
 
@@ -104,7 +104,7 @@ COMPARING_TEST(link_scrub_waits_for_a_delta_under_way)
     comparing_ask(c);
     tell_nothing(c);
     assert_int_equal(requested_group(c), -1);
-    peer_delta_begin(&c->f.x, 0, NULL);
+    peer_delta_begin(&c->f.x, 0, nullptr);
     struct record rec = comparing_record(c->keys[1], 2000, c->f.x.origin);
     peer_delta_records(&c->f.x, &rec, 1);
     peer_delta_finish(&c->f.x);
@@ -123,15 +123,16 @@ COMPARING_TEST(link_scrub_goes_on_where_it_stopped_when_it_has_brought_enough)
     comparing_link(c);
     tell_nothing(c);
     assert_int_equal(requested_group(c), 0);
-    serve(c, 0, NULL, entries, LINK_SCRUB_ENTRIES - 1); /* one is left: so there is a next group */
+    serve(c, 0, nullptr, entries,
+          LINK_SCRUB_ENTRIES - 1); /* one is left: so there is a next group */
     assert_int_equal(requested_group(c), 1);
-    serve(c, 1, NULL, entries, 1);
+    serve(c, 1, nullptr, entries, 1);
     assert_int_equal(requested_group(c), -1);
     tell_nothing(c);
     for (uint32_t i = 0; i < STORE_GROUPS; i++) {
         uint32_t group = (2 + i) % STORE_GROUPS; /* … and round once */
         assert_int_equal(requested_group(c), group);
-        serve(c, group, NULL, NULL, 0);
+        serve(c, group, nullptr, nullptr, 0);
     }
     assert_int_equal(requested_group(c), -1);
     assert_int_equal(c->f.node->replica.counters.divergence_repaired, 0);
@@ -146,7 +147,7 @@ COMPARING_TEST(link_scrub_pauses_after_a_group_that_has_brought_very_much)
     tell_nothing(c);
     assert_int_equal(requested_group(c), GROUP_OF(c->partition));
     c->f.node->mesh.delta_source->delta_in.entries = 2 * LINK_SCRUB_EXCESS_ENTRIES;
-    serve(c, GROUP_OF(c->partition), NULL, entries, LINK_SCRUB_ENTRIES);
+    serve(c, GROUP_OF(c->partition), nullptr, entries, LINK_SCRUB_ENTRIES);
     for (int i = 0; i < 2; i++) {
         tell_nothing(c);
         assert_int_equal(requested_group(c), -1);
@@ -165,10 +166,10 @@ COMPARING_TEST(link_scrub_lets_what_is_late_flow_and_counts_nothing)
     comparing_link(c);
     tell_nothing(c);
     int group = requested_group(c);
-    peer_delta_begin(&c->f.x, PEER_CHECKED, NULL);
+    peer_delta_begin(&c->f.x, PEER_CHECKED, nullptr);
     peer_delta_records(&c->f.x, &late, 1);
     peer_mark_listed(&c->f.x, ((uint32_t)group + 1) * STORE_GROUP_PARTITIONS);
-    peer_delta_end(&c->f.x, NULL, 0);
+    peer_delta_end(&c->f.x, nullptr, 0);
     assert_true(comparing_has(c, c->keys[0], 10));
     assert_true(comparing_has(c, c->keys[1], 11));
     assert_int_equal(c->f.node->replica.counters.divergence_repaired, 0);
@@ -193,7 +194,7 @@ COMPARING_TEST(link_scrub_fetches_a_group_whole_when_something_covered_is_missin
     peer_delta_list(&c->f.x, &e, 1);
     peer_mark_listed(&c->f.x, c->partition + 1);
     peer_mark(&c->f.x, (group + 1) * STORE_GROUP_PARTITIONS);
-    peer_delta_end(&c->f.x, NULL, 0);
+    peer_delta_end(&c->f.x, nullptr, 0);
     assert_int_equal(c->f.node->replica.counters.divergence_repaired, 1);
     assert_int_equal(take_request(c, &origins), group);
     assert_int_equal(origins, 0); /* as if it had nothing: then it is sent */
@@ -201,7 +202,7 @@ COMPARING_TEST(link_scrub_fetches_a_group_whole_when_something_covered_is_missin
     peer_mark(&c->f.x, c->partition);
     peer_delta_records(&c->f.x, &newer, 1);
     peer_mark(&c->f.x, (group + 1) * STORE_GROUP_PARTITIONS);
-    peer_delta_end(&c->f.x, NULL, 0);
+    peer_delta_end(&c->f.x, nullptr, 0);
     assert_true(comparing_has(c, c->keys[0], 20));
     assert_int_equal(c->f.node->replica.counters.divergence_repaired, 1);
     assert_int_equal(requested_group(c), -1);
@@ -218,7 +219,7 @@ static uint32_t digests_told(struct comparing *c, uint64_t ms)
     for (uint64_t passed = 0; passed < ms; passed += 500) {
         c->f.x.now.wall_ms += 500;
         c->f.x.now.mono_ms += 500;
-        peer_heartbeat(&c->f.x, NULL);
+        peer_heartbeat(&c->f.x, nullptr);
         link_tick(&c->f.x.link, c->f.x.now);
         while ((type = peer_take(&c->f.x, &payload)) != 0)
             count += type == FRAME_DIGEST;
@@ -232,14 +233,14 @@ COMPARING_TEST(link_tells_digests_at_once_and_every_ten_seconds)
     struct frame_reader payload;
     comparing_dial(c);
     assert_int_equal(digests_told(c, 1000), 0); /* nobody knows yet what is missing */
-    peer_ask(&c->f.x, NULL);
+    peer_ask(&c->f.x, nullptr);
     assert_true(peer_take_until(&c->f.x, FRAME_DELTA_END, &payload));
     assert_int_equal(digests_told(c, 500), 1);
     assert_int_equal(digests_told(c, LINK_DIGEST_MS - 500), 0);
     assert_int_equal(digests_told(c, 3 * LINK_DIGEST_MS), 3);
     assert_int_equal(digests_told(c, 3000), 1);
     /* After a delta it is known soonest whether that was all. */
-    peer_ask(&c->f.x, NULL);
+    peer_ask(&c->f.x, nullptr);
     assert_true(peer_take_until(&c->f.x, FRAME_DELTA_END, &payload));
     assert_int_equal(digests_told(c, 500), 1);
     assert_int_equal(digests_told(c, 500), 0);
@@ -285,7 +286,7 @@ static void lose(struct store *s, const char *key)
     struct record rec;
     assert_true(store_find(s, bytes_text(key), &rec));
     rec.tombstone = true;
-    rec.value = bytes_of(NULL, 0);
+    rec.value = bytes_of(nullptr, 0);
     rec.key = bytes_text(key);
     assert_int_equal(store_merge(s, &rec, false), STORE_MERGED);
     store_drop(s, &rec);
@@ -358,7 +359,7 @@ TEST(nodes_repair_a_large_hash)
     struct record gone = part;
     gone.part = part.part = bytes_text("f8");
     gone.tombstone = true;
-    gone.value = bytes_of(NULL, 0);
+    gone.value = bytes_of(nullptr, 0);
     gone.stamp = store_parts_newest(other, &gone);
     assert_int_equal(store_merge(other, &gone, false), STORE_MERGED);
     store_drop(other, &gone);

@@ -239,7 +239,7 @@ PAIR_TEST(3, link_survives_a_gap_that_crosses_a_delta_request)
     while (p->nodes[1].node->replica.counters.deltas_received == deltas)
         pair_run(p, PAIR_STEP_MS);
     p->stalled[1][0] = true;
-    for (int i = 0; i < 90 && p->nodes[1].node->mesh.delta_source == NULL; i++)
+    for (int i = 0; i < 90 && p->nodes[1].node->mesh.delta_source == nullptr; i++)
         pair_run(p, PAIR_STEP_MS);
     assert_non_null(p->nodes[1].node->mesh.delta_source);
     uint32_t dials = p->dials;
@@ -286,7 +286,7 @@ PAIR_TEST(3, link_output_is_bounded_while_the_peer_takes_nothing)
     struct frame_reader payload;
     pair_start(p, 0);
     peer_open(&x, p->nodes[0].node, p->now, LINK_SENDER);
-    peer_hello(&x, NULL, 0);
+    peer_hello(&x, nullptr, 0);
     assert_true(peer_take_until(&x, FRAME_MEMBERS, &payload));
     peer_number(&x, FRAME_STREAM, 0);
     write_keys(p, 0, "k", 900, 1000);

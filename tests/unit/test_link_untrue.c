@@ -16,7 +16,7 @@ static void assert_handshake_refused(const char *name, const char *cluster, cons
     f.x.cluster = cluster;
     f.x.host = host;
     f.x.origin = origin;
-    peer_hello(&f.x, NULL, 0);
+    peer_hello(&f.x, nullptr, 0);
     situation_assert_ended(&f, "malformed handshake");
     situation_close(&f);
 }
@@ -63,7 +63,7 @@ TEST(link_ends_at_records_that_are_not_of_the_stream)
         situation_open(&f, RECEIVER_LIVE);
         struct record rec = {
             .key = bytes_text("k"), .value = bytes_text("v"), .stamp = 15, .origin = f.x.origin};
-        peer_records(&f.x, 0, 10, NULL, 0);
+        peer_records(&f.x, 0, 10, nullptr, 0);
         uint64_t after = 10, through = 20;
         switch (i) {
         case 0:
@@ -95,7 +95,7 @@ TEST(link_ends_at_a_range_of_the_stream_that_goes_back)
     for (int has_gap = 0; has_gap <= 1; has_gap++) {
         struct fixture f;
         situation_open(&f, has_gap ? RECEIVER_DELTA : RECEIVER_LIVE);
-        peer_records(&f.x, 300, 200, NULL, 0);
+        peer_records(&f.x, 300, 200, nullptr, 0);
         situation_assert_ended(&f, "malformed frame");
         situation_close(&f);
     }
@@ -105,15 +105,15 @@ TEST(link_ends_at_a_hole_in_the_stream)
 {
     struct fixture f;
     situation_open(&f, RECEIVER_LIVE);
-    peer_records(&f.x, 0, 10, NULL, 0);
-    peer_records(&f.x, 11, 20, NULL, 0);
+    peer_records(&f.x, 0, 10, nullptr, 0);
+    peer_records(&f.x, 11, 20, nullptr, 0);
     situation_assert_ended(&f, "its stream has a hole");
     situation_close(&f);
     situation_open(&f, RECEIVER_DELTA);
-    peer_records(&f.x, 200, 300, NULL, 0);
-    peer_records(&f.x, 300, 400, NULL, 0);
+    peer_records(&f.x, 200, 300, nullptr, 0);
+    peer_records(&f.x, 300, 400, nullptr, 0);
     assert_int_equal(f.x.link.state, LINK_LIVE);
-    peer_records(&f.x, 401, 500, NULL, 0);
+    peer_records(&f.x, 401, 500, nullptr, 0);
     situation_assert_ended(&f, "its stream has a hole");
     assert_int_equal(vector_get(&f.node->replica.vector, f.x.origin), 0);
     situation_close(&f);
@@ -135,7 +135,7 @@ TEST(link_ends_at_a_stamp_that_no_clock_can_reach)
         else if (i == 2)
             peer_delta_begin(&f.x, 0, &vector);
         else
-            peer_delta_begin(&f.x, 0, NULL);
+            peer_delta_begin(&f.x, 0, nullptr);
         if (i == 3)
             peer_delta_records(&f.x, &rec, 1);
         situation_assert_ended(&f, "");
@@ -157,7 +157,7 @@ TEST(link_ends_at_a_record_from_further_ahead_than_clocks_may_differ)
         if (i < 2) {
             peer_records(&f.x, 0, rec.stamp, &rec, 1);
         } else {
-            peer_delta_begin(&f.x, 0, NULL);
+            peer_delta_begin(&f.x, 0, nullptr);
             peer_delta_records(&f.x, &rec, 1);
         }
         if (i % 2 == 0)
@@ -174,7 +174,7 @@ TEST(link_ends_at_a_delta_that_makes_no_sense)
     for (int i = 0; i < 4; i++) {
         struct fixture f;
         situation_open(&f, RECEIVER_DELTA);
-        peer_delta_begin(&f.x, 0, NULL);
+        peer_delta_begin(&f.x, 0, nullptr);
         peer_mark(&f.x, 7);
         assert_int_equal(f.x.link.state, LINK_LIVE);
         if (i == 0)
@@ -182,7 +182,7 @@ TEST(link_ends_at_a_delta_that_makes_no_sense)
         else if (i == 1)
             peer_mark(&f.x, STORE_PARTITIONS + 1);
         else if (i == 2)
-            peer_delta_begin(&f.x, 0, NULL);
+            peer_delta_begin(&f.x, 0, nullptr);
         else
             peer_mark(&f.x, 0);
         situation_assert_ended(&f, "");
@@ -205,19 +205,19 @@ TEST(link_ends_at_the_end_of_a_delta_that_has_not_come)
     for (int i = 0; i < 5; i++) {
         struct fixture f;
         situation_open(&f, RECEIVER_DELTA);
-        peer_delta_begin(&f.x, 0, NULL);
+        peer_delta_begin(&f.x, 0, nullptr);
         peer_mark(&f.x, STORE_PARTITIONS - (i == 0));
         assert_int_equal(f.x.link.state, LINK_LIVE);
         if (i == 0)
-            peer_delta_end(&f.x, NULL, 0); /* a partition is missing */
+            peer_delta_end(&f.x, nullptr, 0); /* a partition is missing */
         else if (i == 1)
-            peer_delta_end(&f.x, NULL, STAMP_MAX + 1);
+            peer_delta_end(&f.x, nullptr, STAMP_MAX + 1);
         else if (i == 2)
             end_delta(&f.x, 0, 15); /* half an entry of a vector */
         else if (i == 3)
             peer_mark(&f.x, STORE_PARTITIONS);
         else
-            peer_delta_begin(&f.x, 0, NULL);
+            peer_delta_begin(&f.x, 0, nullptr);
         situation_assert_ended(&f, i < 4 ? "malformed frame" : "not asked for");
         assert_int_equal(f.node->replica.counters.deltas_received, 0);
         situation_close(&f);
@@ -231,7 +231,7 @@ TEST(link_ends_at_a_part_of_an_entry_of_a_list)
     for (size_t i = 0; i < 3; i++) {
         struct fixture f;
         situation_open(&f, RECEIVER_DELTA);
-        peer_delta_begin(&f.x, PEER_CHECKED, NULL);
+        peer_delta_begin(&f.x, PEER_CHECKED, nullptr);
         buffer_append(peer_begin(&f.x), bytes_of(zeros, SIZES[i]));
         peer_send(&f.x, FRAME_DELTA_LIST);
         situation_assert_ended(&f, "malformed frame of type 12");
@@ -252,7 +252,7 @@ TEST(link_ends_at_a_list_that_never_ends)
         struct record rec = {.key = bytes_text("k"), .stamp = 5, .origin = 77};
         struct record dead = {
             .key = bytes_text("dead"), .stamp = 5, .origin = 77, .tombstone = true};
-        peer_delta_begin(&f.x, PEER_CHECKED, NULL);
+        peer_delta_begin(&f.x, PEER_CHECKED, nullptr);
         for (size_t left = LINK_LIST_ENTRIES_MAX; left > 0;) {
             size_t count = left < a_frame ? left : a_frame;
             peer_delta_list(&f.x, entries, count);
@@ -285,7 +285,7 @@ TEST(link_ends_when_digests_are_wanted_of_a_delta_that_has_begun)
     want_digests(&f);
     want_digests(&f); /* odd, but it does no harm */
     assert_int_equal(f.x.link.state, LINK_LIVE);
-    peer_delta_begin(&f.x, PEER_CHECKED, NULL);
+    peer_delta_begin(&f.x, PEER_CHECKED, nullptr);
     want_digests(&f);
     situation_assert_ended(&f, "it asked for digests without a delta to send");
     situation_close(&f);
@@ -307,7 +307,7 @@ TEST(link_ends_when_a_scrub_is_answered_by_something_else)
             want_digests(&f);
             situation_assert_ended(&f, "it asked for digests");
         } else {
-            peer_delta_begin(&f.x, PEER_CHECKED, NULL);
+            peer_delta_begin(&f.x, PEER_CHECKED, nullptr);
             assert_int_equal(f.x.link.state, LINK_LIVE);
             uint32_t first = group * STORE_GROUP_PARTITIONS;
             peer_mark(&f.x, i == 1 ? first : first + STORE_GROUP_PARTITIONS + 1);
@@ -323,9 +323,9 @@ TEST(link_ends_at_a_delta_request_while_one_is_served)
     struct fixture f;
     situation_open(&f, SENDER_HOLD);
     pair_command(&f.pair, 0, "SET k v");
-    peer_ask(&f.x, NULL);
+    peer_ask(&f.x, nullptr);
     assert_int_equal(f.node->mesh.deltas_out, 1);
-    peer_ask(&f.x, NULL);
+    peer_ask(&f.x, nullptr);
     situation_assert_ended(&f, "");
     situation_close(&f);
 }
@@ -337,7 +337,7 @@ TEST(link_ends_when_a_delta_brings_nothing_for_long)
     for (uint32_t passed = 0; passed < LINK_DELTA_MS; passed += 1000) {
         assert_int_equal(f.x.link.state, LINK_LIVE);
         f.x.now.mono_ms += 1000;
-        peer_heartbeat(&f.x, NULL);
+        peer_heartbeat(&f.x, nullptr);
         node_tick(f.node, f.x.now);
     }
     situation_assert_ended(&f, "delta");
@@ -379,7 +379,7 @@ TEST(link_ends_at_a_record_that_is_a_drop)
     struct record rec = {
         .key = bytes_text("k"), .stamp = 5, .origin = PEER_ORIGIN, .tombstone = true, .drop = true};
     situation_open(&f, RECEIVER_DELTA);
-    peer_delta_begin(&f.x, 0, NULL);
+    peer_delta_begin(&f.x, 0, nullptr);
     peer_delta_records(&f.x, &rec, 1);
     situation_assert_ended(&f, "a record arrived damaged");
     situation_close(&f);

@@ -97,8 +97,8 @@ static void open_end(struct end *e, struct end *other, ssize_t last)
 
 static void close_end(struct end *e)
 {
-    uv_close((uv_handle_t *)&e->turn, NULL);
-    uv_close((uv_handle_t *)&e->busy, NULL);
+    uv_close((uv_handle_t *)&e->turn, nullptr);
+    uv_close((uv_handle_t *)&e->busy, nullptr);
     waker_close(&e->waker);
     uv_run(&e->loop, UV_RUN_DEFAULT);
     assert_int_equal(uv_loop_close(&e->loop), 0);
@@ -145,8 +145,8 @@ TEST(mail_is_read_only_after_it_was_sent)
     assert_non_null(e);
     mailbox_init(&e->received, &e->waker);
     assert_false(mail_is_waiting(&e->received));
-    mail_add(&e->received, MAIL_SEND, NULL, bytes_text("four"));
-    mail_add(&e->received, MAIL_SEND, NULL, bytes_text("seven"));
+    mail_add(&e->received, MAIL_SEND, nullptr, bytes_text("four"));
+    mail_add(&e->received, MAIL_SEND, nullptr, bytes_text("seven"));
     mail_read(&e->received, count, &sum);
     assert_int_equal(sum, 0);
     mail_send(&e->received);

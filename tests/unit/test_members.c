@@ -181,7 +181,7 @@ FIXTURE_TEST(members_set_address_gives_a_member_the_address_that_another_one_has
     assert_ptr_equal(first->member, b);
     first->state = ADDRESS_IDLE;
     assert_ptr_equal(members_next_dial(&f->m, 0), first);
-    a->sender = NULL;
+    a->sender = nullptr;
 }
 
 /* A node with --bind :: sees IPv4 addresses in this form, and tells them to others. */

@@ -25,7 +25,7 @@ static void open_disk(struct fixture *f, uint64_t seed)
 
 static void close_disk(struct fixture *f)
 {
-    if (f->file != NULL)
+    if (f->file != nullptr)
         f->disk->close(f->disk, f->file);
     memory_disk_close(&f->m);
 }
@@ -65,7 +65,7 @@ static void crash(struct fixture *f, enum memory_crash how)
 {
     memory_disk_crash(&f->m, how);
     f->disk->close(f->disk, f->file);
-    f->file = NULL;
+    f->file = nullptr;
 }
 
 /* What the file of that name begins with, after a start. */
@@ -197,19 +197,19 @@ TEST(memory_disk_may_have_done_a_request_that_was_under_way)
         create(&f, "a.tmp");
         write_text(&f, 0, "x");
         begin(&f, &f.request, DISK_PUBLISH, "a.tmp", "a");
-        f.file = NULL;
+        f.file = nullptr;
         begin(&f, &other[0], DISK_CREATE, "c", "");
         begin(&f, &other[1], DISK_REMOVE, "b", "");
         memory_disk_crash(&f.m, MEMORY_POWER_CUT);
         assert_false(f.request.busy || other[0].busy || other[1].busy);
         assert_true(memory_disk_next(&f.m) == MEMORY_DISK_NEVER);
         struct memory_file *a = memory_disk_find(&f.m, "a");
-        assert_true((a == NULL) == (memory_disk_find(&f.m, "a.tmp") != NULL));
-        if (a != NULL)
+        assert_true((a == nullptr) == (memory_disk_find(&f.m, "a.tmp") != nullptr));
+        if (a != nullptr)
             assert_begins(&f, "a", "x"); /* it has its name only with its content */
-        done[0][a != NULL]++;
-        done[1][memory_disk_find(&f.m, "b") == NULL]++;
-        done[2][memory_disk_find(&f.m, "c") != NULL]++;
+        done[0][a != nullptr]++;
+        done[1][memory_disk_find(&f.m, "b") == nullptr]++;
+        done[2][memory_disk_find(&f.m, "c") != nullptr]++;
         close_disk(&f);
     }
     for (int i = 0; i < 3; i++)

@@ -17,7 +17,7 @@ static void open_peer(struct pair *p, struct peer *x, enum link_role role)
 {
     pair_start(p, 0);
     peer_open(x, p->nodes[0].node, p->now, role);
-    peer_hello(x, NULL, 0);
+    peer_hello(x, nullptr, 0);
 }
 
 PAIR_TEST(1, messages_go_to_peers)
@@ -44,7 +44,7 @@ PAIR_TEST(1, messages_a_new_link_begins_with_all_topics)
     pair_start(p, 0);
     pair_command(p, 0, "SUBSCRIBE news");
     peer_open(&x, p->nodes[0].node, p->now, LINK_SENDER);
-    peer_hello(&x, NULL, 0);
+    peer_hello(&x, nullptr, 0);
     assert_true(peer_take_until(&x, FRAME_SUBSCRIBERS, &payload));
     assert_int_equal(frame_read_u16(&payload), TOPIC_CHANNEL);
     assert_int_equal(frame_read_u32(&payload), 1);

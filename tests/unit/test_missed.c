@@ -70,7 +70,7 @@ STAGE_TEST(failover_rule_13_a_subscriber_of_removals_resumes_while_none_can_be_a
 static size_t count_of(const char *part, const char *text)
 {
     size_t count = 0;
-    for (; (text = strstr(text, part)) != NULL; text++)
+    for (; (text = strstr(text, part)) != nullptr; text++)
         count++;
     return count;
 }
@@ -164,7 +164,7 @@ static enum outcome outcome_of_exec(struct stage *g)
     const char *replies = stage_ask(g, "MULTI\nECHO ran\nEXEC\n");
     if (g->e.passage.state != PASSAGE_OPEN)
         return CLOSES;
-    return strstr(replies, "ran") != NULL ? RUNS : ABORTS;
+    return strstr(replies, "ran") != nullptr ? RUNS : ABORTS;
 }
 
 static void watch_and_cut(struct stage *g, const char *request)

@@ -6,7 +6,7 @@
 static int set_up(void **state)
 {
     struct pair *p = calloc(1, sizeof *p);
-    if (p == NULL)
+    if (p == nullptr)
         return 1;
     pair_open(p, 1);
     pair_start(p, 0);
@@ -40,8 +40,8 @@ FIXTURE_TEST(node_new_without_memory_gives_back_everything)
         failing_allocator_arm(&allocator, n);
         struct node *node = node_new(&node_of(p)->replica.config, &allocator.allocator, p->now);
         bool failed = failing_allocator_disarm(&allocator);
-        assert_int_equal(node == NULL, failed);
-        if (node != NULL)
+        assert_int_equal(node == nullptr, failed);
+        if (node != nullptr)
             node_free(node);
         assert_int_equal(allocator.live, 0);
         if (!failed) {
@@ -91,7 +91,7 @@ FIXTURE_TEST(before_any_write_whoever_is_linked_confirms)
     assert_int_equal(mesh_confirmations(&n->mesh, n->replica.origin, 0), 0);
     m->sender = &some_link;
     assert_int_equal(mesh_confirmations(&n->mesh, n->replica.origin, 0), 1);
-    m->sender = NULL;
+    m->sender = nullptr;
 }
 
 FIXTURE_TEST(lag_is_the_age_of_what_was_confirmed_last)

@@ -12,7 +12,7 @@ static int set_up(void **state)
     return 0;
 }
 
-TEST_WITH(notice_take_gives_them_in_order, set_up, NULL)
+TEST_WITH(notice_take_gives_them_in_order, set_up, nullptr)
 {
     struct notice n;
     notice_add(&notices, NOTICE_INFO, "first %d", 1);
@@ -26,7 +26,7 @@ TEST_WITH(notice_take_gives_them_in_order, set_up, NULL)
     assert_false(notice_take(&notices, &n));
 }
 
-TEST_WITH(notice_add_goes_round_its_queue, set_up, NULL)
+TEST_WITH(notice_add_goes_round_its_queue, set_up, nullptr)
 {
     struct notice n;
     char expected[16];
@@ -40,7 +40,7 @@ TEST_WITH(notice_add_goes_round_its_queue, set_up, NULL)
     }
 }
 
-TEST_WITH(notice_add_counts_what_has_no_room, set_up, NULL)
+TEST_WITH(notice_add_counts_what_has_no_room, set_up, nullptr)
 {
     struct notice n;
     for (int i = 0; i < NOTICES_MAX + 7; i++)
@@ -53,14 +53,14 @@ TEST_WITH(notice_add_counts_what_has_no_room, set_up, NULL)
     assert_false(notice_take(&notices, &n));
 }
 
-TEST_WITH(notice_warn_once_repeats_a_text_only_after_a_while, set_up, NULL)
+TEST_WITH(notice_warn_once_repeats_a_text_only_after_a_while, set_up, nullptr)
 {
     struct notice n;
     uint64_t begin_ms = 5;
-    notice_warn_once(&notices, begin_ms, NULL, "refused %s", "a");
-    notice_warn_once(&notices, begin_ms + NOTICE_QUIET_MS - 1, NULL, "refused %s", "a");
-    notice_warn_once(&notices, begin_ms + NOTICE_QUIET_MS - 1, NULL, "refused %s", "b");
-    notice_warn_once(&notices, begin_ms + NOTICE_QUIET_MS, NULL, "refused %s", "a");
+    notice_warn_once(&notices, begin_ms, nullptr, "refused %s", "a");
+    notice_warn_once(&notices, begin_ms + NOTICE_QUIET_MS - 1, nullptr, "refused %s", "a");
+    notice_warn_once(&notices, begin_ms + NOTICE_QUIET_MS - 1, nullptr, "refused %s", "b");
+    notice_warn_once(&notices, begin_ms + NOTICE_QUIET_MS, nullptr, "refused %s", "a");
     for (const char *wanted = "aba"; *wanted != 0; wanted++) {
         assert_true(notice_take(&notices, &n));
         assert_int_equal(n.level, NOTICE_WARN);
@@ -69,7 +69,7 @@ TEST_WITH(notice_warn_once_repeats_a_text_only_after_a_while, set_up, NULL)
     assert_false(notice_take(&notices, &n));
 }
 
-TEST_WITH(notice_add_cuts_a_text_that_is_too_long, set_up, NULL)
+TEST_WITH(notice_add_cuts_a_text_that_is_too_long, set_up, nullptr)
 {
     struct notice n;
     notice_add(&notices, NOTICE_INFO, "%0*d", 2 * NOTICE_TEXT_BYTES, 1);

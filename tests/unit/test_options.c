@@ -8,7 +8,7 @@
 FIXTURE_TEST(options_parse_gives_every_option_its_default)
 {
     struct fixture *f = *state;
-    assert_accepted(f, NOTHING, NULL);
+    assert_accepted(f, NOTHING, nullptr);
     const struct options *o = &f->o;
     assert_int_equal(o->port, 8080);
     assert_string_equal(o->bind, "127.0.0.1");
@@ -49,7 +49,7 @@ FIXTURE_TEST(options_parse_gives_every_option_its_default)
 FIXTURE_TEST(options_parse_takes_flags_in_both_forms)
 {
     struct fixture *f = *state;
-    assert_accepted(f, ARGUMENTS("--port", "0", "--name=node1", "--log-format=json"), NULL);
+    assert_accepted(f, ARGUMENTS("--port", "0", "--name=node1", "--log-format=json"), nullptr);
     assert_int_equal(f->o.port, 0);
     assert_string_equal(f->o.name, "node1");
     assert_int_equal(f->o.log_format, LOG_FORMAT_JSON);
@@ -58,9 +58,9 @@ FIXTURE_TEST(options_parse_takes_flags_in_both_forms)
 FIXTURE_TEST(options_parse_takes_switches)
 {
     struct fixture *f = *state;
-    assert_accepted(f, ARGUMENTS("--healthcheck"), NULL);
+    assert_accepted(f, ARGUMENTS("--healthcheck"), nullptr);
     assert_true(f->o.healthcheck && !f->o.show_version && !f->o.show_help);
-    assert_accepted(f, ARGUMENTS("--version", "--help"), NULL);
+    assert_accepted(f, ARGUMENTS("--version", "--help"), nullptr);
     assert_true(!f->o.healthcheck && f->o.show_version && f->o.show_help);
 }
 
@@ -94,7 +94,7 @@ FIXTURE_TEST(options_parse_takes_every_option_from_the_environment)
                                       "KV_SHUTDOWN_TIMEOUT=12",
                                       "KV_LOG_LEVEL=debug",
                                       "KV_LOG_FORMAT=json",
-                                      NULL};
+                                      nullptr};
     assert_accepted(f, NOTHING, ENV);
     const struct options *o = &f->o;
     assert_int_equal(o->port, 1);
@@ -207,7 +207,7 @@ FIXTURE_TEST(options_parse_ignores_mistakes_in_the_variables_of_new_options)
     assert_accepted(f, ARGUMENTS("--discover=etcds://e:1/kv"),
                     ARGUMENTS("KV_DISCOVER_KEY=k", "KV_DISCOVER_CERT=c"));
     assert_true(f->o.discover_key[0] == 'k' && f->o.ignored[0] == 0);
-    assert_refused(f, ARGUMENTS("--databases=x"), NULL, "--databases", "from 1 to 256");
+    assert_refused(f, ARGUMENTS("--databases=x"), nullptr, "--databases", "from 1 to 256");
 }
 
 FIXTURE_TEST(options_parse_refuses_a_password_in_a_variable)
@@ -327,7 +327,8 @@ FIXTURE_TEST(options_parse_answers_help_whatever_else_is_wrong)
 FIXTURE_TEST(options_parse_takes_the_last_of_repeated_flags)
 {
     struct fixture *f = *state;
-    assert_accepted(f, ARGUMENTS("--port=1", "--peers=a:1,b:2", "--port=2", "--peers=c:3"), NULL);
+    assert_accepted(f, ARGUMENTS("--port=1", "--peers=a:1,b:2", "--port=2", "--peers=c:3"),
+                    nullptr);
     assert_int_equal(f->o.port, 2);
     assert_int_equal(f->o.peer_count, 1);
     assert_string_equal(f->o.peers[0].host, "c");
@@ -353,9 +354,9 @@ FIXTURE_TEST(options_parse_suggests_the_option_that_was_meant)
     for (size_t i = 0; i < COUNT_OF(CASES); i++) {
         char suggestion[64], joined[64];
         snprintf(suggestion, sizeof suggestion, "did you mean %s?", CASES[i][1]);
-        assert_refused(f, ARGUMENTS(CASES[i][0], "1"), NULL, CASES[i][0], suggestion);
+        assert_refused(f, ARGUMENTS(CASES[i][0], "1"), nullptr, CASES[i][0], suggestion);
         snprintf(joined, sizeof joined, "%s=1", CASES[i][0]);
-        assert_refused(f, ARGUMENTS(joined), NULL, CASES[i][0], suggestion);
+        assert_refused(f, ARGUMENTS(joined), nullptr, CASES[i][0], suggestion);
     }
 }
 
@@ -364,30 +365,32 @@ FIXTURE_TEST(options_parse_names_an_option_like_no_other)
     struct fixture *f = *state;
     static const char *const CASES[] = {"--frobnicate", "--zookeeper", "-x", "-", "--", "--=1"};
     for (size_t i = 0; i < COUNT_OF(CASES); i++)
-        assert_refused(f, ARGUMENTS(CASES[i]), NULL, "unknown option", "--help lists the options");
+        assert_refused(f, ARGUMENTS(CASES[i]), nullptr, "unknown option",
+                       "--help lists the options");
 }
 
 FIXTURE_TEST(options_parse_refuses_arguments_that_are_no_options)
 {
     struct fixture *f = *state;
-    assert_refused(f, ARGUMENTS("stray"), NULL, "\"stray\" is not an option", "--port 8080");
-    assert_refused(f, ARGUMENTS("--port=1", "2"), NULL, "\"2\" is not an option", "--port 8080");
-    assert_refused(f, ARGUMENTS(""), NULL, "\"\" is not an option", "--port 8080");
+    assert_refused(f, ARGUMENTS("stray"), nullptr, "\"stray\" is not an option", "--port 8080");
+    assert_refused(f, ARGUMENTS("--port=1", "2"), nullptr, "\"2\" is not an option", "--port 8080");
+    assert_refused(f, ARGUMENTS(""), nullptr, "\"\" is not an option", "--port 8080");
 }
 
 FIXTURE_TEST(options_parse_names_an_option_without_its_value)
 {
     struct fixture *f = *state;
-    assert_refused(f, ARGUMENTS("--port"), NULL, "--port has no value", "from 0 to 65535");
-    assert_refused(f, ARGUMENTS("--name", "--port", "1"), NULL, "--name has no value", "printable");
-    assert_refused(f, ARGUMENTS("--config"), NULL, "--config has no value", "INI file");
+    assert_refused(f, ARGUMENTS("--port"), nullptr, "--port has no value", "from 0 to 65535");
+    assert_refused(f, ARGUMENTS("--name", "--port", "1"), nullptr, "--name has no value",
+                   "printable");
+    assert_refused(f, ARGUMENTS("--config"), nullptr, "--config has no value", "INI file");
 }
 
 FIXTURE_TEST(options_parse_refuses_a_value_for_a_switch)
 {
     struct fixture *f = *state;
-    assert_refused(f, ARGUMENTS("--healthcheck=1"), NULL, "--healthcheck \"1\"", "no value");
-    assert_refused(f, ARGUMENTS("--help="), NULL, "--help \"\"", "no value");
+    assert_refused(f, ARGUMENTS("--healthcheck=1"), nullptr, "--healthcheck \"1\"", "no value");
+    assert_refused(f, ARGUMENTS("--help="), nullptr, "--help \"\"", "no value");
 }
 
 FIXTURE_TEST(options_parse_accepts_values_longer_than_the_memory)
@@ -417,7 +420,7 @@ FIXTURE_TEST(options_parse_gives_an_automatic_leader_port_only_beside_the_defaul
 FIXTURE_TEST(options_parse_refuses_one_number_for_both_ports_but_only_warns_of_the_variable)
 {
     struct fixture *f = *state;
-    assert_refused(f, ARGUMENTS("--leader-port=8080"), NULL, "--leader-port", "another port");
+    assert_refused(f, ARGUMENTS("--leader-port=8080"), nullptr, "--leader-port", "another port");
     assert_accepted(f, ARGUMENTS("--port=6379"), ARGUMENTS("KV_LEADER_PORT=6379"));
     assert_int_equal(f->o.leader_port, 0);
     assert_non_null(strstr(f->o.ignored, "KV_LEADER_PORT has no effect"));
@@ -428,26 +431,28 @@ FIXTURE_TEST(options_parse_refuses_to_register_an_unknown_address)
 {
     struct fixture *f = *state;
     const char *url = "--discover=etcd://etcd1:2379/kv", *tls = "--discover=etcds://[::1]:2379/a/b";
-    assert_accepted(f, ARGUMENTS(url), NULL);
+    assert_accepted(f, ARGUMENTS(url), nullptr);
     assert_string_equal(f->o.discover, "etcd://etcd1:2379/kv");
-    assert_refused(f, ARGUMENTS(url, "--bind=0.0.0.0"), NULL, "--advertise", "--bind \"0.0.0.0\"");
-    assert_refused(f, ARGUMENTS(url, "--bind=::"), NULL, "--advertise", "--bind \"::\"");
-    assert_accepted(f, ARGUMENTS(url, "--bind=::", "--advertise=node1:8080"), NULL);
-    assert_refused(f, ARGUMENTS("--discover-login=f"), NULL, "--discover-login", "--discover etcd");
-    assert_refused(f, ARGUMENTS("--discover-ca=f"), NULL, "--discover-ca", "--discover etcd");
-    assert_refused(f, ARGUMENTS(url, "--discover-ca=f"), NULL, "--discover-ca", "etcds://");
-    assert_accepted(f, ARGUMENTS(tls, "--discover-ca=f", "--discover-login=g"), NULL);
-    assert_accepted(f, ARGUMENTS(tls, "--discover-cert=f", "--discover-key=g"), NULL);
-    assert_refused(f, ARGUMENTS(tls, "--discover-cert=f"), NULL, "--discover-cert without",
+    assert_refused(f, ARGUMENTS(url, "--bind=0.0.0.0"), nullptr, "--advertise",
+                   "--bind \"0.0.0.0\"");
+    assert_refused(f, ARGUMENTS(url, "--bind=::"), nullptr, "--advertise", "--bind \"::\"");
+    assert_accepted(f, ARGUMENTS(url, "--bind=::", "--advertise=node1:8080"), nullptr);
+    assert_refused(f, ARGUMENTS("--discover-login=f"), nullptr, "--discover-login",
+                   "--discover etcd");
+    assert_refused(f, ARGUMENTS("--discover-ca=f"), nullptr, "--discover-ca", "--discover etcd");
+    assert_refused(f, ARGUMENTS(url, "--discover-ca=f"), nullptr, "--discover-ca", "etcds://");
+    assert_accepted(f, ARGUMENTS(tls, "--discover-ca=f", "--discover-login=g"), nullptr);
+    assert_accepted(f, ARGUMENTS(tls, "--discover-cert=f", "--discover-key=g"), nullptr);
+    assert_refused(f, ARGUMENTS(tls, "--discover-cert=f"), nullptr, "--discover-cert without",
                    "--discover-key: expected both");
-    assert_refused(f, ARGUMENTS("--discover-key=f"), NULL, "--discover-key", "--discover etcd");
-    assert_refused(f, ARGUMENTS(url, "--discover-cert=f"), NULL, "--discover-cert", "etcds://");
+    assert_refused(f, ARGUMENTS("--discover-key=f"), nullptr, "--discover-key", "--discover etcd");
+    assert_refused(f, ARGUMENTS(url, "--discover-cert=f"), nullptr, "--discover-cert", "etcds://");
 }
 
 FIXTURE_TEST(options_parse_refuses_a_healthcheck_of_any_free_port)
 {
     struct fixture *f = *state;
-    assert_refused(f, ARGUMENTS("--healthcheck", "--port=0"), NULL, "--healthcheck",
+    assert_refused(f, ARGUMENTS("--healthcheck", "--port=0"), nullptr, "--healthcheck",
                    "--port \"0\"");
 }
 
@@ -462,25 +467,26 @@ FIXTURE_TEST(options_parse_refuses_options_of_the_disk_without_a_data_dir)
     for (size_t i = 0; i < COUNT_OF(CASES); i++) {
         char start[64];
         snprintf(start, sizeof start, "%s (command line) without --data-dir", CASES[i][0]);
-        assert_refused(f, ARGUMENTS(CASES[i][0], CASES[i][1]), NULL, start,
+        assert_refused(f, ARGUMENTS(CASES[i][0], CASES[i][1]), nullptr, start,
                        "expected a directory for --data-dir");
-        assert_accepted(f, ARGUMENTS(CASES[i][0], CASES[i][1], "--data-dir=d"), NULL);
-        assert_accepted(f, ARGUMENTS(CASES[i][0], CASES[i][1], "--healthcheck"), NULL);
+        assert_accepted(f, ARGUMENTS(CASES[i][0], CASES[i][1], "--data-dir=d"), nullptr);
+        assert_accepted(f, ARGUMENTS(CASES[i][0], CASES[i][1], "--healthcheck"), nullptr);
     }
     assert_refused(f, ARGUMENTS("--data-dir="), ARGUMENTS("KV_DATA_DIR=/data", "KV_FSYNC=no"),
                    "--fsync (environment variable KV_FSYNC)", "--data-dir");
     assert_accepted(f, ARGUMENTS("--healthcheck"), ARGUMENTS("KV_FSYNC=no"));
-    assert_refused(f, ARGUMENTS("--salvage"), NULL, "--salvage", "--data-dir");
-    assert_accepted(f, ARGUMENTS("--salvage", "--data-dir=d"), NULL);
+    assert_refused(f, ARGUMENTS("--salvage"), nullptr, "--salvage", "--data-dir");
+    assert_accepted(f, ARGUMENTS("--salvage", "--data-dir=d"), nullptr);
     assert_true(f->o.salvage);
 }
 
 FIXTURE_TEST(options_parse_names_the_subcommand_of_a_former_flag)
 {
     struct fixture *f = *state;
-    assert_refused(f, ARGUMENTS("--repair-tail", "--data-dir=d"), NULL, "--repair-tail",
+    assert_refused(f, ARGUMENTS("--repair-tail", "--data-dir=d"), nullptr, "--repair-tail",
                    "simple-kv check");
-    assert_refused(f, ARGUMENTS("--port=1", "--rewind=d"), NULL, "--rewind;", "simple-kv rewind");
+    assert_refused(f, ARGUMENTS("--port=1", "--rewind=d"), nullptr, "--rewind;",
+                   "simple-kv rewind");
 }
 
 FIXTURE_TEST(options_parse_takes_an_empty_data_dir_for_none)
@@ -557,14 +563,14 @@ FIXTURE_TEST(options_print_help_shows_each_option_with_its_default)
         "KV_ACK_TIMEOUT",
         "[simple-kv]",
     };
-    char *text = NULL;
+    char *text = nullptr;
     size_t bytes = 0;
     FILE *out = open_memstream(&text, &bytes);
     assert_non_null(out);
     options_print_help(out);
     assert_int_equal(fclose(out), 0);
     for (size_t i = 0; i < COUNT_OF(WORDS); i++) {
-        if (strstr(text, WORDS[i]) == NULL)
+        if (strstr(text, WORDS[i]) == nullptr)
             fail_msg("no \"%s\" in the help", WORDS[i]);
     }
     for (const char *line = text; *line != '\0'; line += strcspn(line, "\n") + 1)

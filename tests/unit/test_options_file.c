@@ -7,7 +7,7 @@ FIXTURE_TEST(options_parse_reads_a_file_with_comments_and_a_section)
     const char *path = write_file(f, "\xef\xbb\xbf# a comment\r\n; another = one\r\n\r\n"
                                      "port=1\r\n[simple-kv]\r\n  ack-timeout =  5s ; so long\r\n"
                                      "name: node1\r\ncluster = a;b");
-    assert_accepted(f, ARGUMENTS("--config", path), NULL);
+    assert_accepted(f, ARGUMENTS("--config", path), nullptr);
     assert_int_equal(f->o.port, 1);
     assert_int_equal(f->o.ack_timeout_ms, 5000);
     assert_string_equal(f->o.name, "node1");
@@ -22,7 +22,7 @@ FIXTURE_TEST(options_parse_ignores_case_only_in_option_names_and_fixed_words)
                       "log-level = WARN\nmax-memory-policy = AllKeys-LRU\n"
                       "ack-timeout = 1H\nmax-memory = 1GIB\ncache-keys = DB1,DB2*\n"
                       "keys-limit = NONE\nleader-port = Auto\npassword-file = NONE");
-    assert_accepted(f, ARGUMENTS("--config", path), NULL);
+    assert_accepted(f, ARGUMENTS("--config", path), nullptr);
     assert_string_equal(f->o.name, "Shop");
     assert_string_equal(f->o.data_dir, "/Srv");
     assert_string_equal(f->o.cluster, "Eu");
@@ -55,7 +55,7 @@ FIXTURE_TEST(options_parse_reads_a_value_without_what_is_around_it)
         char line[100], variable[100];
         snprintf(line, sizeof line, "data-dir = %s\n", CASES[i][0]);
         snprintf(variable, sizeof variable, "KV_DATA_DIR=%s", CASES[i][0]);
-        assert_accepted(f, ARGUMENTS("--config", write_file(f, line)), NULL);
+        assert_accepted(f, ARGUMENTS("--config", write_file(f, line)), nullptr);
         assert_string_equal(f->o.data_dir, CASES[i][1]);
         assert_accepted(f, NOTHING, ARGUMENTS(variable));
         assert_string_equal(f->o.data_dir, CASES[i][1]);
@@ -85,9 +85,9 @@ FIXTURE_TEST(options_parse_refuses_a_value_that_can_be_read_in_two_ways)
     };
     for (size_t i = 0; i < COUNT_OF(CASES); i++) {
         const char *path = write_file(f, CASES[i][0]);
-        assert_refused(f, ARGUMENTS("--config", path), NULL, ":1)", CASES[i][1]);
+        assert_refused(f, ARGUMENTS("--config", path), nullptr, ":1)", CASES[i][1]);
     }
-    assert_refused(f, ARGUMENTS("--data-dir=/srv/kv\r"), NULL, "--data-dir \"/srv/kv\\r\"",
+    assert_refused(f, ARGUMENTS("--data-dir=/srv/kv\r"), nullptr, "--data-dir \"/srv/kv\\r\"",
                    "without control characters");
 }
 
@@ -118,7 +118,7 @@ FIXTURE_TEST(options_parse_takes_the_line_ends_of_every_system)
         snprintf(text, sizeof text, "# a comment%sport = 1%sdata-dir = /d%s%sname = x y", ENDS[i],
                  ENDS[i], ENDS[i], ENDS[i]);
         snprintf(place, sizeof place, "%s:5", write_file(f, text));
-        assert_refused(f, ARGUMENTS("--config", f->path), NULL, "--name \"x y\"", place);
+        assert_refused(f, ARGUMENTS("--config", f->path), nullptr, "--name \"x y\"", place);
         assert_int_equal(f->o.port, 1);
         assert_string_equal(f->o.data_dir, "/d");
     }
@@ -128,7 +128,7 @@ FIXTURE_TEST(options_parse_takes_a_byte_order_mark_before_a_section)
 {
     struct fixture *f = *state;
     assert_accepted(f, ARGUMENTS("--config", write_file(f, "\xef\xbb\xbf[simple-kv]\nport = 1\n")),
-                    NULL);
+                    nullptr);
     assert_int_equal(f->o.port, 1);
 }
 
@@ -137,7 +137,7 @@ FIXTURE_TEST(options_parse_reads_peers_over_several_lines)
     struct fixture *f = *state;
     const char *path = write_file(f, "peers = a:1, ; the first\n\tb:2 , c:3,\n\n # no peer\n"
                                      "    d:4 ; the last\n  port = 1\n");
-    assert_accepted(f, ARGUMENTS("--config", path), NULL);
+    assert_accepted(f, ARGUMENTS("--config", path), nullptr);
     assert_int_equal(f->o.peer_count, 4);
     assert_string_equal(f->o.peers[3].host, "d");
     assert_int_equal(f->o.peers[3].port, 4);
@@ -186,7 +186,7 @@ FIXTURE_TEST(options_parse_names_the_line_of_a_bad_setting)
         char place[128];
         const char *path = write_file(f, CASES[i].text);
         snprintf(place, sizeof place, "%s:%d", path, CASES[i].line);
-        assert_refused(f, ARGUMENTS("--config", path), NULL, place, CASES[i].named);
+        assert_refused(f, ARGUMENTS("--config", path), nullptr, place, CASES[i].named);
     }
 }
 
@@ -196,20 +196,20 @@ FIXTURE_TEST(options_parse_refuses_a_file_with_an_endless_line)
     char text[400] = "port = 1\npeers = ";
     memset(text + strlen(text), 'a', sizeof text - strlen(text) - 1);
     text[sizeof text - 1] = '\0';
-    assert_refused(f, ARGUMENTS("--config", write_file(f, text)), NULL, ":2:", "a shorter line");
+    assert_refused(f, ARGUMENTS("--config", write_file(f, text)), nullptr, ":2:", "a shorter line");
 }
 
 FIXTURE_TEST(options_parse_refuses_a_file_with_nul_bytes)
 {
     struct fixture *f = *state;
     const char *path = write_bytes(f, "po\0rt = 1\n", 10);
-    assert_refused(f, ARGUMENTS("--config", path), NULL, ":1:", "NUL");
+    assert_refused(f, ARGUMENTS("--config", path), nullptr, ":1:", "NUL");
 }
 
 FIXTURE_TEST(options_parse_refuses_a_file_that_cannot_be_read)
 {
     struct fixture *f = *state;
-    assert_refused(f, ARGUMENTS("--config", "/no/such/file"), NULL, "--config \"/no/such/file\"",
+    assert_refused(f, ARGUMENTS("--config", "/no/such/file"), nullptr, "--config \"/no/such/file\"",
                    "No such file");
     assert_refused(f, NOTHING, ARGUMENTS("KV_CONFIG=/tmp"),
                    "\"/tmp\" (environment variable KV_CONFIG)", "directory");

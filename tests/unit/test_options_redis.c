@@ -7,7 +7,7 @@
 
 static void accept_conf(struct fixture *f, const char *text)
 {
-    assert_accepted(f, ARGUMENTS(write_file(f, text)), NULL);
+    assert_accepted(f, ARGUMENTS(write_file(f, text)), nullptr);
 }
 
 FIXTURE_TEST(redis_command_line_is_translated)
@@ -16,7 +16,7 @@ FIXTURE_TEST(redis_command_line_is_translated)
     assert_accepted(
         f,
         ARGUMENTS("redis-server", "--requirepass", "--x", "--save", "60", "1", "--maxmemory 256mb"),
-        NULL);
+        nullptr);
     assert_string_equal(f->o.client_password, "--x");
     assert_int_equal(f->o.max_memory_bytes, 256 * MIB);
     assert_int_equal(f->o.port, 6379);
@@ -28,7 +28,7 @@ FIXTURE_TEST(redis_settings_leave_our_options_their_meaning)
 {
     struct fixture *f = *state;
     assert_accepted(f, ARGUMENTS("--maxmemory=1m", "--port", "0", "--shutdown-timeout", "10"),
-                    NULL);
+                    nullptr);
     assert_int_equal(f->o.max_memory_bytes, 1000000);
     assert_int_equal(f->o.port, 0);
     assert_int_equal(f->o.shutdown_timeout_ms, 10);
@@ -36,11 +36,11 @@ FIXTURE_TEST(redis_settings_leave_our_options_their_meaning)
     assert_string_equal(f->o.notes, "");
     assert_accepted(
         f, ARGUMENTS("redis-server", "--data-dir", "/a", "--dir", "/b", "--shutdown-timeout", "10"),
-        NULL);
+        nullptr);
     assert_string_equal(f->o.data_dir, "/a");
     assert_non_null(strstr(f->o.notes, "--data-dir overrides it"));
     assert_int_equal(f->o.shutdown_timeout_ms, 10000);
-    assert_refused(f, ARGUMENTS("--config", write_file(f, "maxmemory = 1mb\n")), NULL,
+    assert_refused(f, ARGUMENTS("--config", write_file(f, "maxmemory = 1mb\n")), nullptr,
                    "is not an option", "max-memory");
 }
 
@@ -57,11 +57,11 @@ FIXTURE_TEST(redis_save_rules_add_up_and_have_the_default_of_redis)
     struct fixture *f = *state;
     accept_conf(f, "save 1 2\nsave \"\"\nsave 900 1\nsave 60 5\n");
     assert_string_equal(f->o.save_rules, "900 1 60 5");
-    assert_accepted(f, ARGUMENTS(f->path, "--save", "7", "8"), NULL);
+    assert_accepted(f, ARGUMENTS(f->path, "--save", "7", "8"), nullptr);
     assert_string_equal(f->o.save_rules, "7 8");
     assert_accepted(f, ARGUMENTS("--requirepass", "x"), IMAGE);
     assert_string_equal(f->o.save_rules, "3600 1 300 100 60 10000");
-    assert_accepted(f, ARGUMENTS("--maxmemory", "1gb", "--data-dir", "/a"), NULL);
+    assert_accepted(f, ARGUMENTS("--maxmemory", "1gb", "--data-dir", "/a"), nullptr);
     assert_false(f->o.writes_dump);
 }
 
@@ -104,7 +104,7 @@ FIXTURE_TEST(redis_settings_that_are_lacking_are_named_together)
 {
     struct fixture *f = *state;
     assert_refused(f, ARGUMENTS("--loadmodule", "a.so", "--rdma-port", "1", "--maxmemory", "c"),
-                   NULL, "--loadmodule", "--rdma-port");
+                   nullptr, "--loadmodule", "--rdma-port");
     assert_non_null(strstr(f->error, "--maxmemory"));
 }
 
@@ -123,7 +123,7 @@ FIXTURE_TEST(redis_conf_is_read_as_editors_save_it)
     assert_int_equal(f->o.log_level, LOG_LEVEL_WARN);
     assert_string_equal(f->o.max_memory_policy, "allkeys-lru");
     const char *note = strstr(f->o.notes, "hz has no effect");
-    assert_true(note != NULL && strstr(note + 1, "hz has no effect") == NULL);
+    assert_true(note != nullptr && strstr(note + 1, "hz has no effect") == nullptr);
 }
 
 FIXTURE_TEST(redis_numbers_above_our_limits_are_lowered_if_that_does_no_harm)
@@ -137,8 +137,8 @@ FIXTURE_TEST(redis_numbers_above_our_limits_are_lowered_if_that_does_no_harm)
     assert_true(f->o.script_timeout_ms == 86400000 && f->o.shutdown_timeout_ms == 86400000);
     assert_non_null(strstr(f->o.notes, "uses 15, the maximum of --io-threads"));
     accept_conf(f, "databases 1025");
-    assert_true(f->o.databases == 256 && strstr(f->o.ignored, "databases above 256") != NULL);
-    assert_refused(f, ARGUMENTS(write_file(f, "io-threads -1")), NULL, "io-threads", "0 to 15");
+    assert_true(f->o.databases == 256 && strstr(f->o.ignored, "databases above 256") != nullptr);
+    assert_refused(f, ARGUMENTS(write_file(f, "io-threads -1")), nullptr, "io-threads", "0 to 15");
 }
 
 FIXTURE_TEST(redis_bind_gives_peers_the_address_that_other_machines_reach)
@@ -158,7 +158,7 @@ FIXTURE_TEST(redis_bind_opens_an_optional_address_only_with_a_password)
     struct fixture *f = *state;
     accept_conf(f, "bind -10.0.0.1 127.0.0.1 -::1\n");
     assert_true(options_bind_only_loopback(&f->o) && f->o.more_bind_count == 1);
-    assert_accepted(f, ARGUMENTS(f->path, "--requirepass", "x"), NULL);
+    assert_accepted(f, ARGUMENTS(f->path, "--requirepass", "x"), nullptr);
     assert_string_equal(f->o.bind, "127.0.0.1");
     assert_false(options_bind_only_loopback(&f->o));
 }
@@ -171,9 +171,10 @@ FIXTURE_TEST(redis_unixsocket_can_replace_tcp)
         f, ARGUMENTS(write_file(f, "port 0\nunixsocket s\nunixsocketperm 770\ndir /d\n")), IMAGE);
     assert_string_equal(f->o.unix_socket, "/d/s");
     assert_true(f->o.unix_socket_mode == 0770 && f->o.is_socket_only && f->o.leader_port == 0);
-    assert_refused(f, ARGUMENTS(f->path, "--peers", "a:1"), NULL, "turns TCP off", "--peers");
+    assert_refused(f, ARGUMENTS(f->path, "--peers", "a:1"), nullptr, "turns TCP off", "--peers");
     memset(path, 'x', OPTIONS_SOCKET_BYTES);
-    assert_refused(f, ARGUMENTS("--unixsocket", path), NULL, "--unixsocket", "at most 107 bytes");
+    assert_refused(f, ARGUMENTS("--unixsocket", path), nullptr, "--unixsocket",
+                   "at most 107 bytes");
 }
 
 FIXTURE_TEST(redis_tls_needs_its_port)
@@ -201,7 +202,7 @@ FIXTURE_TEST(redis_port_stays_plain_beside_the_tls_port)
     assert_true(f->o.port == 6379 && f->o.plain_port == 6379 && f->o.tls_port == 6380);
     assert_accepted(f, ARGUMENTS(f->path), IMAGE);
     assert_true(f->o.leader_port == 6379 && f->o.plain_port == 6379 && f->o.tls_port == 6380);
-    assert_accepted(f, ARGUMENTS(f->path, "--leader-port", "6379", "--port", "8080"), NULL);
+    assert_accepted(f, ARGUMENTS(f->path, "--leader-port", "6379", "--port", "8080"), nullptr);
     assert_true(f->o.port == 8080 && f->o.plain_port == 6379 && f->o.tls_port == 6380);
 }
 
@@ -210,9 +211,9 @@ FIXTURE_TEST(redis_port_of_the_nodes_is_never_plain)
     struct fixture *f = *state;
     accept_conf(f, "port 0\ntls-port 6379\n" TLS_FILES);
     assert_true(f->o.port == 6379 && f->o.plain_port == 0 && f->o.tls_port == 0);
-    assert_accepted(f, ARGUMENTS(f->path, "--leader-port", "6379", "--port", "8080"), NULL);
+    assert_accepted(f, ARGUMENTS(f->path, "--leader-port", "6379", "--port", "8080"), nullptr);
     assert_true(f->o.port == 8080 && f->o.plain_port == 0 && f->o.tls_port == 0);
-    assert_accepted(f, ARGUMENTS(f->path, "--leader-port", "7000", "--port", "8080"), NULL);
+    assert_accepted(f, ARGUMENTS(f->path, "--leader-port", "7000", "--port", "8080"), nullptr);
     assert_true(f->o.plain_port == 0 && f->o.tls_port == 6379);
 }
 
@@ -226,7 +227,8 @@ FIXTURE_TEST(redis_limits_of_replies_are_translated)
                 limit->soft_s == 60);
     assert_int_equal(f->o.max_output_total_bytes, 1024 * MIB);
     assert_string_equal(f->o.ignored, "");
-    assert_accepted(f, ARGUMENTS(f->path, "--maxmemory-clients", "10%", "--maxmemory", "1g"), NULL);
+    assert_accepted(f, ARGUMENTS(f->path, "--maxmemory-clients", "10%", "--maxmemory", "1g"),
+                    nullptr);
     assert_int_equal(f->o.max_output_total_bytes, 100000000);
     accept_conf(f, "client-output-buffer-limit normal 1mb 0 0\n");
     assert_non_null(strstr(f->o.ignored, "--max-output"));
@@ -246,7 +248,7 @@ FIXTURE_TEST(redis_secrets_are_hidden_and_other_arguments_stay)
                                  "--user",    "*",
                                  "**",        "--requirepass **",
                                  "--fetch",   "redis://****@host"};
-    char *argv[COUNT_OF(words) + 1] = {NULL};
+    char *argv[COUNT_OF(words) + 1] = {nullptr};
     (void)state;
     for (size_t i = 0; i < COUNT_OF(words); i++)
         argv[i] = words[i];
@@ -263,7 +265,7 @@ FIXTURE_TEST(redis_protected_mode_never_removes_a_password)
     struct fixture *f = *state;
     accept_conf(f, "protected-mode no\n");
     assert_true(options_are_open(&f->o));
-    assert_accepted(f, ARGUMENTS(f->path, "--requirepass", "x"), NULL);
+    assert_accepted(f, ARGUMENTS(f->path, "--requirepass", "x"), nullptr);
     assert_false(options_are_open(&f->o));
     assert_accepted(f, ARGUMENTS(f->path), ARGUMENTS("KV_PASSWORD_FILE=/p"));
     assert_false(options_are_open(&f->o));
@@ -303,12 +305,12 @@ FIXTURE_TEST(redis_settings_that_we_lack_stop_the_start)
         {"peers a:1", "as --peers"}};
     struct fixture *f = *state;
     for (size_t i = 0; i < COUNT_OF(CASES); i++) {
-        assert_refused(f, ARGUMENTS(write_file(f, CASES[i][0])), NULL, ":1)", CASES[i][1]);
+        assert_refused(f, ARGUMENTS(write_file(f, CASES[i][0])), nullptr, ":1)", CASES[i][1]);
         assert_null(strstr(f->error, "tiger"));
     }
     accept_conf(f, "replicaof no one\ncluster-enabled no\nuser default on nopass ~* &* +@all\n");
-    assert_refused(f, ARGUMENTS("--requirepass"), NULL, "--requirepass", "one value");
-    assert_refused(f, ARGUMENTS("/nowhere/redis.conf"), NULL, "No such file", "redis.conf");
+    assert_refused(f, ARGUMENTS("--requirepass"), nullptr, "--requirepass", "one value");
+    assert_refused(f, ARGUMENTS("/nowhere/redis.conf"), nullptr, "No such file", "redis.conf");
 }
 
 FIXTURE_TEST(redis_protected_mode_no_does_not_let_peers_past_an_acl)
@@ -330,5 +332,5 @@ FIXTURE_TEST(redis_conf_must_not_include_itself)
     assert_non_null(file);
     fprintf(file, "include %s*\n", f->path);
     fclose(file);
-    assert_refused(f, ARGUMENTS(f->path), NULL, "include", "each other");
+    assert_refused(f, ARGUMENTS(f->path), nullptr, "include", "each other");
 }

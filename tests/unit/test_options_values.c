@@ -17,7 +17,7 @@ FIXTURE_TEST(options_parse_takes_sizes_with_units)
                  {"007KIB", 7 * KIB},
                  {"1024GiB", 1024 * 1024 * MIB}};
     for (size_t i = 0; i < COUNT_OF(CASES); i++) {
-        assert_accepted(f, ARGUMENTS("--max-memory", CASES[i].text), NULL);
+        assert_accepted(f, ARGUMENTS("--max-memory", CASES[i].text), nullptr);
         assert_int_equal(f->o.max_memory_bytes, CASES[i].bytes);
     }
 }
@@ -31,7 +31,7 @@ FIXTURE_TEST(options_parse_takes_times_with_units)
     } CASES[] = {{"0", 0},       {"250", 250},    {"250ms", 250},   {"60s", 60000},
                  {"2m", 120000}, {"1h", 3600000}, {"1d", 86400000}, {"24h", 86400000}};
     for (size_t i = 0; i < COUNT_OF(CASES); i++) {
-        assert_accepted(f, ARGUMENTS("--shutdown-timeout", CASES[i].text), NULL);
+        assert_accepted(f, ARGUMENTS("--shutdown-timeout", CASES[i].text), nullptr);
         assert_int_equal(f->o.shutdown_timeout_ms, CASES[i].ms);
     }
 }
@@ -41,7 +41,7 @@ FIXTURE_TEST(options_parse_takes_each_log_level)
     struct fixture *f = *state;
     static const char *const NAMES[] = {"debug", "info", "warn", "error"};
     for (size_t i = 0; i < COUNT_OF(NAMES); i++) {
-        assert_accepted(f, ARGUMENTS("--log-level", NAMES[i]), NULL);
+        assert_accepted(f, ARGUMENTS("--log-level", NAMES[i]), nullptr);
         assert_int_equal(f->o.log_level, i);
     }
 }
@@ -61,7 +61,8 @@ FIXTURE_TEST(options_parse_takes_addresses_of_every_kind)
         {"[::ffff:10.0.0.1]:80", "::ffff:10.0.0.1", 80},
     };
     for (size_t i = 0; i < COUNT_OF(CASES); i++) {
-        assert_accepted(f, ARGUMENTS("--advertise", CASES[i].text, "--peers", CASES[i].text), NULL);
+        assert_accepted(f, ARGUMENTS("--advertise", CASES[i].text, "--peers", CASES[i].text),
+                        nullptr);
         assert_string_equal(f->o.advertise.host, CASES[i].host);
         assert_int_equal(f->o.advertise.port, CASES[i].port);
         assert_string_equal(f->o.peers[0].host, CASES[i].host);
@@ -72,16 +73,16 @@ FIXTURE_TEST(options_parse_takes_addresses_of_every_kind)
 FIXTURE_TEST(options_parse_takes_the_brackets_off_a_bind_address)
 {
     struct fixture *f = *state;
-    assert_accepted(f, ARGUMENTS("--bind", "[::1]"), NULL);
+    assert_accepted(f, ARGUMENTS("--bind", "[::1]"), nullptr);
     assert_string_equal(f->o.bind, "::1");
-    assert_accepted(f, ARGUMENTS("--bind", "fe80::1%eth0"), NULL);
+    assert_accepted(f, ARGUMENTS("--bind", "fe80::1%eth0"), nullptr);
     assert_string_equal(f->o.bind, "fe80::1%eth0");
 }
 
 FIXTURE_TEST(options_parse_takes_each_peer_once)
 {
     struct fixture *f = *state;
-    assert_accepted(f, ARGUMENTS("--peers", " a:1, b:2,A:1 ,a:2,"), NULL);
+    assert_accepted(f, ARGUMENTS("--peers", " a:1, b:2,A:1 ,a:2,"), nullptr);
     assert_int_equal(f->o.peer_count, 3);
     assert_string_equal(f->o.peers[1].host, "b");
     assert_int_equal(f->o.peers[2].port, 2);
@@ -90,7 +91,8 @@ FIXTURE_TEST(options_parse_takes_each_peer_once)
 FIXTURE_TEST(options_parse_takes_names_of_srv_records_as_peers)
 {
     struct fixture *f = *state;
-    assert_accepted(f, ARGUMENTS("--peers", "srv:80,srv:_kv._tcp.example.com,srv:kv.consul"), NULL);
+    assert_accepted(f, ARGUMENTS("--peers", "srv:80,srv:_kv._tcp.example.com,srv:kv.consul"),
+                    nullptr);
     assert_int_equal(f->o.peer_count, 3);
     assert_string_equal(f->o.peers[0].host, "srv");
     assert_int_equal(f->o.peers[0].port, 80);
@@ -105,10 +107,10 @@ FIXTURE_TEST(options_parse_limits_host_names_to_253_bytes)
     char peer[260] = "";
     memset(peer, 'h', 253);
     strcat(peer, ":80");
-    assert_accepted(f, ARGUMENTS("--peers", peer), NULL);
+    assert_accepted(f, ARGUMENTS("--peers", peer), nullptr);
     memset(peer, 'h', 254);
     strcpy(peer + 254, ":80");
-    assert_refused(f, ARGUMENTS("--peers", peer), NULL, "--peers", "such as kv-node2:8080");
+    assert_refused(f, ARGUMENTS("--peers", peer), nullptr, "--peers", "such as kv-node2:8080");
 }
 
 FIXTURE_TEST(options_parse_takes_peers_up_to_the_maximum)
@@ -117,10 +119,10 @@ FIXTURE_TEST(options_parse_takes_peers_up_to_the_maximum)
     char peers[16 * (OPTIONS_PEERS_MAX + 1)] = "";
     for (int i = 1; i <= OPTIONS_PEERS_MAX; i++)
         snprintf(peers + strlen(peers), sizeof peers - strlen(peers), "node:%d,", i);
-    assert_accepted(f, ARGUMENTS("--peers", peers), NULL);
+    assert_accepted(f, ARGUMENTS("--peers", peers), nullptr);
     assert_int_equal(f->o.peer_count, OPTIONS_PEERS_MAX);
     strcat(peers, "late:1");
-    assert_refused(f, ARGUMENTS("--peers", peers), NULL, "at most 64 peers",
+    assert_refused(f, ARGUMENTS("--peers", peers), nullptr, "at most 64 peers",
                    "wrong from \"late:1\" on");
 }
 
@@ -129,10 +131,10 @@ FIXTURE_TEST(options_parse_limits_names_to_64_bytes)
     struct fixture *f = *state;
     char name[OPTIONS_NAME_BYTES_MAX + 2] = "";
     memset(name, 'n', OPTIONS_NAME_BYTES_MAX);
-    assert_accepted(f, ARGUMENTS("--name", name), NULL);
+    assert_accepted(f, ARGUMENTS("--name", name), nullptr);
     assert_string_equal(f->o.name, name);
     name[OPTIONS_NAME_BYTES_MAX] = 'n';
-    assert_refused(f, ARGUMENTS("--name", name), NULL, "--name", "1 to 64");
+    assert_refused(f, ARGUMENTS("--name", name), nullptr, "--name", "1 to 64");
 }
 
 FIXTURE_TEST(options_parse_limits_paths_to_255_bytes)
@@ -140,10 +142,10 @@ FIXTURE_TEST(options_parse_limits_paths_to_255_bytes)
     struct fixture *f = *state;
     char path[OPTIONS_TEXT_MAX + 1] = "";
     memset(path, 'p', OPTIONS_TEXT_MAX - 1);
-    assert_accepted(f, ARGUMENTS("--data-dir", path), NULL);
+    assert_accepted(f, ARGUMENTS("--data-dir", path), nullptr);
     assert_string_equal(f->o.data_dir, path);
     path[OPTIONS_TEXT_MAX - 1] = 'p';
-    assert_refused(f, ARGUMENTS("--data-dir", path), NULL, "--data-dir", "at most 255 bytes");
+    assert_refused(f, ARGUMENTS("--data-dir", path), nullptr, "--data-dir", "at most 255 bytes");
 }
 
 /* Values that are refused, with a word of what would be right. Numbers, sizes, times and addresses are read
@@ -290,7 +292,7 @@ FIXTURE_TEST(options_parse_names_a_bad_value_and_what_is_right)
                  BAD_VALUES[i].value);
         char flag[64];
         snprintf(flag, sizeof flag, "--%s", BAD_VALUES[i].option);
-        assert_refused(f, ARGUMENTS(flag, BAD_VALUES[i].value), NULL, shown,
+        assert_refused(f, ARGUMENTS(flag, BAD_VALUES[i].value), nullptr, shown,
                        BAD_VALUES[i].expected);
     }
 }
@@ -308,19 +310,19 @@ FIXTURE_TEST(options_parse_shows_a_bad_value_on_one_line_and_cut_short)
     char endless[4096];
     memset(endless, 'x', sizeof endless - 1);
     endless[sizeof endless - 1] = '\0';
-    assert_refused(f, ARGUMENTS("--name", "two\nlines\x1b[31m\xff"), NULL,
+    assert_refused(f, ARGUMENTS("--name", "two\nlines\x1b[31m\xff"), nullptr,
                    "\"two\\nlines\\x1b[31m\\xff\"", "printable");
-    assert_refused(f, ARGUMENTS("--bind", endless), NULL, "--bind \"xxx", "numeric");
-    assert_refused(f, ARGUMENTS("--peers", endless), NULL, "--peers \"xxx", "host:port");
-    assert_refused(f, ARGUMENTS("--config", endless), NULL, "--config \"xxx", "INI file");
-    assert_refused(f, ARGUMENTS(endless), NULL, "xxx", "--option value");
+    assert_refused(f, ARGUMENTS("--bind", endless), nullptr, "--bind \"xxx", "numeric");
+    assert_refused(f, ARGUMENTS("--peers", endless), nullptr, "--peers \"xxx", "host:port");
+    assert_refused(f, ARGUMENTS("--config", endless), nullptr, "--config \"xxx", "INI file");
+    assert_refused(f, ARGUMENTS(endless), nullptr, "xxx", "--option value");
 }
 
 FIXTURE_TEST(options_parse_cuts_the_error_to_its_room)
 {
     struct fixture *f = *state;
     char program[] = "simple-kv", flag[] = "--port=x";
-    char *argv[] = {program, flag, NULL}, *env[] = {NULL};
+    char *argv[] = {program, flag, nullptr}, *env[] = {nullptr};
     assert_int_equal(options_parse(&f->o, 2, argv, env, f->error, 12), -EINVAL);
     assert_string_equal(f->error, "--port \"\xe2\x80\xa6");
 }

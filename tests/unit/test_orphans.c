@@ -28,7 +28,7 @@ static void each(struct pair *p, uint32_t node, const char *format, const char *
     for (unsigned i = 0; i < KEYS; i++) {
         snprintf(line, sizeof line, format, i);
         const char *got = pair_command(p, node, line);
-        if (reply != NULL && strcmp(got, reply) != 0)
+        if (reply != nullptr && strcmp(got, reply) != 0)
             fail_msg("%s on %s: %s, not %s", line, p->nodes[node].name, got, reply);
     }
 }
@@ -85,7 +85,7 @@ static void add_and_delete(struct pair *p, unsigned full, const char *expire, co
     each(p, A, expire, "1");
     pair_run(p, 1000);
     pair_cut(p, A, B);
-    each(p, A, delete, NULL);
+    each(p, A, delete, nullptr);
     pair_run(p, 100);
     pair_command(p, B, "DEL other");
     pair_run(p, AWAY_MS);

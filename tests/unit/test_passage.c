@@ -379,7 +379,7 @@ ENTRANCE_TEST(failover_rule_9_no_input_leaves_without_its_ticket_whichever_alloc
         if (is_open)
             break;
         entrance_assert_closed(e, OBSTACLE_NO_ROOM);
-        for (const struct tunnel *t = e->here.carrier.all; t != NULL; t = t->hh.next)
+        for (const struct tunnel *t = e->here.carrier.all; t != nullptr; t = t->hh.next)
             assert_int_equal(buffer_size(&t->ticket) + buffer_size(&t->out), 0);
     }
 }

@@ -284,7 +284,7 @@ TEST(node_confirmations_forget_a_run_that_has_ended)
         pair_command(p, 0, "SET k v");
         peer_open(&x, n, p->now, LINK_RECEIVER);
         x.origin = run;
-        peer_hello(&x, NULL, 0);
+        peer_hello(&x, nullptr, 0);
         assert_int_equal(mesh_confirmations(&n->mesh, n->replica.origin, 1), 0);
         vector_init(&confirmed, &x.allocator);
         vector_advance(&confirmed, n->replica.origin, n->replica.last_write);

@@ -17,7 +17,7 @@ static void send_text(struct pair *p, uint32_t node, const char *words, char let
 
 static size_t length_at(struct pair *p, uint32_t node)
 {
-    return strtoul(pair_command(p, node, "STRLEN k"), NULL, 10);
+    return strtoul(pair_command(p, node, "STRLEN k"), nullptr, 10);
 }
 
 /* A reply ends at its first zero byte. */
@@ -69,7 +69,8 @@ static void evict(struct pair *p, uint32_t node)
 
 PAIR_TEST(2, pieces_of_an_append_end_with_the_text_before_them)
 {
-    static const char *const ENDS[] = {"DEL k", "GETDEL k", "RENAME k done", "SET k fresh", NULL};
+    static const char *const ENDS[] = {"DEL k", "GETDEL k", "RENAME k done", "SET k fresh",
+                                       nullptr};
     struct pair *p = *state;
     start(p);
     for (size_t i = 0; i < 2 * (sizeof ENDS / sizeof ENDS[0]); i++) {
@@ -77,7 +78,7 @@ PAIR_TEST(2, pieces_of_an_append_end_with_the_text_before_them)
         send_text(p, 1, "APPEND k", 'a', 1500);
         pair_settle(p);
         part(p);
-        if (ENDS[i / 2] != NULL)
+        if (ENDS[i / 2] != nullptr)
             pair_command(p, 0, ENDS[i / 2]);
         else
             evict(p, 0);
@@ -294,7 +295,7 @@ PAIR_TEST(2, expire_of_a_long_string_merges_like_that_of_a_short_one)
         set_long(p, i % 2 == 0 ? "SET k" : "SETEX k 200");
         client_write_both(p, CASES[i / 2].first, CASES[i / 2].second);
         for (uint32_t node = 0; node < 2; node++) {
-            long ttl = strtol(pair_command(p, node, "TTL k"), NULL, 10);
+            long ttl = strtol(pair_command(p, node, "TTL k"), nullptr, 10);
             assert_true(ttl >= CASES[i / 2].least_ttl && ttl <= CASES[i / 2].most_ttl);
             assert_int_equal(length_at(p, node), CASES[i / 2].size);
         }

@@ -15,7 +15,7 @@ static void assert_order(const struct buffer *items, unsigned count)
 static void insert(struct allocator *allocator, struct buffer *items, unsigned *count, unsigned at,
                    uint64_t stamp)
 {
-    struct bytes none = bytes_of(NULL, 0);
+    struct bytes none = bytes_of(nullptr, 0);
     struct buffer new;
     buffer_init(&new, allocator);
     position_between(at == 0 ? none : buffer_bytes(&items[at - 1]),

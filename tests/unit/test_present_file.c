@@ -61,8 +61,8 @@ TEST(present_file_wins_only_if_it_is_the_nodes_own_and_newer_than_the_configurat
         if (rows[i].state == LEARNT)
             learn_members();
         edit(rows[i].difference);
-        const struct present_choice c =
-            present_choose(rows[i].state == UNUSABLE ? NULL : &file, &options, rows[i].is_writable);
+        const struct present_choice c = present_choose(rows[i].state == UNUSABLE ? nullptr : &file,
+                                                       &options, rows[i].is_writable);
         if (c.file_wins != rows[i].file_wins || c.may_begin != rows[i].may_begin ||
             c.expect != rows[i].expect)
             fail_msg("row %zu: wins %d, may begin %d, expects %d", i, c.file_wins, c.may_begin,

@@ -168,7 +168,7 @@ CLIENT_TEST(pubsub_a_message_waits_for_the_end_of_a_value)
     assert_string_equal(pair_command(p, 0, "PUBLISH a hi"), "1");
     size_t size = 0;
     const char *got;
-    while (l.session.job != NULL) {
+    while (l.session.job != nullptr) {
         got = listener_read(&l);
         assert_null(strstr(got, "message"));
         size += strlen(got);

@@ -217,7 +217,7 @@ PAIR_TEST(1, story_script_keeps_its_stamps_level_if_the_clock_goes_back_in_a_pau
     assert_non_null(n->clients.script_session);
     p->nodes[A].clock_ahead_ms = -60000;
     pair_tick(p);
-    while (n->clients.script_session != NULL)
+    while (n->clients.script_session != nullptr)
         pair_turn(p);
     n->clients.host = host;
     assert_int_equal(store_live_count(n->replica.store), 2);
@@ -270,7 +270,7 @@ PAIR_TEST(5, story_start_merges_no_record_of_an_entry_that_a_delta_has_refused)
     assert_int_equal(vector_advance(&sender, r->log.now.end.term, r->log.now.end.stamp), 0);
     r->claim = (struct claim){&sender, 0, STORE_PARTITIONS};
     follower_apply(&p->nodes[B].node->mesh, p->now, r->log.now.end);
-    r->claim.vector = NULL;
+    r->claim.vector = nullptr;
     vector_close(&sender);
     assert_int_equal(store_live_count(r->store), 0);
     pair_command(p, B, "SET later v");
@@ -310,7 +310,7 @@ static void work_while_links_hang(struct stored *t)
         stored_turn(t);
         for (uint32_t i = 0; i < MEMORY_DISK_REQUESTS_MAX; i++) {
             struct memory_request *r = &t->disk.requests[i];
-            if (r->request != NULL && r->request->operation == DISK_LINK)
+            if (r->request != nullptr && r->request->operation == DISK_LINK)
                 r->due_ms = late_ms;
         }
         if (memory_disk_next(&t->disk) < late_ms)
@@ -336,6 +336,6 @@ TEST(story_power_cut_after_a_snapshot_leaves_no_hole_in_the_history)
     assert_int_equal(stored_start(&t), 0);
     stored_settle(&t);
     first = stored_file(&t, "journal", 1);
-    assert_true(first != NULL && first->links == 1);
+    assert_true(first != nullptr && first->links == 1);
     stored_close(&t);
 }

@@ -83,7 +83,7 @@ static void assert_everywhere(struct pair *p, const char *command, const char *r
 {
     assert_true(pair_is_equal(p));
     for (uint32_t i = 0; i < p->size; i++) {
-        if (p->nodes[i].node == NULL)
+        if (p->nodes[i].node == nullptr)
             continue;
         assert_string_equal(pair_command(p, i, command), reply);
         assert_int_equal(p->nodes[i].node->replica.counters.divergence_repaired, 0);

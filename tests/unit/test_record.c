@@ -84,7 +84,7 @@ TEST(record_decode_takes_the_largest_key_and_an_empty_value)
     size_t size;
     uint8_t *key = calloc(1, RECORD_KEY_BYTES_MAX);
     rec.key = bytes_of(key, RECORD_KEY_BYTES_MAX);
-    rec.value = bytes_of(NULL, 0);
+    rec.value = bytes_of(nullptr, 0);
     uint8_t *bytes = encode(&rec, &size);
     assert_int_equal(record_decode(&back, bytes_of(bytes, size)), size);
     assert_true(records_equal(&rec, &back));

@@ -7,7 +7,7 @@ COMPARING_TEST(refill_serves_no_delta)
     struct comparing *c = *state;
     comparing_dial(c);
     c->f.node->replica.refilling = true;
-    peer_ask(&c->f.x, NULL);
+    peer_ask(&c->f.x, nullptr);
     situation_assert_ended(&c->f, "must first get its own data back");
 }
 
@@ -19,7 +19,7 @@ static void meet_empty_peer(struct comparing *c, struct vector *witnesses, bool 
     r->has_remains = has_remains;
     r->before_damage = witnesses;
     peer_open(&c->f.x, c->f.node, c->f.pair.now, LINK_RECEIVER);
-    peer_hello(&c->f.x, NULL, 0);
+    peer_hello(&c->f.x, nullptr, 0);
 }
 
 static void assert_witness_refills(struct comparing *c, struct vector *witnesses)
@@ -31,7 +31,7 @@ static void assert_witness_refills(struct comparing *c, struct vector *witnesses
     assert_true(r->refilling);
     peer_delta_finish(&c->f.x);
     assert_false(r->refilling);
-    r->before_damage = NULL;
+    r->before_damage = nullptr;
     vector_close(witnesses);
 }
 
@@ -48,7 +48,7 @@ COMPARING_TEST(refill_does_not_end_with_the_delta_of_an_empty_peer)
     struct comparing *c = *state;
     static struct vector witnesses;
     meet_empty_peer(c, &witnesses, false);
-    peer_delta_begin(&c->f.x, 0, NULL);
+    peer_delta_begin(&c->f.x, 0, nullptr);
     peer_delta_finish(&c->f.x);
     assert_witness_refills(c, &witnesses);
 }

@@ -106,9 +106,9 @@ TEST(registers_from_a_disk_or_a_peer_are_checked)
     char pairs[REGISTERS_DENSE_BYTES + 2];
     for (size_t i = 0; i < sizeof pairs; i++)
         pairs[i] = (char)(i % 2 == 0 ? i / 2 : 1);
-    assert_true(registers_are_valid(registers_name(REGISTERS_PAGES - 1, 1, at), NULL));
-    assert_false(registers_are_valid(registers_name(REGISTERS_PAGES, 1, at), NULL));
-    assert_false(registers_are_valid(bytes_text("\1short"), NULL));
+    assert_true(registers_are_valid(registers_name(REGISTERS_PAGES - 1, 1, at), nullptr));
+    assert_false(registers_are_valid(registers_name(REGISTERS_PAGES, 1, at), nullptr));
+    assert_false(registers_are_valid(bytes_text("\1short"), nullptr));
     assert_true(is_valid_value("", 0) && is_valid_value("\1\77\2\1", 4));
     assert_false(is_valid_value("\1", 1));
     assert_false(is_valid_value("\1\0", 2));

@@ -336,7 +336,7 @@ RELAY_TEST(3, relay_flag_of_a_gateway_widens_no_window)
 
 static void say_busy(struct play *g, enum link_role role)
 {
-    greeting_put_frame(&pair_link(g->pair, A, B, role)->out, FRAME_BUSY, bytes_of(NULL, 0));
+    greeting_put_frame(&pair_link(g->pair, A, B, role)->out, FRAME_BUSY, bytes_of(nullptr, 0));
     assert_string_equal(replies(g), "");
 }
 

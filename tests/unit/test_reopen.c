@@ -110,7 +110,7 @@ PAIR_TEST(3, reopen_wakes_a_local_client_that_has_not_seen_the_tail)
 static void *refuse_memory(struct allocator *allocator, void *pointer, size_t size)
 {
     (void)allocator, (void)pointer, (void)size;
-    return NULL;
+    return nullptr;
 }
 
 static void reopen_without_memory(struct pair *p)
@@ -149,7 +149,7 @@ static struct allocator unlimited;
 
 static void *refuse_large(struct allocator *allocator, void *pointer, size_t size)
 {
-    return size < 20000 ? unlimited.resize(allocator, pointer, size) : NULL;
+    return size < 20000 ? unlimited.resize(allocator, pointer, size) : nullptr;
 }
 
 /* A delta could take the entry from the tail before the next attempt. */

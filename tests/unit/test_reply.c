@@ -54,7 +54,7 @@ FIXTURE_TEST(reply_value_is_the_bare_value)
 {
     struct fixture *f = *state;
     reply_value(&f->reply, bytes_of("a\0b", 3));
-    reply_value(&f->reply, bytes_of(NULL, 0));
+    reply_value(&f->reply, bytes_of(nullptr, 0));
     assert_bytes_equal(buffer_bytes(&f->out), bytes_of("a\0b\n\n", 5));
 }
 
@@ -72,7 +72,7 @@ FIXTURE_TEST(reply_text_counts_its_lines)
 {
     struct fixture *f = *state;
     reply_text(&f->reply, bytes_text("a\nb\nc\n"));
-    reply_text(&f->reply, bytes_of(NULL, 0));
+    reply_text(&f->reply, bytes_of(nullptr, 0));
     assert_written(f, "3\na\nb\nc\n0\n");
 }
 
@@ -133,7 +133,7 @@ FIXTURE_TEST(reply_in_resp2)
     reply_pong(&f->reply);
     reply_status(&f->reply, "string");
     reply_value(&f->reply, bytes_of("a\0\r\n", 4));
-    reply_value(&f->reply, bytes_of(NULL, 0));
+    reply_value(&f->reply, bytes_of(nullptr, 0));
     reply_key(&f->reply, bytes_text("two words"));
     reply_missing(&f->reply);
     reply_missing_list(&f->reply);

@@ -31,8 +31,8 @@ struct row {
     enum half gives[FILES_MAX], missing; /* `gives` counts only without faults */
 };
 
-static const char *const ONLY_B[] = {"b", NULL}, *const ONLY_A[] = {"a", NULL},
-                         *const UNKNOWN[] = {"x", "b", NULL};
+static const char *const ONLY_B[] = {"b", nullptr}, *const ONLY_A[] = {"a", nullptr},
+                         *const UNKNOWN[] = {"x", "b", nullptr};
 
 static const struct row ROWS[] = {
     {"the files of all shards",
@@ -227,7 +227,7 @@ static bool has_faults_of(const struct plan *p, const struct row *row)
     bool fits = p->obstacle_count == count;
     for (size_t i = 0; i < count && fits; i++)
         fits = p->obstacles[i].fault == row->faults[i];
-    return fits && (row->blamed == NULL || strcmp(p->obstacles[0].who, row->blamed) == 0);
+    return fits && (row->blamed == nullptr || strcmp(p->obstacles[0].who, row->blamed) == 0);
 }
 
 static bool gives_as_in(const struct plan *p, const struct row *row)
@@ -264,7 +264,7 @@ TEST(restore_plan_accounts_for_each_slot_or_names_the_obstacles)
                            .has_shards = !row->has_no_shards,
                            .wishes = row->wishes,
                            .sources = all->sources};
-        for (; p->source_count < FILES_MAX && row->files[p->source_count].name != NULL;
+        for (; p->source_count < FILES_MAX && row->files[p->source_count].name != nullptr;
              p->source_count++)
             describe(&all->sources[p->source_count], &row->files[p->source_count], &allocator);
         plan_make(p);

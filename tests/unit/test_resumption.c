@@ -57,7 +57,7 @@ PAIR_TEST(3, resumption_needs_no_reply_for_a_checkpoint)
 
 static uint64_t number_in(const char *reply)
 {
-    return strtoull(reply, NULL, 10);
+    return strtoull(reply, nullptr, 10);
 }
 
 /* Stamps stand still after a member's clock was ahead. */

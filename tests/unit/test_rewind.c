@@ -19,7 +19,7 @@ static int set_up(void **state)
 {
     struct past *p = *state = test_malloc(sizeof *p);
     stored_open(&p->t, STORAGE_SYNC_ALWAYS);
-    rewind_init(&p->rewind, &p->t.allocator.allocator, NULL, &p->t.disk.disk);
+    rewind_init(&p->rewind, &p->t.allocator.allocator, nullptr, &p->t.disk.disk);
     return stored_start(&p->t);
 }
 
@@ -664,12 +664,12 @@ static int rewind_despite_failures(struct past *p, uint64_t ms, uint64_t failing
     struct replica r = {0};
     struct allocator *allocator = &p->t.allocator.allocator;
     rewind_close(&p->rewind);
-    rewind_init(&p->rewind, allocator, NULL, &p->t.disk.disk);
+    rewind_init(&p->rewind, allocator, nullptr, &p->t.disk.disk);
     assert_int_equal(replica_init(&r, &p->t.node->replica.config, allocator, p->t.now), 0);
     failing_allocator_arm(&p->t.allocator, failing_allocation);
     int error = rewind_scan(&p->rewind, ms);
     if (error == 0) {
-        assert_true(p->rewind.at.found && rewind_meant_flush(&p->rewind) != NULL);
+        assert_true(p->rewind.at.found && rewind_meant_flush(&p->rewind) != nullptr);
         error = rewind_load(&p->rewind, &p->rewind.at, &r, p->t.now);
     }
     assert_true(error == 0 ? store_live_count(r.store) == 3 : p->rewind.reason[0] != 0);

@@ -7,7 +7,7 @@
 static bool finds_exact_point(struct stored *t)
 {
     struct rewind rewind;
-    rewind_init(&rewind, &t->allocator.allocator, NULL, &t->disk.disk);
+    rewind_init(&rewind, &t->allocator.allocator, nullptr, &t->disk.disk);
     rewind.inexact = true;
     assert_int_equal(rewind_scan(&rewind, REWIND_LATEST), 0);
     bool found = rewind.at.found && rewind.at.exact;

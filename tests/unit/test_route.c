@@ -71,7 +71,8 @@ PAIR_TEST(3, tunnel_of_a_client_that_does_not_read_fills_up_and_delays_no_other)
     assert_string_equal(visitor_ask(&other, "PING\n"), "+PONG\n");
     slow.reads = true;
     const char *last = visitor_wait(&slow); /* alone, or after the zeros of the value */
-    assert_true(strstr(last, "PONG") != NULL || strstr(last + sizeof slow.got - 6, "PONG") != NULL);
+    assert_true(strstr(last, "PONG") != nullptr ||
+                strstr(last + sizeof slow.got - 6, "PONG") != nullptr);
     assert_true(slow.got_bytes > 2 * VISITOR_VALUE_BYTES);
     session_close(&slow.session);
     session_close(&other.session);
@@ -243,7 +244,7 @@ TEST(route_answers_rightly_or_ends_whichever_allocation_fails)
         }
         if (opened && reply[0] == 0)
             assert_true(session_finished(&v.session));
-        else if (opened && strstr(reply, "out of memory") == NULL)
+        else if (opened && strstr(reply, "out of memory") == nullptr)
             assert_string_equal(reply, "1\n");
         session_close(&v.session);
         pair_close(&p);

@@ -106,7 +106,7 @@ PAIR_TEST(3, failover_rule_8_a_refusal_has_the_clients_protocol_and_names_nodes_
     struct scene s = scene_of(state, B);
     pair_run(s.pair, 4000);
     struct visitor *stranger = visitor_new(s.pair, B), *user = visitor_new(s.pair, B);
-    stranger->session.user = NULL;
+    stranger->session.user = nullptr;
     assert_memory_equal(visitor_ask(stranger, "*1\r\n$4\r\nPING\r\n"), "-LOADING no leader", 18);
     assert_memory_equal(visitor_ask(user, "PING\n"), "ERROR ", 6);
     assert_true(user->got_bytes > stranger->got_bytes);
@@ -495,7 +495,7 @@ STAGE_TEST(failover_rule_3_the_ids_of_xread_outlast_a_read_without_a_command)
     buffer_init(&late, t->in.allocator);
     buffer_move(&late, &t->in); /* the ticket has arrived, and the input is still on its way */
     stage_commit(g);
-    session_read(stage_route(g)->session, g->s.pair->now, bytes_of(NULL, 0));
+    session_read(stage_route(g)->session, g->s.pair->now, bytes_of(nullptr, 0));
     buffer_move(&t->in, &late);
     buffer_close(&late);
     tunnel_note_change(t);

@@ -112,7 +112,7 @@ CLIENT_TEST(rules_are_described_so_that_they_can_be_read_again)
     struct pair *p = start(state);
     for (size_t i = 0; i < COUNT_OF(cases); i++) {
         struct user *users[] = {make(p, "u", USER_STORED, cases[i][0]),
-                                make(p, "u", USER_STORED, cases[i][1]), NULL};
+                                make(p, "u", USER_STORED, cases[i][1]), nullptr};
         users[2] = user_copy(users[0]);
         for (size_t k = 0; k < COUNT_OF(users); k++) {
             assert_described(users[k], cases[i][1]);
@@ -145,7 +145,7 @@ CLIENT_TEST(rules_that_are_wrong_are_named_without_passwords)
     for (size_t i = 0; i < COUNT_OF(cases); i++) {
         struct user *u = make(p, "u", USER_STORED, "");
         assert_false(user_apply_line(u, &clients_of(p)->commands, bytes_text(cases[i][0]), &error));
-        if (strstr(rule_error_text(&error, text), cases[i][1]) == NULL)
+        if (strstr(rule_error_text(&error, text), cases[i][1]) == nullptr)
             fail_msg("%s: %s", cases[i][0], text);
         assert_null(strstr(text, "secret"));
         user_free(u);
@@ -160,10 +160,10 @@ CLIENT_TEST(rules_survive_every_failed_allocation)
     for (uint32_t n = 1;; n++) {
         failing_allocator_arm(&p->allocator, n);
         struct user *u = user_new(&p->allocator.allocator, bytes_text("u"), USER_STORED);
-        bool applied = u != NULL && user_apply_line(u, &clients_of(p)->commands, rules, &error);
-        struct user *copy = applied ? user_copy(u) : NULL;
+        bool applied = u != nullptr && user_apply_line(u, &clients_of(p)->commands, rules, &error);
+        struct user *copy = applied ? user_copy(u) : nullptr;
         bool has_failed = failing_allocator_disarm(&p->allocator);
-        assert_true(has_failed == (copy == NULL));
+        assert_true(has_failed == (copy == nullptr));
         user_free(u);
         user_free(copy);
         if (!has_failed)
@@ -268,7 +268,7 @@ CLIENT_TEST(rules_of_the_users_file_give_each_class_its_rows)
             bool expected = c->access == ACCESS_ANYBODY;
             for (size_t k = 0; k <= rank; k++)
                 expected = expected || c->access == classes[k];
-            if (c->name != NULL && user_has_command(u, c) != expected)
+            if (c->name != nullptr && user_has_command(u, c) != expected)
                 fail_msg("%s: %s", line, c->name);
         }
         assert_true(u->may_write == (rank >= 2) && u->unlimited == (rank == 3));
@@ -293,7 +293,7 @@ CLIENT_TEST(rules_of_the_users_file_take_prefixes_literally_and_warn)
                  i < COUNT_OF(suspects) ? suspects[i] : "app-");
         assert_true(users_read_file(&users, &p->allocator.allocator, &clients_of(p)->commands,
                                     bytes_text(line), &notes));
-        assert_true((strstr(notes.warning, "line 2") != NULL) == (i < COUNT_OF(suspects)));
+        assert_true((strstr(notes.warning, "line 2") != nullptr) == (i < COUNT_OF(suspects)));
         users_close(&users);
     }
 }
@@ -372,8 +372,8 @@ CLIENT_TEST(rules_of_default_do_not_bind_the_cluster_password)
     assert_resp(p, "GET b", "$-1");
     assert_resp(p, "AUTH default of-the-cluster", "+OK");
     assert_int_equal(user_password_count(clients_of(p)->users.standard), 1);
-    assert_null(
-        users_check(&clients_of(p)->users, bytes_text("default"), bytes_text("of-the-apps"), NULL));
+    assert_null(users_check(&clients_of(p)->users, bytes_text("default"), bytes_text("of-the-apps"),
+                            nullptr));
     load(p, "u", "on nopass");
     assert_true(clients_of(p)->users.closed);
     load(p, "default", "on nopass");
@@ -388,7 +388,7 @@ CLIENT_TEST(rules_without_the_password_close_only_the_sessions_of_files)
     store(p, "off +@all");
     assert_resp(p, "ECHO a", "$1\r\na");
     access_delete_stored(clients_of(p), bytes_text("u"));
-    assert_true(s->killed && s->user == NULL);
+    assert_true(s->killed && s->user == nullptr);
     load(p, "u", LOGIN "+@all");
     reconnect(p);
     client_log_in(p, "u");
@@ -406,7 +406,7 @@ CLIENT_TEST(rules_that_an_acl_command_removes_still_get_their_reply)
     become(p, LOGIN "+@all");
     client_send(p, "ACL WHOAMI");
     access_replace_stored(clients_of(p), &(struct user_table){0});
-    assert_true(s->closing && !s->killed && s->user == NULL);
+    assert_true(s->closing && !s->killed && s->user == nullptr);
 }
 
 CLIENT_TEST(rules_close_who_listens_to_what_they_forbid)

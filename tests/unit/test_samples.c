@@ -71,7 +71,7 @@ TEST(sample_calls_exist_for_every_command_and_subcommand)
     for (size_t i = 0; i < index->row_count; i++) {
         const struct command *c = &index->rows[i];
         char name[COMMAND_FULL_NAME_BYTES];
-        if (c->name != NULL && c->subcommands == NULL && !seen[i])
+        if (c->name != nullptr && c->subcommands == nullptr && !seen[i])
             fail_msg("samples.c has no call of %s", command_name(c, name));
     }
     pair_close(&p);
@@ -100,7 +100,8 @@ TEST(sample_calls_that_write_wait_for_peers)
         if (sample_writes(&p, s)) {
             expect(pair_command(&p, 0, s->call)[0] == 0, s, "does not wait");
             pair_run(&p, 4 * PAIR_STEP_MS);
-            expect(strstr(pair_replies(&p, 0), "0 of 1 peers confirmed") != NULL, s, "no timeout");
+            expect(strstr(pair_replies(&p, 0), "0 of 1 peers confirmed") != nullptr, s,
+                   "no timeout");
         }
         pair_close(&p);
     }
@@ -117,12 +118,12 @@ TEST(sample_calls_run_for_their_class_and_those_above)
             struct pair p;
             open_as(&p, names[i], "");
             if (classes[i] == ACCESS_ANYBODY)
-                p.nodes[0].session.user = NULL;
+                p.nodes[0].session.user = nullptr;
             may = may || classes[i] == s->needs;
             const char *reply = pair_command(&p, 0, s->call);
             bool refused =
-                strncmp(reply, "-NOPERM", 7) == 0 || strstr(reply, "NOAUTH Auth") != NULL;
-            expect(refused != may || strstr(reply, "-NOAUTH HELLO") != NULL, s, names[i]);
+                strncmp(reply, "-NOPERM", 7) == 0 || strstr(reply, "NOAUTH Auth") != nullptr;
+            expect(refused != may || strstr(reply, "-NOAUTH HELLO") != nullptr, s, names[i]);
             pair_close(&p);
         }
     }
@@ -177,11 +178,11 @@ TEST(sample_calls_refuse_a_key_of_another_type)
         for (size_t i = split(s, words); i-- > 0 && (s->flags & SAMPLE_ANY_TYPE) == 0;) {
             if (!is_key(words[i]) || words[i].size > strlen("k:h"))
                 continue; /* k:new stands for any key that is overwritten */
-            const char *reply =
-                send_with(&p, s, words[i], strchr("hf", words[i].data[2]) != NULL ? "k:n" : "k:h");
+            const char *reply = send_with(
+                &p, s, words[i], strchr("hf", words[i].data[2]) != nullptr ? "k:n" : "k:h");
             expect(strncmp(reply, "-WRONGTYPE", 10) == 0 ||
-                       strstr(reply, "must contain string") != NULL ||
-                       strstr(reply, "should be of string type") != NULL,
+                       strstr(reply, "must contain string") != nullptr ||
+                       strstr(reply, "should be of string type") != nullptr,
                    s, reply);
             expect(last_write(&p) == before, s, "has written");
         }
@@ -235,7 +236,7 @@ static bool uses_form(const struct sample *s, const struct form *form)
     struct bytes words[WORDS_MAX];
     for (size_t i = split(s, words); i-- > 0;) {
         if (is_key(words[i]) && words[i].size == strlen("k:n") &&
-            strchr(form->keys, words[i].data[2]) != NULL)
+            strchr(form->keys, words[i].data[2]) != nullptr)
             return true;
     }
     return false;
@@ -290,7 +291,7 @@ TEST(sample_calls_keep_the_expiry_of_their_keys)
             pair_command(&p, 0, EXPIRE_ALL);
             pair_command(&p, 0, s->call);
             const char *all = pair_command(&p, 0, SHOW_ALL);
-            for (const char *at = all; (at = strstr(at + 1, " -1 ")) != NULL;)
+            for (const char *at = all; (at = strstr(at + 1, " -1 ")) != nullptr;)
                 lost = lost || at[-2] == ':'; /* k:new had none */
         }
         expect(lost == ((s->flags & SAMPLE_PERSISTS) != 0), s, "takes an expiry away, or does not");
@@ -324,7 +325,8 @@ static struct outcome run_failing(const char *call, uint64_t n)
     session_read(session, p.now, bytes_text(line));
     o.failed = failing_allocator_disarm(&p.allocator);
     const char *reply = pair_replies(&p, 0);
-    o.told = session->failed || (strstr(reply, "-ERR") != NULL && strstr(reply, "memory") != NULL);
+    o.told =
+        session->failed || (strstr(reply, "-ERR") != nullptr && strstr(reply, "memory") != nullptr);
     session_close(session);
     session_init(session, &p.nodes[0].node->clients);
     for (size_t i = 0; i < PROBE_COUNT; i++)

@@ -51,7 +51,7 @@ static uint64_t step(struct numbers *n, uint64_t from, uint64_t wanted, uint8_t 
 {
     struct scan_keys keys;
     scan_keys_init(&keys, &n->allocator.allocator);
-    uint64_t next = scan_step(n->store, 0, 1000, from, wanted, NULL, &keys);
+    uint64_t next = scan_step(n->store, 0, 1000, from, wanted, nullptr, &keys);
     assert_true(next == 0 || next > from);
     *got = scan_keys_count(&keys);
     for (uint64_t i = 0; i < *got; i++) {

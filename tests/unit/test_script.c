@@ -125,7 +125,7 @@ CLIENT_TEST(a_script_that_has_written_completes_without_its_client)
     send_words(p, &other, words, 3);
     assert_non_null(clients_of(p)->script_session);
     session_close(&other);
-    while (clients_of(p)->script_session != NULL)
+    while (clients_of(p)->script_session != nullptr)
         node_turn(p->nodes[0].node, pair_now(p, 0));
     assert_resp(p, "GET end", "$1\r\n1");
 }

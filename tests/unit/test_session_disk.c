@@ -24,7 +24,7 @@ static struct fixture *start(void **state, enum storage_sync sync)
 static int set_up(void **state)
 {
     *state = calloc(1, sizeof(struct fixture));
-    return *state == NULL;
+    return *state == nullptr;
 }
 
 static int tear_down(void **state)

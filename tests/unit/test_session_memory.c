@@ -30,7 +30,7 @@ TEST(session_survives_a_failure_at_every_allocation)
         session_read(s, p.now, bytes_of(PIPELINE, 60));
         session_read(s, p.now, bytes_of(PIPELINE + 60, sizeof PIPELINE - 61));
         bool failed = failing_allocator_disarm(&p.allocator);
-        bool said = strstr(pair_replies(&p, 0), "ERROR out of memory") != NULL;
+        bool said = strstr(pair_replies(&p, 0), "ERROR out of memory") != nullptr;
         if (failed && !s->failed && !said)
             assert_true(is_complete(&p)); /* a table that would have grown, or the like */
         if (s->failed)

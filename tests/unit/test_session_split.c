@@ -85,7 +85,7 @@ static void check_pieces(const struct transcript *t, const size_t *cuts, size_t 
 TEST(session_answers_the_same_to_every_transcript_in_one_piece)
 {
     for (size_t i = 0; i < TRANSCRIPT_COUNT; i++)
-        check_pieces(&TRANSCRIPTS[i], NULL, 0);
+        check_pieces(&TRANSCRIPTS[i], nullptr, 0);
 }
 
 TEST(session_answers_the_same_when_cut_in_two_anywhere)

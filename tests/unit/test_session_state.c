@@ -64,7 +64,7 @@ static void assert_last_reply(struct visitor *v, const char *lines, const char *
 
 static struct session *guest_of(struct pair *p, uint32_t node)
 {
-    struct session *last = NULL;
+    struct session *last = nullptr;
     list_for_each (item, &p->nodes[node].node->clients.sessions) {
         struct session *s = container_of(item, struct session, all);
         last = s->is_guest && !s->killed ? s : last;
@@ -88,8 +88,8 @@ static void check_settings(void **state, uint32_t node, void (*change)(struct pa
     change(p);
     assert_string_equal(visitor_ask(&v, "PING\nGET k\nCLIENT GETNAME\n"), "three\nme\n");
     assert_string_equal(visitor_ask(&v, "CLIENT ID\n"), id);
-    assert_in_range(strtoull(ask_once(p, NEXT, "CLIENT ID\n"), NULL, 10),
-                    strtoull(id, NULL, 10) + 1, UINT64_C(1) << 53);
+    assert_in_range(strtoull(ask_once(p, NEXT, "CLIENT ID\n"), nullptr, 10),
+                    strtoull(id, nullptr, 10) + 1, UINT64_C(1) << 53);
     const struct session *s = node == NEXT ? &v.session : guest_of(p, NEXT);
     assert_true(s->no_touch && s->no_evict && s->begun);
     assert_true(bytes_equal(session_label(s, SESSION_LIBRARY_NAME), bytes_text("lib")));
@@ -410,7 +410,7 @@ PAIR_TEST(3, state_has_no_ids_for_xread_that_a_quorum_has_not_confirmed)
     struct pair *p = begin_on(state, &v, ENTRANCE, "PING\n");
     p->stalled[OLD][NEXT] = true;
     session_read(&v.session, pair_now(p, ENTRANCE), bytes_text("XREAD BLOCK 0 STREAMS s $\n"));
-    while (guest_of(p, OLD)->job == NULL)
+    while (guest_of(p, OLD)->job == nullptr)
         pair_turn(p);
     p->stalled[ENTRANCE][OLD] = true;
     visitor_wait(&v);
@@ -537,7 +537,7 @@ PAIR_TEST(3, scripts_reach_the_next_leader_but_not_its_local_port)
 
 static bool has_copy(struct pair *p, uint32_t node)
 {
-    return script_copies_find_sha(&p->nodes[node].node->mesh.scripts, RETURN_1_SHA) != NULL;
+    return script_copies_find_sha(&p->nodes[node].node->mesh.scripts, RETURN_1_SHA) != nullptr;
 }
 
 PAIR_TEST(3, scripts_reach_a_node_that_restarts)

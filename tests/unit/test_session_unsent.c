@@ -127,7 +127,7 @@ FIXTURE_TEST(a_long_value_gives_way_to_the_input_after_it)
 FIXTURE_TEST(a_stranger_is_not_read_while_it_takes_no_replies)
 {
     struct fixture *f = *state;
-    f->clients[0].user = NULL; /* as in a cluster with a password */
+    f->clients[0].user = nullptr; /* as in a cluster with a password */
     for (uint32_t pings = 0; pings < 10000 && session_wants_input(&f->clients[0]); pings++)
         feed(f, 0, "PING 0123456789\n");
     assert_in_range(output(f, 0), 16 << 10, 17 << 10);

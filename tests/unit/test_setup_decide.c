@@ -132,17 +132,17 @@ static struct setup_request request_of(const char *command)
 {
     return (struct setup_request){.dir = strstr(command, "--dir"),
                                   .replaced = strstr(command, "--replace"),
-                                  .is_init = strstr(command, "init") != NULL,
-                                  .has_hosts = strstr(command, "HOSTS") != NULL,
-                                  .is_added = strstr(command, "--add") != NULL,
-                                  .wants_shard = strstr(command, "--shard") != NULL,
-                                  .wants_tls = strstr(command, "--tls") != NULL,
-                                  .wants_no_tls = strstr(command, "--no-tls") != NULL,
-                                  .wants_token = strstr(command, "--token") != NULL,
-                                  .wants_gateway = strstr(command, "--gateway") != NULL,
-                                  .wants_update = strstr(command, "--update") != NULL,
-                                  .wants_nearest = strstr(command, "--nearest") != NULL,
-                                  .wants_containers = strstr(command, "--containers") != NULL};
+                                  .is_init = strstr(command, "init") != nullptr,
+                                  .has_hosts = strstr(command, "HOSTS") != nullptr,
+                                  .is_added = strstr(command, "--add") != nullptr,
+                                  .wants_shard = strstr(command, "--shard") != nullptr,
+                                  .wants_tls = strstr(command, "--tls") != nullptr,
+                                  .wants_no_tls = strstr(command, "--no-tls") != nullptr,
+                                  .wants_token = strstr(command, "--token") != nullptr,
+                                  .wants_gateway = strstr(command, "--gateway") != nullptr,
+                                  .wants_update = strstr(command, "--update") != nullptr,
+                                  .wants_nearest = strstr(command, "--nearest") != nullptr,
+                                  .wants_containers = strstr(command, "--containers") != nullptr};
 }
 
 TEST(setup_decides_by_the_machine_the_token_and_the_options)

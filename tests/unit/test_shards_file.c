@@ -36,7 +36,7 @@ TEST(shards_file_says_what_is_wrong)
          "at most 16 nodes"}};
     for (size_t i = 0; i < sizeof CASES / sizeof CASES[0]; i++) {
         char error[SHARDS_FILE_ERROR_BYTES];
-        if (digest_of_map(CASES[i][0], error) != 0 || strstr(error, CASES[i][1]) == NULL)
+        if (digest_of_map(CASES[i][0], error) != 0 || strstr(error, CASES[i][1]) == nullptr)
             fail_msg("%s: got \"%s\"", CASES[i][0], error);
     }
 }
@@ -77,9 +77,10 @@ TEST(shards_forget_the_health_of_a_node_that_moves_to_another_shard)
 FIXTURE_TEST(shards_need_a_name_and_a_leader_port)
 {
     struct fixture *f = *state;
-    assert_refused(f, ARGUMENTS("--shards", "map"), NULL, "--shards without --shard", "both");
-    assert_refused(f, ARGUMENTS("--shard", "a"), NULL, "--shard without --shards", "both");
-    assert_refused(f, ARGUMENTS("--shards", "map", "--shard", "a"), NULL, "--leader-port", "lists");
+    assert_refused(f, ARGUMENTS("--shards", "map"), nullptr, "--shards without --shard", "both");
+    assert_refused(f, ARGUMENTS("--shard", "a"), nullptr, "--shard without --shards", "both");
+    assert_refused(f, ARGUMENTS("--shards", "map", "--shard", "a"), nullptr, "--leader-port",
+                   "lists");
     assert_accepted(f, NOTHING, ARGUMENTS("KV_SHARDS=4")); /* of another program */
     assert_string_equal(f->o.shards_file, "");
 }

@@ -76,10 +76,10 @@ COMPARING_TEST(since_is_in_the_lists)
     changed.since = 5;
     comparing_hold(c, &changed);
     peer_open(&c->f.x, c->f.node, c->f.pair.now, LINK_SENDER);
-    peer_hello(&c->f.x, NULL, 0);
+    peer_hello(&c->f.x, nullptr, 0);
     comparing_vector(c, &has, PAST_STAMP, 0);
     uint16_t group = (uint16_t)(c->partition / STORE_GROUP_PARTITIONS);
-    peer_request(&c->f.x, PEER_SCRUBS, group, 1, &has, NULL);
+    peer_request(&c->f.x, PEER_SCRUBS, group, 1, &has, nullptr);
     vector_close(&has);
     assert_true(peer_take_until(&c->f.x, FRAME_DELTA_LIST, &payload));
     assert_int_equal(payload.rest.size, 32);

@@ -62,7 +62,7 @@ PAIR_TEST(3, skew_lets_a_fast_clock_beat_concurrent_writes_and_prolongs_its_ttls
     pair_command(p, A, "SET k right");
     assert_all_have_skew(p, HOUR_MS);
     assert_string_equal(pair_command(p, A, "GET k"), "fast");
-    assert_in_range(strtol(pair_command(p, A, "TTL k"), NULL, 10), 3600 + 500, 3600 + 600);
+    assert_in_range(strtol(pair_command(p, A, "TTL k"), nullptr, 10), 3600 + 500, 3600 + 600);
 }
 
 PAIR_TEST(3, skew_leaves_the_ids_of_a_stream_ahead_only_if_the_fast_clock_has_added_to_it)
@@ -72,8 +72,8 @@ PAIR_TEST(3, skew_leaves_the_ids_of_a_stream_ahead_only_if_the_fast_clock_has_ad
     int64_t began_ms = (int64_t)p->now.wall_ms;
     write_ahead(p, B, YEAR_MS, "XADD wrong * f v");
     assert_all_have_skew(p, YEAR_MS);
-    assert_true(strtoll(pair_command(p, A, "XADD wrong * f v"), NULL, 10) >= began_ms + YEAR_MS);
-    assert_in_range(strtoll(pair_command(p, A, "XADD right * f v"), NULL, 10), began_ms,
+    assert_true(strtoll(pair_command(p, A, "XADD wrong * f v"), nullptr, 10) >= began_ms + YEAR_MS);
+    assert_in_range(strtoll(pair_command(p, A, "XADD right * f v"), nullptr, 10), began_ms,
                     began_ms + HOUR_MS);
 }
 

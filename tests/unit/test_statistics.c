@@ -22,7 +22,7 @@ static double number_of(struct pair *p, const char *field)
     char name[64];
     snprintf(name, sizeof name, "\ncmdstat_%s=", field);
     const char *found = strstr(pair_command(p, 0, "INFO commandstats"), name);
-    return found == NULL ? -1 : strtod(found + strlen(name), NULL);
+    return found == nullptr ? -1 : strtod(found + strlen(name), nullptr);
 }
 
 CLIENT_TEST(a_command_that_was_called_has_a_line)

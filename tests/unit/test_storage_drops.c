@@ -56,7 +56,7 @@ static void issue(struct fixture *f)
             stamp += 1 + random_below(&f->random, stamp_of_wall(1000));
             *of_origin(f, o, i) = (struct issued){
                 .rec = {.key = bytes_text(f->keys[pick(f, KEYS)]),
-                        .value = tombstone ? bytes_of(NULL, 0) : bytes_text("value"),
+                        .value = tombstone ? bytes_of(nullptr, 0) : bytes_text("value"),
                         .stamp = stamp,
                         .origin = 100 + o,
                         .tombstone = tombstone}};

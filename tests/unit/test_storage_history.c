@@ -777,7 +777,7 @@ TEST(storage_history_gives_no_room_while_a_tool_has_locked_it_or_has_just_ended)
     while (t.disk.times_full == 0)
         put_value(&t, "key0", bytes_of(LARGE, sizeof LARGE));
     live_for(&t, 5000);
-    t.disk.disk.history_lock = NULL;
+    t.disk.disk.history_lock = nullptr;
     live_for(&t, 1000);
     assert_int_equal(t.storage->history.oldest_ms, oldest_ms);
     assert_int_equal(stored_told(&t, "the history stays while"), 1);

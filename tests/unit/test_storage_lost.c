@@ -222,7 +222,7 @@ static void fail_to_write_again(struct stored *t)
     notice(t);
     for (uint32_t i = 0; i < 100 && t->storage->snapshots_failed == 0; i++) {
         stored_pass(t, 100);
-        if (t->storage->lost.stage == STORAGE_REWRITING && t->storage->current.file != NULL)
+        if (t->storage->lost.stage == STORAGE_REWRITING && t->storage->current.file != nullptr)
             t->disk.dials.capacity_bytes = memory_disk_used(&t->disk);
         stored_turn(t);
         stored_finish(t);

@@ -28,7 +28,7 @@ static void meet(struct stored *t, const char *name, const char *host)
 static bool knows(const struct stored *t, const char *name, const char *host)
 {
     const struct member *m = members_find(&t->node->mesh.members, bytes_text(name));
-    return m != NULL && strcmp(m->host, host) == 0 && m->port == 8080;
+    return m != nullptr && strcmp(m->host, host) == 0 && m->port == 8080;
 }
 
 static void write_members(struct stored *t)

@@ -461,9 +461,9 @@ static void assert_starts_whole_or_not_at_all(struct stored *t, const struct sto
     t->disk.dials = (struct memory_dials){0};
     if (outcome == 0)
         stored_assert_holds(t, of, of->write_count);
-    else if (t->node != NULL)
+    else if (t->node != nullptr)
         assert_non_null(strstr(t->storage->reason, "cannot start from the data directory"));
-    if (t->node != NULL)
+    if (t->node != nullptr)
         stored_crash(t, MEMORY_KILL);
     assert_int_equal(stored_start(t), 0);
     stored_assert_holds(t, of, of->write_count);
@@ -528,7 +528,7 @@ TEST(storage_recover_bears_every_failing_allocation)
         assert_true(outcome == 0 || failed);
         if (outcome == 0)
             stored_assert_holds(&copy, &t, WRITES);
-        if (copy.node != NULL)
+        if (copy.node != nullptr)
             stored_crash(&copy, MEMORY_KILL);
         /* It has done no harm. */
         assert_int_equal(stored_start(&copy), 0);
@@ -572,7 +572,7 @@ TEST(storage_recover_bears_a_crash_at_each_of_its_own_steps)
     struct memory_file *f = stored_file(&t, "journal", 2);
     memory_file_cut(f, memory_file_used(f) - 7);
     memory_disk_add(&t.disk, "snapshot-0000000000000003.tmp", bytes_text("unfinished"));
-    if (stored_file(&t, "journal", 3) != NULL)
+    if (stored_file(&t, "journal", 3) != nullptr)
         memory_disk_lose(&t.disk, "journal-0000000000000003");
     memory_disk_add(&t.disk, "journal-0000000000000003", bytes_text("torn"));
     for (int how = 0; how < MEMORY_CRASHES; how++) {

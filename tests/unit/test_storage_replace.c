@@ -18,14 +18,16 @@ RESTARTING_TEST(replace_removes_the_oldest_segment_first_and_the_old_snapshot_la
     restarting_rotate(t);
     restarting_rest(t);
     assert_int_equal(storage_snapshot(t->storage), 0);
-    for (int i = 0; stored_file(t, "snapshot", 2) != NULL; i++) {
+    for (int i = 0; stored_file(t, "snapshot", 2) != nullptr; i++) {
         assert_true(i < 1000);
         stored_turn(t);
         stored_turn(t);
-        assert_true(!t->storage->removal.busy || stored_file(t, "snapshot", 4) != NULL);
+        assert_true(!t->storage->removal.busy || stored_file(t, "snapshot", 4) != nullptr);
         stored_finish(t);
-        assert_true(stored_file(t, "journal", 2) != NULL || stored_file(t, "snapshot", 4) != NULL);
-        assert_true(stored_file(t, "journal", 3) != NULL || stored_file(t, "journal", 2) == NULL);
+        assert_true(stored_file(t, "journal", 2) != nullptr ||
+                    stored_file(t, "snapshot", 4) != nullptr);
+        assert_true(stored_file(t, "journal", 3) != nullptr ||
+                    stored_file(t, "journal", 2) == nullptr);
     }
     assert_null(stored_file(t, "journal", 3));
 }

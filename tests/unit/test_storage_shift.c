@@ -125,7 +125,7 @@ static void accept_entry(struct stored *t, uint64_t stamp)
     buffer_added(&log.entries, record_bytes(&rec));
     assert_true(oplog_read(oplog_seal(&log), &e));
     assert_int_equal(replica_promise(&t->node->replica, TERM), 0);
-    assert_int_equal(replica_accept(&t->node->replica, &e, NULL), 0);
+    assert_int_equal(replica_accept(&t->node->replica, &e, nullptr), 0);
     oplog_close(&log);
 }
 

@@ -47,7 +47,7 @@ static uint32_t files(const struct stored *t, const char *with)
 {
     uint32_t count = 0;
     for (uint32_t i = 0; i < t->disk.file_count; i++)
-        count += strstr(t->disk.files[i]->name, with) != NULL;
+        count += strstr(t->disk.files[i]->name, with) != nullptr;
     return count;
 }
 

@@ -19,7 +19,7 @@ static int set_up(void **state)
     failing_allocator_init(&f->allocator);
     f->store = store_new(&f->allocator.allocator, 42);
     *state = f;
-    return f->store == NULL;
+    return f->store == nullptr;
 }
 
 static int tear_down(void **state)
@@ -465,7 +465,7 @@ FIXTURE_TEST(store_expire_leaves_a_record_that_was_renewed)
 
 FIXTURE_TEST(store_partition_is_the_same_on_every_node)
 {
-    assert_int_equal(store_partition(bytes_of(NULL, 0)), 0x2d06800538d394c2 >> 52);
+    assert_int_equal(store_partition(bytes_of(nullptr, 0)), 0x2d06800538d394c2 >> 52);
     for (uint32_t i = 0; i < 1000; i++)
         assert_true(store_partition(bytes_of(&i, sizeof i)) < STORE_PARTITIONS);
 }
@@ -522,8 +522,9 @@ FIXTURE_TEST(store_prefetch_changes_nothing)
         snprintf(texts[i], sizeof texts[i], "k%u", i);
         keys[i] = bytes_text(texts[i]);
     }
-    store_prefetch(f->store, 0, keys, NULL, 0);
-    store_prefetch(f->store, 0, keys, NULL, STORE_PREFETCH_MAX); /* no partition has a table yet */
+    store_prefetch(f->store, 0, keys, nullptr, 0);
+    store_prefetch(f->store, 0, keys, nullptr,
+                   STORE_PREFETCH_MAX); /* no partition has a table yet */
     for (uint32_t i = 0; i < STORE_PREFETCH_MAX; i += 2) {
         struct record rec = live(texts[i], "v", i + 1);
         assert_int_equal(store_merge(f->store, &rec, false), STORE_MERGED);
@@ -545,7 +546,7 @@ FIXTURE_TEST(store_prefetch_changes_nothing)
         assert_int_equal(store_merge(f->store, &rec, false), STORE_MERGED);
     }
     uint64_t digest = store_digest(f->store), memory = store_memory_bytes(f->store);
-    store_prefetch(f->store, 0, keys, NULL, STORE_PREFETCH_MAX);
+    store_prefetch(f->store, 0, keys, nullptr, STORE_PREFETCH_MAX);
     store_prefetch(f->store, 0, keys, keys, STORE_PREFETCH_MAX);
     char *word = malloc(1); /* nothing behind it may be read */
     struct bytes short_name = bytes_of(memcpy(word, "x", 1), 1);

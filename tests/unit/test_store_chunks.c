@@ -25,7 +25,7 @@ static int set_up(void **state)
     failing_allocator_init(&f->allocator);
     f->store = store_new(&f->allocator.allocator, SEED);
     *state = f;
-    return f->store == NULL;
+    return f->store == nullptr;
 }
 
 static int tear_down(void **state)

@@ -32,12 +32,12 @@ static void add(struct fixture *f, const char *field, uint64_t stamp, int64_t su
     uint8_t value[RECORD_SHARE_BYTES];
     put_u64(value, (uint64_t)sum);
     struct record rec = {.key = bytes_text("k"),
-                         .part = bytes_text(field == NULL ? "" : field),
+                         .part = bytes_text(field == nullptr ? "" : field),
                          .value = bytes_of(value, sizeof value),
                          .stamp = stamp,
                          .origin = 1,
                          .share = 2 * stamp + 1,
-                         .kind = field == NULL ? RECORD_COUNT : RECORD_FIELD};
+                         .kind = field == nullptr ? RECORD_COUNT : RECORD_FIELD};
     assert_int_equal(store_merge(f->store, &rec, false), STORE_MERGED);
 }
 
@@ -58,20 +58,20 @@ static void assert_shows(struct fixture *f, const char *text)
 FIXTURE_TEST(counter_adds_shares_of_every_size)
 {
     struct fixture *f = *state;
-    add(f, NULL, 10, -8388608);
+    add(f, nullptr, 10, -8388608);
     assert_shows(f, "-8388608");
-    add(f, NULL, 11, 8388608);
+    add(f, nullptr, 11, 8388608);
     assert_shows(f, "0");
-    add(f, NULL, 12, INT64_MAX);
-    add(f, NULL, 13, 1);
+    add(f, nullptr, 12, INT64_MAX);
+    add(f, nullptr, 13, 1);
     assert_shows(f, "-9223372036854775808");
 }
 
 FIXTURE_TEST(counter_gets_longer_when_a_late_write_ends_a_share)
 {
     struct fixture *f = *state;
-    add(f, NULL, 10, 1000000);
-    add(f, NULL, 30, -1000000);
+    add(f, nullptr, 10, 1000000);
+    add(f, nullptr, 30, -1000000);
     assert_int_equal(set(f, 20, ""), STORE_MERGED);
     assert_shows(f, "-1000000");
 }
@@ -79,7 +79,7 @@ FIXTURE_TEST(counter_gets_longer_when_a_late_write_ends_a_share)
 FIXTURE_TEST(counter_gets_longer_with_a_late_value_or_stays_as_it_is)
 {
     struct fixture *f = *state;
-    add(f, NULL, 30, 1);
+    add(f, nullptr, 30, 1);
     for (uint64_t n = 1;; n++) {
         failing_allocator_arm(&f->allocator, n);
         int outcome = set(f, 20, "999999999999");
@@ -99,12 +99,12 @@ FIXTURE_TEST(counter_adds_its_value_again_when_a_merge_trims_a_share)
     struct store_cursor c;
     struct record rec = {
         .key = bytes_text("k"), .stamp = 25, .origin = 2, .kind = RECORD_FIELD, .tombstone = true};
-    add(f, NULL, 10, 5);
+    add(f, nullptr, 10, 5);
     for (unsigned i = 0; i < 500; i++) {
         snprintf(names[i], sizeof names[i], "%u", i);
         add(f, names[i], 11, 1);
     }
-    add(f, NULL, 30, 1);
+    add(f, nullptr, 30, 1);
     assert_int_equal(set(f, 20, "100"), STORE_MERGED);
     for (unsigned i = 0; i < 500; i++) {
         rec.part = bytes_text(names[i]);
@@ -128,7 +128,7 @@ FIXTURE_TEST(counter_adds_its_value_again_when_a_merge_trims_a_share)
 FIXTURE_TEST(counter_with_one_small_share_takes_little_memory)
 {
     struct fixture *f = *state;
-    add(f, NULL, 10, 100);
+    add(f, nullptr, 10, 100);
     assert_in_range(store_entries_bytes(f->store), 1, 80);
 }
 

@@ -123,7 +123,7 @@ static void finish(struct fixture *f)
     }
 }
 
-TEST_WITH(store_cursor_visits_all_that_stays_while_anything_changes, make_keys, NULL)
+TEST_WITH(store_cursor_visits_all_that_stays_while_anything_changes, make_keys, nullptr)
 {
     struct fixture f = {.stamp = 0};
     failing_allocator_init(&f.allocator);
@@ -142,7 +142,7 @@ TEST_WITH(store_cursor_visits_all_that_stays_while_anything_changes, make_keys, 
 }
 
 /* Removes, updates or moves the very entry that the cursor would give next. */
-TEST_WITH(store_cursor_survives_changes_of_its_next_entry, make_keys, NULL)
+TEST_WITH(store_cursor_survives_changes_of_its_next_entry, make_keys, nullptr)
 {
     struct fixture f = {.stamp = 0};
     struct record rec;
@@ -165,7 +165,7 @@ TEST_WITH(store_cursor_survives_changes_of_its_next_entry, make_keys, NULL)
     assert_int_equal(f.allocator.live, 0);
 }
 
-TEST_WITH(store_cursor_allows_the_visited_tombstone_to_be_dropped, make_keys, NULL)
+TEST_WITH(store_cursor_allows_the_visited_tombstone_to_be_dropped, make_keys, nullptr)
 {
     struct failing_allocator allocator;
     struct store_cursor cursor;
@@ -188,7 +188,7 @@ TEST_WITH(store_cursor_allows_the_visited_tombstone_to_be_dropped, make_keys, NU
     assert_int_equal(allocator.live, 0);
 }
 
-TEST_WITH(store_cursor_of_an_empty_partition_ends_at_once, make_keys, NULL)
+TEST_WITH(store_cursor_of_an_empty_partition_ends_at_once, make_keys, nullptr)
 {
     struct failing_allocator allocator;
     struct store_cursor cursor;

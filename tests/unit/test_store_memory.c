@@ -130,38 +130,38 @@ static uint32_t before_growth(bool origins, uint32_t from)
     return i;
 }
 
-TEST_WITH(store_merge_fails_cleanly_on_the_first_record_of_all, make_keys, NULL)
+TEST_WITH(store_merge_fails_cleanly_on_the_first_record_of_all, make_keys, nullptr)
 {
     const struct scenario c = {.value = "", .rec = make(0, "value", 50, 9)};
     check_every_failure(&c, 5);
 }
 
-TEST_WITH(store_merge_fails_cleanly_on_the_first_record_of_a_partition, make_keys, NULL)
+TEST_WITH(store_merge_fails_cleanly_on_the_first_record_of_a_partition, make_keys, nullptr)
 {
     const struct scenario c = {.origins = 1, .value = "", .rec = make(0, "value", 50, 1)};
     check_every_failure(&c, 3);
 }
 
-TEST_WITH(store_merge_fails_cleanly_on_a_new_key, make_keys, NULL)
+TEST_WITH(store_merge_fails_cleanly_on_a_new_key, make_keys, nullptr)
 {
     const struct scenario c = {
         .keys = 3, .origins = 1, .value = "v", .rec = make(3, "value", 50, 1)};
     check_every_failure(&c, 1);
 }
 
-TEST_WITH(store_merge_needs_no_memory_to_replace_in_place, make_keys, NULL)
+TEST_WITH(store_merge_needs_no_memory_to_replace_in_place, make_keys, nullptr)
 {
     const struct scenario c = {.keys = 3, .origins = 1, .value = "v", .rec = make(1, "w", 50, 1)};
     assert_false(try_failing(&c, 1));
 }
 
-TEST_WITH(store_merge_fails_cleanly_when_replacing_in_place_for_a_new_origin, make_keys, NULL)
+TEST_WITH(store_merge_fails_cleanly_when_replacing_in_place_for_a_new_origin, make_keys, nullptr)
 {
     const struct scenario c = {.keys = 3, .origins = 1, .value = "v", .rec = make(1, "w", 50, 2)};
     check_every_failure(&c, 1);
 }
 
-TEST_WITH(store_merge_fails_cleanly_when_a_value_has_to_move, make_keys, NULL)
+TEST_WITH(store_merge_fails_cleanly_when_a_value_has_to_move, make_keys, nullptr)
 {
     const struct scenario c = {.keys = 3,
                                .origins = 1,
@@ -170,7 +170,7 @@ TEST_WITH(store_merge_fails_cleanly_when_a_value_has_to_move, make_keys, NULL)
     check_every_failure(&c, 1);
 }
 
-TEST_WITH(store_merge_fails_cleanly_when_a_delete_has_to_move, make_keys, NULL)
+TEST_WITH(store_merge_fails_cleanly_when_a_delete_has_to_move, make_keys, nullptr)
 {
     struct scenario c = {.keys = 3,
                          .origins = 1,
@@ -180,7 +180,7 @@ TEST_WITH(store_merge_fails_cleanly_when_a_delete_has_to_move, make_keys, NULL)
     check_every_failure(&c, 1);
 }
 
-TEST_WITH(store_merge_fails_cleanly_when_the_table_has_to_grow, make_keys, NULL)
+TEST_WITH(store_merge_fails_cleanly_when_the_table_has_to_grow, make_keys, nullptr)
 {
     uint32_t full = before_growth(false, 2);
     const struct scenario c = {
@@ -188,7 +188,7 @@ TEST_WITH(store_merge_fails_cleanly_when_the_table_has_to_grow, make_keys, NULL)
     check_every_failure(&c, 2);
 }
 
-TEST_WITH(store_merge_fails_cleanly_or_not_at_all_when_a_chunk_is_split, make_keys, NULL)
+TEST_WITH(store_merge_fails_cleanly_or_not_at_all_when_a_chunk_is_split, make_keys, nullptr)
 {
     for (uint32_t keys_before = 15; keys_before < 50; keys_before++) {
         const struct scenario c = {.keys = keys_before,
@@ -201,7 +201,7 @@ TEST_WITH(store_merge_fails_cleanly_or_not_at_all_when_a_chunk_is_split, make_ke
 }
 
 /* A full table must not keep a delete out. */
-TEST_WITH(store_merge_lets_no_table_grow_for_what_moves, make_keys, NULL)
+TEST_WITH(store_merge_lets_no_table_grow_for_what_moves, make_keys, nullptr)
 {
     uint32_t full = before_growth(false, 2);
     for (uint32_t i = 0; i < full; i++) {
@@ -212,7 +212,7 @@ TEST_WITH(store_merge_lets_no_table_grow_for_what_moves, make_keys, NULL)
     }
 }
 
-TEST_WITH(store_merge_fails_cleanly_when_the_origins_have_to_grow, make_keys, NULL)
+TEST_WITH(store_merge_fails_cleanly_when_the_origins_have_to_grow, make_keys, nullptr)
 {
     uint32_t first = before_growth(true, 2), second = before_growth(true, first + 2);
     const uint32_t counts[] = {first, second};
@@ -223,7 +223,7 @@ TEST_WITH(store_merge_fails_cleanly_when_the_origins_have_to_grow, make_keys, NU
     }
 }
 
-TEST_WITH(store_expire_meets_a_record_again_that_it_had_no_memory_for, make_keys, NULL)
+TEST_WITH(store_expire_meets_a_record_again_that_it_had_no_memory_for, make_keys, nullptr)
 {
     struct failing_allocator allocator;
     failing_allocator_init(&allocator);
@@ -244,7 +244,7 @@ TEST_WITH(store_expire_meets_a_record_again_that_it_had_no_memory_for, make_keys
     assert_int_equal(allocator.live, 0);
 }
 
-TEST_WITH(store_new_returns_null_without_memory, make_keys, NULL)
+TEST_WITH(store_new_returns_null_without_memory, make_keys, nullptr)
 {
     struct failing_allocator allocator;
     failing_allocator_init(&allocator);

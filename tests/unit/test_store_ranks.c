@@ -63,7 +63,7 @@ static int put(struct fixture *f, uint8_t member, uint8_t score)
     uint8_t value[SCORE_BYTES];
     struct record rec = {.key = bytes_text("z"),
                          .part = f->names[member],
-                         .value = score == 0 ? bytes_of(NULL, 0) : score_write(score, value),
+                         .value = score == 0 ? bytes_of(nullptr, 0) : score_write(score, value),
                          .stamp = ++f->stamp,
                          .origin = 1,
                          .kind = RECORD_SCORE,

@@ -273,7 +273,7 @@ static struct buffer records_of(struct fixture *f, struct store *s, uint32_t fir
 static bool has(const struct buffer *hashes, const uint8_t *hash)
 {
     return buffer_size(hashes) > 0 &&
-           bsearch(hash, hashes->data, buffer_size(hashes) / 8, 8, compare_hashes) != NULL;
+           bsearch(hash, hashes->data, buffer_size(hashes) / 8, 8, compare_hashes) != nullptr;
 }
 
 static void print_others(struct store *s, const char *whose, const struct buffer *hashes)

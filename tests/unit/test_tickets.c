@@ -84,7 +84,7 @@ NEW_LEADER_TEST(failover_rule_7_new_input_does_not_overtake_the_ticket_of_the_le
     struct route *r = v->session.route;
     struct checkpoint_news last = {.point.position = g->s.start};
     r->state = ROUTE_PASSED;
-    passage_take_over(&r->passage, g->s.pair->now, g->s.start.term, &last, NULL);
+    passage_take_over(&r->passage, g->s.pair->now, g->s.start.term, &last, nullptr);
     assert_string_equal(visitor_ask(v, "INCR n\n"), "");
     assert_int_equal(r->state, ROUTE_PASSED);
     stage_commit(g);
@@ -287,7 +287,7 @@ STAGE_TEST(failover_rule_12_a_client_has_its_id_before_its_first_command)
     uint64_t id = client_id_of(&v->session);
     visitor_ask(v, "CLIENT ID\n");
     stage_commit(g);
-    assert_int_equal(strtoull(visitor_wait(v), NULL, 10), id);
+    assert_int_equal(strtoull(visitor_wait(v), nullptr, 10), id);
 
     struct visitor *at_follower = visitor_new(g->s.pair, B); /* only a leader gives out ids */
     assert_int_equal(at_follower->session.route->client_id.value, 0);

@@ -115,7 +115,7 @@ PAIR_TEST(3, tombstone_gc_waits_for_confirmation_and_until_nothing_older_can_arr
         pair_start(p, 0);
         struct node *n = p->nodes[0].node;
         peer_open(&x, n, p->now, LINK_RECEIVER);
-        peer_hello(&x, NULL, 0);
+        peer_hello(&x, nullptr, 0);
         assert_int_equal(x.link.state, LINK_LIVE);
         write_and_delete(p, 0, 0);
         vector_init(&confirmed, &x.allocator);
@@ -125,13 +125,13 @@ PAIR_TEST(3, tombstone_gc_waits_for_confirmation_and_until_nothing_older_can_arr
         if (round == 0)
             peer_heartbeat(&x, &confirmed);
         else
-            peer_records(&x, 0, n->replica.last_write + 1, NULL, 0);
+            peer_records(&x, 0, n->replica.last_write + 1, nullptr, 0);
         tombstone_gc(&n->mesh, p->now);
         assert_int_equal(tombstones(p, 0), 1);
         if (round == 1)
             peer_heartbeat(&x, &confirmed);
         else
-            peer_records(&x, 0, n->replica.last_write + 1, NULL, 0);
+            peer_records(&x, 0, n->replica.last_write + 1, nullptr, 0);
         tombstone_gc(&n->mesh, p->now);
         assert_int_equal(tombstones(p, 0), 0);
         vector_close(&confirmed);
@@ -150,20 +150,20 @@ PAIR_TEST(3, tombstone_gc_waits_for_what_a_member_had_written_when_it_confirmed)
     pair_start(p, 0);
     struct node *n = p->nodes[0].node;
     peer_open(&x, n, p->now, LINK_RECEIVER);
-    peer_hello(&x, NULL, 0);
+    peer_hello(&x, nullptr, 0);
     write_and_delete(p, 0, 0);
     uint64_t stamp = n->replica.last_write;
     p->now.wall_ms += 2 * CLOCK_DRIFT_MS;
     vector_init(&confirmed, &x.allocator);
     vector_advance(&confirmed, n->replica.origin, stamp);
-    peer_records(&x, 0, stamp + 1, NULL, 0);
+    peer_records(&x, 0, stamp + 1, nullptr, 0);
     for (uint64_t written = 10; written <= 20; written += 10) {
         vector_advance(&confirmed, x.origin, stamp + written);
         peer_heartbeat(&x, &confirmed);
         tombstone_gc(&n->mesh, p->now);
         assert_int_equal(tombstones(p, 0), 1);
     }
-    peer_records(&x, stamp + 1, stamp + 10, NULL, 0);
+    peer_records(&x, stamp + 1, stamp + 10, nullptr, 0);
     tombstone_gc(&n->mesh, p->now);
     assert_int_equal(tombstones(p, 0), 0);
     vector_close(&confirmed);
@@ -186,7 +186,7 @@ PAIR_TEST(3, tombstone_gc_stops_while_a_delta_is_served_or_received)
     other.delta_in.begun = false;
     pair_run(p, 1000);
     assert_int_equal(tombstones(p, 0), 1);
-    n->mesh.delta_source = NULL;
+    n->mesh.delta_source = nullptr;
     pair_run(p, 1000);
     assert_int_equal(tombstones(p, 0), 0);
 }

@@ -87,8 +87,8 @@ PAIR_TEST(2, tombstone_gc_drops_by_force_while_a_delta_is_served)
     start_deserted(p, 1, 0);
     struct node *n = p->nodes[0].node;
     peer_open(&x, n, p->now, LINK_SENDER);
-    peer_hello(&x, NULL, 0);
-    peer_ask(&x, NULL);
+    peer_hello(&x, nullptr, 0);
+    peer_ask(&x, nullptr);
     assert_int_equal(n->mesh.deltas_out, 1);
     write_and_delete(p, 3);
     p->now.wall_ms += CLOCK_DRIFT_MS + 1000;
@@ -108,8 +108,8 @@ PAIR_TEST(2, tombstone_gc_keeps_what_a_delta_promises_and_has_not_come_to)
     write_and_delete(p, 3);
     struct node *n = p->nodes[0].node;
     peer_open(&x, n, p->now, LINK_SENDER);
-    peer_hello(&x, NULL, 0);
-    peer_ask(&x, NULL);
+    peer_hello(&x, nullptr, 0);
+    peer_ask(&x, nullptr);
     assert_int_equal(n->mesh.deltas_out, 1);
     pair_command(p, 0, "SET newer v\nDEL newer");
     p->now.wall_ms += CLOCK_DRIFT_MS + 1000;
@@ -177,7 +177,7 @@ static void confirm(struct peer *x, const struct node *n, bool durable)
     struct vector v;
     vector_init(&v, &x->allocator);
     assert_int_equal(vector_advance(&v, n->replica.origin, n->replica.last_write), 0);
-    peer_heartbeat_durable(x, durable ? NULL : &v, durable ? &v : NULL);
+    peer_heartbeat_durable(x, durable ? nullptr : &v, durable ? &v : nullptr);
     vector_close(&v);
 }
 
@@ -191,12 +191,12 @@ PAIR_TEST(2, tombstone_gc_waits_for_the_disk_of_a_member_that_keeps_one)
         struct node *n = p->nodes[0].node;
         peer_open(&x, n, p->now, LINK_RECEIVER);
         x.keeps_disk = keeps_disk != 0;
-        peer_hello(&x, NULL, 0);
+        peer_hello(&x, nullptr, 0);
         write_and_delete(p, 1);
         p->now.wall_ms += 2 * CLOCK_DRIFT_MS;
         p->now.mono_ms += 2 * CLOCK_DRIFT_MS;
         x.now = p->now;
-        peer_records(&x, 0, n->replica.last_write + 1, NULL, 0);
+        peer_records(&x, 0, n->replica.last_write + 1, nullptr, 0);
         confirm(&x, n, false);
         tombstone_gc(&n->mesh, p->now);
         assert_int_equal(tombstones(p, 0), keeps_disk);
@@ -240,14 +240,14 @@ PAIR_TEST(2, tombstone_gc_counts_no_confirmation_of_an_ended_run)
     for (uint64_t run = 1; run <= 2; run++) {
         peer_open(&x, n, p->now, LINK_RECEIVER);
         x.origin += run;
-        peer_hello(&x, NULL, 0);
+        peer_hello(&x, nullptr, 0);
         if (run == 1)
             confirm(&x, n, false);
         p->now.wall_ms += CLOCK_DRIFT_MS + 1000;
         p->now.mono_ms += CLOCK_DRIFT_MS + 1000;
         x.now = p->now;
         if (run == 2) {
-            peer_records(&x, 0, n->replica.last_write + 1, NULL, 0);
+            peer_records(&x, 0, n->replica.last_write + 1, nullptr, 0);
             tombstone_gc(&n->mesh, p->now);
             assert_int_equal(tombstones(p, 0), 1);
             confirm(&x, n, false);

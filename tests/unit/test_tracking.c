@@ -66,7 +66,7 @@ static void join(struct cacher *c, struct pair *p, uint32_t node, enum port port
     session_init(&c->session, &p->nodes[node].node->clients);
     assert_true(port == LOCAL || route_begin(&c->session));
     assert_non_null(strstr(ask(c, "HELLO 3"), "proto :3"));
-    if (options == NULL)
+    if (options == nullptr)
         return;
     (void)snprintf(line, sizeof line, "CLIENT TRACKING ON %s", options);
     assert_string_equal(ask(c, line), "+OK ");
@@ -234,7 +234,7 @@ CLIENT_TEST(tracking_waits_for_the_end_of_a_long_value)
     assert_non_null(c.session.job);
     pair_command(p, 0, "DEL k");
     node_turn(p->nodes[0].node, p->now);
-    while (c.session.job != NULL) {
+    while (c.session.job != nullptr) {
         assert_null(memchr(buffer_bytes(&c.session.out).data, '>', buffer_size(&c.session.out)));
         buffer_close(&c.session.out);
         session_resume(&c.session, p->now);
@@ -279,7 +279,7 @@ CLIENT_TEST(tracking_follows_the_reads_of_a_script_also_after_a_pause)
     say(&c, "CLIENT CACHING YES\nEVAL \"redis.call('GET', 'a') redis.call('DEL', 'a') "
             "for i = 1, 200000 do end return redis.call('GET', 'b')\" 0");
     assert_non_null(c.session.job);
-    while (p->nodes[0].node->clients.script_session != NULL)
+    while (p->nodes[0].node->clients.script_session != nullptr)
         node_turn(p->nodes[0].node, p->now);
     assert_news(&c, "+OK 1 " INVALIDATE("a"));
     pair_command(p, 0, "DEL b");
@@ -295,8 +295,8 @@ CLIENT_TEST(tracking_names_only_the_keys_of_the_user)
     struct cacher bob, target, admin;
     start_alone(p);
     client_use_users_file(p, "bob read " CLIENT_DIGEST " bob:\n");
-    join(&bob, p, 0, LOCAL, NULL);
-    join(&target, p, 0, LOCAL, NULL);
+    join(&bob, p, 0, LOCAL, nullptr);
+    join(&target, p, 0, LOCAL, nullptr);
     assert_asks(&bob, "AUTH bob \"bobs password\"\nCLIENT TRACKING ON BCAST", "+OK +OK ");
     pair_command(p, 0, "MSET bob:1 1 secret 1 bob:2 1");
     assert_news(&bob, ">2 invalidate *2 bob:1 bob:2 ");
@@ -374,7 +374,7 @@ CLIENT_TEST(tracking_limits_prefixes)
     char line[1100];
     start_alone(p);
     for (unsigned i = 0; i < 5; i++) {
-        join(&c[i], p, 0, LOCAL, NULL);
+        join(&c[i], p, 0, LOCAL, nullptr);
         for (unsigned k = 0; k < (i < 4 ? 1024 : 0); k += 4) {
             unsigned n = 10000 + 1024 * i + k;
             (void)snprintf(line, sizeof line,
@@ -407,16 +407,16 @@ CLIENT_TEST(tracking_loses_no_message_in_silence_if_memory_runs_out)
             pair_command(p, 0, "SET k old");
             join(&other, p, 0, LOCAL, bcast ? "BCAST PREFIX k" : "");
             ask(&other, "GET k");
-            join(&c, p, 0, LOCAL, NULL);
+            join(&c, p, 0, LOCAL, nullptr);
             failing_allocator_arm(&p->allocator, n);
             say(&c, bcast ? "CLIENT TRACKING ON BCAST PREFIX k PREFIX x" : "CLIENT TRACKING ON");
             say(&c, "MGET k l\nSET k new");
             failed = failing_allocator_disarm(&p->allocator);
             const char *changed = strstr(news(&c), "old _ ");
-            if (c.session.tracker != NULL && !c.session.failed && changed != NULL &&
-                strstr(changed, "+OK") != NULL)
+            if (c.session.tracker != nullptr && !c.session.failed && changed != nullptr &&
+                strstr(changed, "+OK") != nullptr)
                 assert_non_null(strstr(changed, "invalidate"));
-            assert_true(failed || strstr(c.got, "+OK " INVALIDATE("k")) != NULL);
+            assert_true(failed || strstr(c.got, "+OK " INVALIDATE("k")) != nullptr);
             session_close(&c.session);
             session_close(&other.session);
         }
@@ -456,16 +456,16 @@ PAIR_TEST(3, tracking_redirects_between_tunnels_but_not_between_ports)
     struct cacher target, reader, local;
     char redirect[40], line[80];
     pair_start_with_leader(p);
-    join(&target, p, 1, LEADER, NULL);
+    join(&target, p, 1, LEADER, nullptr);
     snprintf(redirect, sizeof redirect, "REDIRECT %lld",
-             strtoll(ask(&target, "CLIENT ID") + 1, NULL, 10));
+             strtoll(ask(&target, "CLIENT ID") + 1, nullptr, 10));
     snprintf(line, sizeof line, "CLIENT TRACKING ON %s", redirect);
     join(&reader, p, 2, LEADER, redirect);
     assert_asks(&reader, "GET k", "_ ");
     pair_command(p, 2, "SET k 1");
     assert_news(&target, INVALIDATE("k"));
     for (uint32_t node = 0; node < 2; node++) { /* the guest, and the one passed on */
-        join(&local, p, node, LOCAL, NULL);
+        join(&local, p, node, LOCAL, nullptr);
         assert_non_null(strstr(ask(&local, line), "does not exist"));
         session_close(&local.session);
     }
@@ -534,7 +534,7 @@ static void cache_take(struct cache *c, bool checks)
         word = next_word(&rest);
         if (word[0] == '_')
             memset(c->values, 0, sizeof c->values);
-        for (long left = strtol(word + 1, NULL, 10); left > 0; left--)
+        for (long left = strtol(word + 1, nullptr, 10); left > 0; left--)
             c->values[next_word(&rest)[0] - '0'][0] = 0;
     }
 }
@@ -580,7 +580,7 @@ PAIR_TEST(3, tracking_leaves_no_cache_stale_on_any_port_of_any_node)
     pair_start_with_leader(p);
     for (unsigned i = 0; i < CACHERS; i++) {
         cache_open(&caches[i], p, i, i == 2 || i == 5);
-        join(&writers[i], p, i / 2, i % 2 == 0 ? LOCAL : LEADER, NULL);
+        join(&writers[i], p, i / 2, i % 2 == 0 ? LOCAL : LEADER, nullptr);
         ask(&writers[i], "CLIENT REPLY OFF");
     }
     for (uint64_t round = unit_rounds(100); round > 0; round--) {

@@ -40,7 +40,7 @@ static bool hears_of_write(struct visitor *v, const char *write)
 {
     const size_t before = v->got_bytes;
     visitor_ask(visitor_new(v->pair, NEXT), write);
-    return strstr(got_since(v, before), "invalidate") != NULL;
+    return strstr(got_since(v, before), "invalidate") != nullptr;
 }
 
 TEST(tracking_goes_on_in_its_mode_at_the_next_leader)
@@ -60,7 +60,7 @@ TEST(tracking_goes_on_in_its_mode_at_the_next_leader)
         {"CLIENT TRACKING ON BCAST PREFIX k\r\nCLIENT TRACKING ON BCAST PREFIX j\r\n", "", true}};
     for (size_t i = 0; i < 2 * (sizeof cases / sizeof *cases); i++) {
         struct pair p;
-        char flags[sizeof((struct visitor *)NULL)->got];
+        char flags[sizeof((struct visitor *)nullptr)->got];
         pair_open(&p, 3);
         struct visitor *v = tracker_on(&p, i % 2 == 0 ? ENTRANCE : OLD, cases[i / 2].before);
         (void)snprintf(flags, sizeof flags, "%s", visitor_ask(v, "CLIENT TRACKINGINFO\r\n"));

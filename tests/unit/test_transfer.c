@@ -24,7 +24,7 @@ static void expect(struct pair *p, uint32_t node, const char *reply, const char 
         pair_run(p, PAIR_STEP_MS);
         reply = resume(p, node);
     }
-    if (strstr(reply, part) == NULL)
+    if (strstr(reply, part) == nullptr)
         fail_msg("\"%s\" lacks \"%s\"", reply, part);
 }
 

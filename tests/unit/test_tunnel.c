@@ -39,7 +39,7 @@ ENTRANCE_TEST(failover_rule_2_progress_moves_only_a_connection_that_has_got_ever
     assert_false(progress_holds(e));
 
     begin_with_checkpoint(e);
-    e->guest->owner = NULL;
+    e->guest->owner = nullptr;
     assert_false(progress_holds(e));
     e->guest->owner = e;
 
@@ -112,7 +112,7 @@ ENTRANCE_TEST(failover_rule_9_a_ticket_still_precedes_the_input_of_a_client_that
 ENTRANCE_TEST(tunnel_that_its_owner_has_released_discards_input_and_wakes_no_owner)
 {
     struct tunnel *t = e->guest;
-    e->guest = NULL;
+    e->guest = nullptr;
     e->flow = OUTPUT_IS_STUCK;
     tunnel_release(t);
     entrance_send(e, "PING\n");

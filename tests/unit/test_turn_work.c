@@ -151,7 +151,7 @@ static void fill(struct pair *p, const struct type *type, uint32_t first, uint32
 static void assert_count(struct pair *p, const struct type *type, uint32_t count)
 {
     for (uint32_t node = 0; node < 2; node++)
-        assert_int_equal(strtoul(short_command(p, node, type->count), NULL, 10), count);
+        assert_int_equal(strtoul(short_command(p, node, type->count), nullptr, 10), count);
 }
 
 /* Snapshots and backups are both dumps. Returns the number of records. */
@@ -297,7 +297,7 @@ PAIR_TEST(2, turn_work_is_bounded_while_a_client_scans_a_hash)
     fill(p, &TYPES[0], 0, MANY);
     do {
         snprintf(line, sizeof line, "HSCAN h %llu COUNT 1000", cursor);
-        cursor = strtoull(strchr(short_command(p, 0, line), '\n'), NULL, 10);
+        cursor = strtoull(strchr(short_command(p, 0, line), '\n'), nullptr, 10);
     } while (cursor != 0);
 }
 

@@ -166,7 +166,7 @@ CONFIRMING_TEST(verdict_takes_for_stranded_only_what_no_vector_or_delta_covers)
     assert_int_equal(judge_delete(t), GOES_STRANDED);
     t->mesh->delta_source = &t->to_b;
     assert_int_equal(judge_delete(t), STAYS);
-    t->mesh->delta_source = NULL;
+    t->mesh->delta_source = nullptr;
     t->replica->config.forget_after_ms = 90000;
     assert_int_equal(judge_delete(t), STAYS);
     t->replica->config.forget_after_ms = 0;

@@ -12,7 +12,7 @@
 
 static void use_zone(const char *zone)
 {
-    assert_int_equal(zone == NULL ? unsetenv("TZ") : setenv("TZ", zone, 1), 0);
+    assert_int_equal(zone == nullptr ? unsetenv("TZ") : setenv("TZ", zone, 1), 0);
     tzset();
 }
 
@@ -50,7 +50,7 @@ TEST(when_reads_spans_times_and_dates)
         assert_null(when_parse(cases[i].text, NOON_MS, &ms));
         assert_int_equal(ms, NOON_MS + (uint64_t)cases[i].ms);
     }
-    use_zone(NULL);
+    use_zone(nullptr);
 }
 
 TEST(when_refuses_what_is_ambiguous)
@@ -74,7 +74,7 @@ TEST(when_refuses_what_is_ambiguous)
         assert_non_null(expected);
         assert_non_null(strstr(expected, cases[i][1]));
     }
-    use_zone(NULL);
+    use_zone(nullptr);
 }
 
 TEST(when_reads_back_what_it_prints)
@@ -90,5 +90,5 @@ TEST(when_reads_back_what_it_prints)
         assert_null(when_parse(text, 0, &ms));
         assert_int_equal(ms, NOON_MS + 7);
     }
-    use_zone(NULL);
+    use_zone(nullptr);
 }

@@ -69,7 +69,7 @@ PAIR_TEST(2, whole_request_comes_before_a_later_message)
     write_many(p, 0, 200);
     write_many(p, 0, 400);
     assert_string_equal(pair_command(p, 0, "PUBLISH news done"), "1");
-    while (strstr(pair_replies(p, 1), "done") == NULL)
+    while (strstr(pair_replies(p, 1), "done") == nullptr)
         assert_true(pair_turn(p));
     assert_int_equal(keys_of(p, 1), 400);
 }
@@ -122,11 +122,11 @@ static void open_stream(struct pair *p, struct stream *s)
     struct frame_reader payload;
     pair_start(p, 0);
     peer_open(&s->x, p->nodes[0].node, p->now, LINK_RECEIVER);
-    peer_hello(&s->x, NULL, 0);
+    peer_hello(&s->x, nullptr, 0);
     node_turn(p->nodes[0].node, p->now);
     assert_true(peer_take_until(&s->x, FRAME_STREAM, &payload));
     s->after = stamp_of_wall(p->now.wall_ms);
-    peer_records(&s->x, 0, s->after, NULL, 0);
+    peer_records(&s->x, 0, s->after, nullptr, 0);
     for (unsigned i = 0; i < 2; i++)
         s->records[i] = (struct record){.key = bytes_of(&"xy"[i], 1),
                                         .value = bytes_text("1"),

@@ -20,15 +20,15 @@ void tls_pair_open(struct tls_pair *p)
 
 void tls_pair_begin(struct tls_pair *p, enum tls_side side)
 {
-    p->ends[0] = tls_new(&p->allocator, &p->shared[0], TLS_DIALLED_PEER, NULL);
-    p->ends[1] = tls_new(&p->allocator, &p->shared[1], side, NULL);
-    CHECK(p->ends[0] != NULL && p->ends[1] != NULL);
+    p->ends[0] = tls_new(&p->allocator, &p->shared[0], TLS_DIALLED_PEER, nullptr);
+    p->ends[1] = tls_new(&p->allocator, &p->shared[1], side, nullptr);
+    CHECK(p->ends[0] != nullptr && p->ends[1] != nullptr);
 }
 
 void tls_pair_close(struct tls_pair *p)
 {
     for (uint32_t i = 0; i < 2; i++) {
-        if (p->ends[i] != NULL)
+        if (p->ends[i] != nullptr)
             tls_free(p->ends[i]);
         tls_shared_close(&p->shared[i]);
     }
@@ -58,18 +58,19 @@ int certificate_create(char path[CERTIFICATE_PATH_BYTES])
     FILE *file = tmpfile();
     EVP_PKEY *key = EVP_EC_gen("P-256");
     X509 *certificate = X509_new();
-    CHECK(file != NULL && key != NULL && certificate != NULL);
+    CHECK(file != nullptr && key != nullptr && certificate != nullptr);
     X509_NAME *name = X509_get_subject_name(certificate);
     CHECK(X509_set_version(certificate, 2) == 1 &&
           ASN1_INTEGER_set(X509_get_serialNumber(certificate), 1) == 1 &&
-          X509_gmtime_adj(X509_getm_notBefore(certificate), -60) != NULL &&
-          X509_gmtime_adj(X509_getm_notAfter(certificate), 3600) != NULL &&
+          X509_gmtime_adj(X509_getm_notBefore(certificate), -60) != nullptr &&
+          X509_gmtime_adj(X509_getm_notAfter(certificate), 3600) != nullptr &&
           X509_NAME_add_entry_by_txt(name, "CN", MBSTRING_ASC, (const uint8_t *)"localhost", -1, -1,
                                      0) == 1 &&
           X509_set_issuer_name(certificate, name) == 1 && X509_set_pubkey(certificate, key) == 1 &&
           X509_sign(certificate, key, EVP_sha256()) > 0);
     CHECK(PEM_write_X509(file, certificate) == 1 &&
-          PEM_write_PrivateKey(file, key, NULL, NULL, 0, NULL, NULL) == 1 && fflush(file) == 0);
+          PEM_write_PrivateKey(file, key, nullptr, nullptr, 0, nullptr, nullptr) == 1 &&
+          fflush(file) == 0);
     X509_free(certificate);
     EVP_PKEY_free(key);
     int fd = dup(fileno(file));

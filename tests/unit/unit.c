@@ -6,13 +6,13 @@
 uint64_t unit_seed(const char *test)
 {
     const char *given = getenv("KV_SEED");
-    if (given == NULL)
+    if (given == nullptr)
         given = getenv("KV_FIRST_SEED");
     struct timespec now;
     clock_gettime(CLOCK_REALTIME, &now);
     uint64_t seed = (uint64_t)now.tv_sec * 1000000007u + (uint64_t)now.tv_nsec;
-    if (given != NULL)
-        seed = strtoull(given, NULL, 0);
+    if (given != nullptr)
+        seed = strtoull(given, nullptr, 0);
     print_message("%s: KV_SEED=%llu\n", test, (unsigned long long)seed);
     return seed;
 }
@@ -20,7 +20,7 @@ uint64_t unit_seed(const char *test)
 bool unit_in_valgrind(void)
 {
     const char *preloaded = getenv("LD_PRELOAD");
-    return preloaded != NULL && strstr(preloaded, "vgpreload") != NULL;
+    return preloaded != nullptr && strstr(preloaded, "vgpreload") != nullptr;
 }
 
 void unit_skip_in_valgrind(void)
@@ -32,7 +32,9 @@ void unit_skip_in_valgrind(void)
 uint64_t unit_rounds(uint64_t usual)
 {
     const char *given = getenv("KV_ROUNDS_PERCENT");
-    uint64_t percent = given != NULL ? strtoull(given, NULL, 10) : unit_in_valgrind() ? 1 : 100;
+    uint64_t percent = given != nullptr     ? strtoull(given, nullptr, 10)
+                       : unit_in_valgrind() ? 1
+                                            : 100;
     uint64_t share = usual * percent / 100, least = usual < 10 ? usual : 10;
     return share > least ? share : least;
 }
@@ -61,6 +63,6 @@ uint32_t unit_notices(struct notices *notices, const char *text)
     struct notice notice;
     uint32_t count = 0;
     while (notice_take(notices, &notice))
-        count += strstr(notice.text, text) != NULL;
+        count += strstr(notice.text, text) != nullptr;
     return count;
 }

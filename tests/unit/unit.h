@@ -17,7 +17,7 @@
 #include "kv/base/notice.h"
 
 /* Defines a test, which its program then runs: TEST(store_merge_ignores_an_older_stamp) {…} */
-#define TEST(name) TEST_WITH(name, NULL, NULL)
+#define TEST(name) TEST_WITH(name, nullptr, nullptr)
 
 /* Defines a test whose `state` comes from the file's set_up, and goes to its tear_down. */
 #define FIXTURE_TEST(name) TEST_WITH(name, set_up, tear_down)
@@ -27,7 +27,7 @@
     static void name(void **state);                                                                \
     __attribute__((constructor)) static void name##_is_a_test(void)                                \
     {                                                                                              \
-        unit_add(&(struct CMUnitTest){#name, name, set_up, tear_down, NULL});                      \
+        unit_add(&(struct CMUnitTest){#name, name, set_up, tear_down, nullptr});                   \
     }                                                                                              \
     static void name(void **state __attribute__((unused)))
 void unit_add(const struct CMUnitTest *test);

@@ -18,7 +18,7 @@ struct allocator allocator_of_c_library(void);
 /* Return memory that the caller must free with allocator_free(), or NULL if out of memory. */
 static inline void *allocator_alloc(struct allocator *allocator, size_t size)
 {
-    return allocator->resize(allocator, NULL, size);
+    return allocator->resize(allocator, nullptr, size);
 }
 static inline void *allocator_resize(struct allocator *allocator, void *pointer, size_t size)
 {
@@ -26,7 +26,7 @@ static inline void *allocator_resize(struct allocator *allocator, void *pointer,
 }
 static inline void allocator_free(struct allocator *allocator, void *pointer)
 {
-    if (pointer != NULL)
+    if (pointer != nullptr)
         allocator->release(allocator, pointer);
 }
 

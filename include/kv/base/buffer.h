@@ -36,7 +36,7 @@ static inline bool buffer_failed(const struct buffer *b)
 /* Returns the contents, borrowed until the buffer changes. */
 static inline struct bytes buffer_bytes(const struct buffer *b)
 {
-    return bytes_of(b->data == NULL ? NULL : b->data + b->start, buffer_size(b));
+    return bytes_of(b->data == nullptr ? nullptr : b->data + b->start, buffer_size(b));
 }
 
 /* The slow path of buffer_reserve(). */
@@ -46,7 +46,7 @@ uint8_t *buffer_grow(struct buffer *b, size_t size);
  * call buffer_added(). Inline, because it runs for every word of every command. */
 static inline uint8_t *buffer_reserve(struct buffer *b, size_t size)
 {
-    if (b->failed || b->data == NULL || b->capacity - b->end < size)
+    if (b->failed || b->data == nullptr || b->capacity - b->end < size)
         return buffer_grow(b, size);
     return b->data + b->end;
 }

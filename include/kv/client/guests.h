@@ -15,7 +15,7 @@ void guests_read_all(struct clients *clients, struct moment now);
 static inline bool guest_has_room(const struct session *s)
 {
     const struct tunnel *t = s->route->tunnel;
-    return buffer_size(&t->out) == 0 && (!t->checkpoint.is_set || t->carrier == NULL);
+    return buffer_size(&t->out) == 0 && (!t->checkpoint.is_set || t->carrier == nullptr);
 }
 
 /* Sends the session's replies, and frees the session if it has finished. out: from node_reply(); NULL = there is no room. */

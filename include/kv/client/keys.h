@@ -24,7 +24,7 @@ static inline struct keys keys_of(const struct command *c, const struct bytes *w
 {
     const struct command *row = command_row(c, words, count);
     return (struct keys){
-        .words = words, .word_count = count, .spec = (row != NULL ? row : c)->keys};
+        .words = words, .word_count = count, .spec = (row != nullptr ? row : c)->keys};
 }
 
 static inline struct keys keys_of_call(const struct command_call *call)

@@ -60,7 +60,7 @@ static inline void reply_init(struct reply *r, struct buffer *out, enum reply_fo
     r->out = out;
     r->form = form;
     r->depth = 0;
-    r->counts = NULL;
+    r->counts = nullptr;
     r->errors = r->errors_counted = 0;
     r->returns = false;
 }

@@ -13,7 +13,7 @@ static inline bool shards_have(const struct clients *clients, struct bytes key)
 /* True if the session must be sent to another shard for this key. For any session: only our tools are exempt. */
 static inline bool shards_is_foreign(const struct session *s, uint8_t database, struct bytes key)
 {
-    return s->clients->shards != NULL && database == 0 && !shards_have(s->clients, key) &&
+    return s->clients->shards != nullptr && database == 0 && !shards_have(s->clients, key) &&
            (s->is_sharded || (!s->is_tool && !s->moves_keys));
 }
 
@@ -22,7 +22,7 @@ static inline bool shards_is_foreign(const struct session *s, uint8_t database, 
 static inline bool shards_hide(const struct clients *clients, uint8_t database, struct bytes key)
 {
     const struct shard_map *map = clients->shards;
-    return map != NULL && map->version.epoch != 0 && database == 0 &&
+    return map != nullptr && map->version.epoch != 0 && database == 0 &&
            map->roles[shard_slot_of(key)] >= SLOT_EXPECTED;
 }
 

@@ -61,7 +61,7 @@ void tracking_close(struct tracking *t);
 /* False if there is nothing to track, send or free. */
 static inline bool tracking_is_used(const struct tracking *t)
 {
-    return t->trackers != NULL || t->keys.memory.bytes > 0;
+    return t->trackers != nullptr || t->keys.memory.bytes > 0;
 }
 
 /* --- clients --- */

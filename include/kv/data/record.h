@@ -132,7 +132,7 @@ static inline bool record_is_collection(const struct record *key)
 /* Returns true if the key's parts are its content: a collection, or a string that they change. key: from the store. */
 static inline bool record_has_content_parts(const struct record *key)
 {
-    return record_is_collection(key) || record_kinds[key->holds].apply != NULL;
+    return record_is_collection(key) || record_kinds[key->holds].apply != nullptr;
 }
 
 /* Returns the hash of a key in a database. It orders the keys, and is the same on every node. */

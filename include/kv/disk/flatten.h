@@ -51,7 +51,7 @@ int flatten_survey(struct flatten *f, const struct segment_entry *e);
 /* After the first pass: true if the backup is flat as it is. */
 static inline bool flatten_is_needless(const struct flatten *f)
 {
-    return f->store == NULL;
+    return f->store == nullptr;
 }
 
 /* FLATTEN_NONE: there is no record this time; the caller counts the work and goes on. */

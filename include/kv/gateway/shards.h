@@ -59,10 +59,10 @@ static inline struct gateway_shard *gateway_shards_next(struct gateway_shards *s
                                                         const struct gateway_shard *after)
 {
     for (size_t i = (size_t)(after - s->list) + 1; i < s->count; i++) {
-        if (s->list[i].core != NULL)
+        if (s->list[i].core != nullptr)
             return &s->list[i];
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Follows the maps: adds and removes cores, opens ports, and tells the leaders. Call it before any output leaves. */

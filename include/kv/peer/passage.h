@@ -63,7 +63,7 @@ void passage_take_over(struct passage *p, struct moment now, uint64_t term,
 /* True if the client is a gateway, which this node relays. */
 static inline bool passage_is_relay(const struct passage *p)
 {
-    return p->tunnel != NULL && p->tunnel->is_relay;
+    return p->tunnel != nullptr && p->tunnel->is_relay;
 }
 
 /* False if out of memory: the connection must close. */

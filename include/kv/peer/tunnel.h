@@ -115,7 +115,7 @@ struct tunnel *tunnels_next_changed(struct list *changed);
 /* NULL if the other end has gone, or is a gateway. */
 static inline struct link *tunnel_link(const struct tunnel *t)
 {
-    return t->carrier == NULL ? NULL : t->carrier->link;
+    return t->carrier == nullptr ? nullptr : t->carrier->link;
 }
 
 /* --- the owner of a carrier. Functions that return an int return 0, or -EBADMSG, -EOVERFLOW (the other end has overrun

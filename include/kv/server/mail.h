@@ -112,7 +112,7 @@ static inline void waker_sleep(struct waker *w)
 }
 static inline bool mail_is_waiting(const struct mailbox *m)
 {
-    return atomic_load(&m->waiting) != NULL;
+    return atomic_load(&m->waiting) != nullptr;
 }
 
 /* Should be called when the thread no longer waits: the senders then need not wake it. */

@@ -43,12 +43,12 @@ static bool keep_target(struct clients *clients, const struct shard_node *n)
         }
     }
     struct bus_target *t = allocator_zalloc(clients->replica->allocator, sizeof *t);
-    if (t == NULL)
+    if (t == nullptr)
         return false;
     memcpy(t->host, n->host, sizeof t->host);
     t->port = n->port;
     t->next = bus->first;
-    t->confirmed = bus->first == NULL ? bus->number : bus->first->number - 1;
+    t->confirmed = bus->first == nullptr ? bus->number : bus->first->number - 1;
     list_push_back(&bus->targets, &t->all);
     return true;
 }
@@ -92,7 +92,7 @@ static void drop_oldest(struct clients *clients, struct moment now)
     list_for_each (item, &bus->targets) {
         struct bus_target *t = target_at(item);
         if (t->confirmed < e->number) {
-            count_dropped(clients, now, t, t->failure != NULL ? t->failure : "it is too slow");
+            count_dropped(clients, now, t, t->failure != nullptr ? t->failure : "it is too slow");
             t->confirmed = e->number;
         }
         if (t->next == e) {
@@ -101,8 +101,8 @@ static void drop_oldest(struct clients *clients, struct moment now)
         }
     }
     bus->first = e->next;
-    bus->last = bus->last == e ? NULL : bus->last;
-    bus->largest = bus->largest == e ? NULL : bus->largest;
+    bus->last = bus->last == e ? nullptr : bus->last;
+    bus->largest = bus->largest == e ? nullptr : bus->largest;
     bus->bytes -= sizeof *e + e->body_bytes;
     allocator_free(clients->replica->allocator, e);
 }
@@ -114,18 +114,18 @@ static struct bus_entry *append_entry(struct clients *clients, struct moment now
     struct bus *bus = &clients->bus;
     size_t size = sizeof(uint16_t) + m->channel.size + m->text.size;
     struct bus_entry *e = allocator_alloc(clients->replica->allocator, sizeof *e + size);
-    if (e == NULL)
-        return NULL;
+    if (e == nullptr)
+        return nullptr;
     *e = (struct bus_entry){.number = ++bus->number, .mono_ms = now.mono_ms, .body_bytes = size};
     put_u16(e->body, (uint16_t)m->channel.size);
     if (m->channel.size > 0)
         memcpy(e->body + sizeof(uint16_t), m->channel.data, m->channel.size);
     if (m->text.size > 0)
         memcpy(e->body + size - m->text.size, m->text.data, m->text.size);
-    *(bus->last == NULL ? &bus->first : &bus->last->next) = e;
+    *(bus->last == nullptr ? &bus->first : &bus->last->next) = e;
     bus->last = e;
     bus->bytes += sizeof *e + size;
-    if (bus->largest == NULL || size >= bus->largest->body_bytes)
+    if (bus->largest == nullptr || size >= bus->largest->body_bytes)
         bus->largest = e;
     return e;
 }
@@ -133,7 +133,7 @@ static struct bus_entry *append_entry(struct clients *clients, struct moment now
 void bus_send(struct clients *clients, struct moment now, const struct message *m)
 {
     struct bus *bus = &clients->bus;
-    if (clients->shards == NULL || clients->shards->shard_count < 2)
+    if (clients->shards == nullptr || clients->shards->shard_count < 2)
         return;
     if (bus->sender == 0)
         bus->sender = clients->replica->origin; /* which can change during a run */
@@ -141,13 +141,14 @@ void bus_send(struct clients *clients, struct moment now, const struct message *
     struct bus_entry *e = append_entry(clients, now, m);
     list_for_each (item, &bus->targets) {
         struct bus_target *t = target_at(item);
-        if (e == NULL)
+        if (e == nullptr)
             count_dropped(clients, now, t, "this node is out of memory");
-        else if (t->next == NULL)
+        else if (t->next == nullptr)
             t->next = e;
     }
-    while (bus->first != NULL &&
-           bus->bytes > BUS_BACKLOG_BYTES + (bus->largest == NULL ? 0 : bus->largest->body_bytes))
+    while (bus->first != nullptr &&
+           bus->bytes >
+               BUS_BACKLOG_BYTES + (bus->largest == nullptr ? 0 : bus->largest->body_bytes))
         drop_oldest(clients, now);
 }
 
@@ -155,14 +156,14 @@ void bus_tick(struct clients *clients, struct moment now)
 {
     struct bus *bus = &clients->bus;
     uint64_t confirmed = bus->number;
-    if (bus->map_mark == 0 && bus->sender == 0 && bus->announcements.own == NULL)
+    if (bus->map_mark == 0 && bus->sender == 0 && bus->announcements.own == nullptr)
         return;
     update_targets(clients);
     list_for_each (item, &bus->targets) {
         if (target_at(item)->confirmed < confirmed)
             confirmed = target_at(item)->confirmed;
     }
-    while (bus->first != NULL) {
+    while (bus->first != nullptr) {
         uint64_t kept_ms = bus->first->number <= confirmed ? BUS_KEPT_MS : BUS_BACKLOG_MS;
         if (now.mono_ms < bus->first->mono_ms + kept_ms)
             break;
@@ -181,7 +182,7 @@ void bus_close(struct clients *clients)
 {
     list_for_each (item, &clients->bus.targets)
         bus_forget(clients, target_at(item));
-    while (clients->bus.first != NULL)
+    while (clients->bus.first != nullptr)
         drop_oldest(clients, (struct moment){0});
     buffer_close(&clients->bus.senders);
 }
@@ -192,11 +193,11 @@ void bus_greet(const struct clients *clients, struct bus_target *t, const char *
                struct buffer *out)
 {
     const char *realm = clients->replica->config.realm;
-    realm = realm == NULL ? "" : realm;
+    realm = realm == nullptr ? "" : realm;
     const struct shard_map *map = clients->shards;
     const char *texts[] = {shard, realm, map->shards[map->own].name,
                            clients->bus.announcements.own};
-    const size_t count = clients->bus.announcements.own != NULL ? 4 : 2;
+    const size_t count = clients->bus.announcements.own != nullptr ? 4 : 2;
     size_t size = count == 4 ? sizeof(uint64_t) : 0;
     for (size_t i = 0; i < count; i++)
         size += sizeof(uint16_t) + strlen(texts[i]);
@@ -208,14 +209,14 @@ void bus_greet(const struct clients *clients, struct bus_target *t, const char *
     t->is_cut = false;
     t->next_sent_bytes = 0;
     t->next = clients->bus.first;
-    while (t->next != NULL && t->next->number <= t->confirmed)
+    while (t->next != nullptr && t->next->number <= t->confirmed)
         t->next = t->next->next;
 }
 
 void bus_write(const struct clients *clients, struct bus_target *t, struct moment now,
                struct buffer *out, size_t most_bytes)
 {
-    while (t->next != NULL && !t->is_cut && buffer_size(out) + BUS_HEAD_BYTES < most_bytes) {
+    while (t->next != nullptr && !t->is_cut && buffer_size(out) + BUS_HEAD_BYTES < most_bytes) {
         struct bus_entry *e = t->next;
         if (t->next_sent_bytes == 0) {
             frame_put_u32(out, (uint32_t)(BUS_HEAD_BYTES - sizeof(uint32_t) + e->body_bytes));

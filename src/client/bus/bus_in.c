@@ -55,7 +55,7 @@ static int take_greeting(const struct clients *clients, struct bytes payload)
     struct bytes realm = frame_read_text(&r);
     if (r.failed)
         return -EBADMSG;
-    if (own_realm != NULL && realm.size > 0 && !bytes_equal(realm, bytes_text(own_realm)))
+    if (own_realm != nullptr && realm.size > 0 && !bytes_equal(realm, bytes_text(own_realm)))
         return -EPERM;
     if (!bytes_equal(shard, bytes_text(map->shards[map->own].name)))
         return -EPERM;
@@ -63,7 +63,7 @@ static int take_greeting(const struct clients *clients, struct bytes payload)
     struct bus_announcement heard = {.shard = frame_read_text(&r)};
     heard.addresses = frame_read_text(&r);
     heard.id = frame_read_u64(&r);
-    if (!r.failed && a->hear != NULL && !bytes_equal(heard.shard, shard))
+    if (!r.failed && a->hear != nullptr && !bytes_equal(heard.shard, shard))
         a->hear(a->owner, &heard);
     return 0;
 }
@@ -139,8 +139,8 @@ static struct bus_sender *find_sender(struct buffer *senders, uint64_t id)
     if (count < BUS_SENDERS_MAX) {
         found = (struct bus_sender *)(void *)buffer_reserve(senders, sizeof *found);
         senders->failed = false; /* the other senders are intact */
-        if (found == NULL)
-            return NULL;
+        if (found == nullptr)
+            return nullptr;
         buffer_added(senders, sizeof *found);
     }
     *found = (struct bus_sender){.id = id};
@@ -158,8 +158,8 @@ bool bus_unwrap(struct bus *bus, struct moment now, struct message *m, uint32_t 
     if (!read_envelope(m->text, &e))
         return false;
     struct bus_sender *sender = find_sender(&bus->senders, e.sender);
-    bus->dropped += sender == NULL;
-    if (sender == NULL || e.number <= sender->number)
+    bus->dropped += sender == nullptr;
+    if (sender == nullptr || e.number <= sender->number)
         return false;
     sender->number = e.number;
     sender->heard_mono_ms = now.mono_ms;

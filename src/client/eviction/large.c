@@ -29,7 +29,7 @@
 static bool large_fits_limit(const struct clients *clients, uint64_t bytes, uint64_t limit_bytes)
 {
     const struct node_host *host = &clients->host;
-    return host->has_room == NULL ||
+    return host->has_room == nullptr ||
            host->has_room(host->owner, bytes + LARGE_SPARE_BYTES, limit_bytes);
 }
 

@@ -76,7 +76,7 @@ static unsigned own_crowding(const struct clients *clients)
     const struct replica *r = clients->replica;
     const struct link *source = clients->mesh->delta_source;
     uint64_t free_bytes = headroom_waiting_bytes(&r->config);
-    uint64_t data = source != NULL && !source->delta_in.scrub ? store_data_bytes(r->store) : 0;
+    uint64_t data = source != nullptr && !source->delta_in.scrub ? store_data_bytes(r->store) : 0;
     uint64_t data_max = eviction_limit_bytes(r) + free_bytes / 2;
     uint64_t waiting = r->outbox.blocked ? 0 : waiting_bytes(r);
     if (data > data_max || waiting > most_waiting_bytes(r))
@@ -120,13 +120,13 @@ static uint64_t written_bytes_max(const struct clients *clients)
 /* The first session may use up all the room. So each round begins after the session that has written last. */
 static void wake_in_turn(struct clients *clients)
 {
-    const struct session *last = NULL;
+    const struct session *last = nullptr;
     list_for_each (item, &clients->sessions) {
         const struct session *s = container_of(item, struct session, all);
-        if (s->is_throttled && (last == NULL || s->last_write > last->last_write))
+        if (s->is_throttled && (last == nullptr || s->last_write > last->last_write))
             last = s;
     }
-    for (int lap = 0; lap < 2 && last != NULL; lap++) {
+    for (int lap = 0; lap < 2 && last != nullptr; lap++) {
         list_for_each (item, &clients->sessions) {
             struct session *s = container_of(item, struct session, all);
             if (!s->is_throttled || (lap == 0 && s->id <= last->id))
@@ -148,7 +148,7 @@ static bool has_room(const struct clients *clients, uint64_t written_max)
 /* Crowding does not show which peer is slow, because the others must keep their tombstones for it, too. */
 static const struct member *find_slow_peer(const struct mesh *mesh, struct moment now)
 {
-    const struct member *slowest = NULL;
+    const struct member *slowest = nullptr;
     uint64_t most_ms = SLOW_LAG_MS, least_ms = UINT64_MAX;
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct member *m = mesh->members.list[i];
@@ -161,7 +161,8 @@ static const struct member *find_slow_peer(const struct mesh *mesh, struct momen
             slowest = m;
         }
     }
-    return mesh_linked_count(mesh) == 1 || least_ms <= most_ms / SLOW_LAG_FACTOR ? slowest : NULL;
+    return mesh_linked_count(mesh) == 1 || least_ms <= most_ms / SLOW_LAG_FACTOR ? slowest
+                                                                                 : nullptr;
 }
 
 static void note_slow_peer(struct throttle *t, const struct mesh *mesh, struct moment now)
@@ -169,11 +170,11 @@ static void note_slow_peer(struct throttle *t, const struct mesh *mesh, struct m
     const struct replica *r = mesh->replica;
     bool has_waited = t->waits != t->period_waits;
     bool is_for_backup = CHANGE_COPIES * walks_moving_bytes(r) > replica_surplus_bytes(r);
-    const struct member *peer = has_waited && !is_for_backup ? find_slow_peer(mesh, now) : NULL;
+    const struct member *peer = has_waited && !is_for_backup ? find_slow_peer(mesh, now) : nullptr;
     t->period_waits = t->waits;
-    if (peer == NULL)
+    if (peer == nullptr)
         return;
-    if (t->slow_peer == NULL || now.mono_ms >= t->slow_last_mono_ms + SLOW_REPORT_MS)
+    if (t->slow_peer == nullptr || now.mono_ms >= t->slow_last_mono_ms + SLOW_REPORT_MS)
         t->slow_first_mono_ms = now.mono_ms;
     t->slow_peer = peer;
     t->slow_last_mono_ms = now.mono_ms;
@@ -183,7 +184,7 @@ const struct member *throttle_slow_peer(const struct throttle *t, struct moment 
 {
     bool lasts = t->slow_last_mono_ms >= t->slow_first_mono_ms + SLOW_REPORT_MS &&
                  now.mono_ms < t->slow_last_mono_ms + SLOW_REPORT_MS;
-    return lasts && mesh_hears(t->slow_peer) ? t->slow_peer : NULL;
+    return lasts && mesh_hears(t->slow_peer) ? t->slow_peer : nullptr;
 }
 
 void throttle_turn(struct clients *clients, struct moment now)
@@ -221,7 +222,7 @@ static bool has_to_wait(const struct throttle *t, const struct command_call *cal
     const struct replica *r = call->replica;
     /* The flags do not tell whether a script or a transaction will write. */
     bool has_written = call->session->last_write > t->period_write;
-    bool writes = call->command != NULL && (call->command->flags & COMMAND_WRITE) != 0;
+    bool writes = call->command != nullptr && (call->command->flags & COMMAND_WRITE) != 0;
     if ((has_written || writes) && r->written_bytes >= t->written_bytes_max)
         return true;
     if (has_written && waiting_bytes(r) > t->waiting_bytes_max)
@@ -232,7 +233,7 @@ static bool has_to_wait(const struct throttle *t, const struct command_call *cal
 bool throttle_holds(const struct command_call *call)
 {
     struct throttle *t = &call->clients->throttle;
-    if (call->served != NULL || !has_to_wait(t, call))
+    if (call->served != nullptr || !has_to_wait(t, call))
         return false;
     call->session->is_throttled = t->holds = true;
     t->waits++;

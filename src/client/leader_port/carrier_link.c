@@ -5,8 +5,8 @@
 
 struct link *carrier_link_of(const struct tunnel *t)
 {
-    if (t->carrier == NULL || t->carrier->link != NULL)
+    if (t->carrier == nullptr || t->carrier->link != nullptr)
         return tunnel_link(t);
     const struct session *s = container_of(t->carrier, struct carrier, tunnels)->job.session;
-    return s->is_guest ? tunnel_link(s->route->tunnel) : NULL;
+    return s->is_guest ? tunnel_link(s->route->tunnel) : nullptr;
 }

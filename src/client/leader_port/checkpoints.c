@@ -13,8 +13,8 @@ struct oplog_position checkpoints_position(const struct clients *clients)
 uint64_t checkpoints_input(const struct route *r)
 {
     const struct session *s = r->session;
-    uint64_t input =
-        r->input - buffer_size(&s->in) - (s->job != NULL && s->job->waits ? r->blocked_bytes : 0);
+    uint64_t input = r->input - buffer_size(&s->in) -
+                     (s->job != nullptr && s->job->waits ? r->blocked_bytes : 0);
     /* The offset never goes back. An entrance chooses where it begins, so it may wrap around. */
     CHECK(!r->has_checkpoints || !r->has_told || input - r->told.input <= INT64_MAX);
     return input;

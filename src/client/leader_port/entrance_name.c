@@ -7,6 +7,7 @@
 const char *entrance_name_of(const struct session *s)
 {
     const struct route *r = s->route;
-    const struct link *l = r != NULL && r->tunnel != NULL ? tunnel_link(r->tunnel) : NULL;
-    return l != NULL && l->member != NULL ? l->member->name : s->clients->replica->config.name;
+    const struct link *l = r != nullptr && r->tunnel != nullptr ? tunnel_link(r->tunnel) : nullptr;
+    return l != nullptr && l->member != nullptr ? l->member->name
+                                                : s->clients->replica->config.name;
 }

@@ -24,8 +24,8 @@ static bool is_listed(const struct carrier *c)
 static const struct member *listed_relay(const struct carrier *c)
 {
     const struct session *s = c->job.session;
-    const struct link *relay = s->is_guest ? tunnel_link(s->route->tunnel) : NULL;
-    return relay != NULL ? relay->member : NULL;
+    const struct link *relay = s->is_guest ? tunnel_link(s->route->tunnel) : nullptr;
+    return relay != nullptr ? relay->member : nullptr;
 }
 
 uint32_t gateway_list_count(const struct clients *clients)
@@ -53,7 +53,7 @@ bool gateway_list_expects(const struct carrier *c)
     const struct session *s = c->job.session;
     const struct shard_map *map = s->clients->shards;
     return c->owes_goodbye && election_has_led_since(&s->clients->mesh->election, c->began) &&
-           (map == NULL || map->shards[map->own].slot_count > 0) && s->user != NULL;
+           (map == nullptr || map->shards[map->own].slot_count > 0) && s->user != nullptr;
 }
 
 void gateway_list_replace_lost(struct clients *clients)
@@ -83,7 +83,7 @@ struct gateway_totals gateway_list_totals(const struct clients *clients, struct 
         if (!is_listed(c))
             continue;
         totals.connected++;
-        totals.relayed += listed_relay(c) != NULL;
+        totals.relayed += listed_relay(c) != nullptr;
         totals.connections += HASH_COUNT(c->tunnels.all);
     }
     totals.refused = refused_gateways_shown(&clients->refused_gateways, now, refused);
@@ -132,7 +132,7 @@ static const struct member *running_way(const struct mesh *mesh, uint32_t index)
     if (index == 0)
         return &mesh->election.self;
     const struct member *m = mesh->members.list[index - 1];
-    return m->leader_port != 0 && mesh_is_linked(m) ? m : NULL;
+    return m->leader_port != 0 && mesh_is_linked(m) ? m : nullptr;
 }
 
 static bool reaches_only(const struct carrier *c, const struct member *only, struct moment now)
@@ -141,7 +141,7 @@ static bool reaches_only(const struct carrier *c, const struct member *only, str
     bool has_others = false;
     for (uint32_t i = 0; i <= mesh->members.count; i++) {
         const struct member *m = running_way(mesh, i);
-        if (m == NULL || m == only)
+        if (m == nullptr || m == only)
             continue;
         if (!unreached_has(c, m, now))
             return false;
@@ -158,7 +158,7 @@ static void list_only_ways(const struct clients *clients, struct moment now, str
         uint32_t count = 0;
         list_for_each (item, &clients->carriers) {
             const struct carrier *c = carrier_of_item(item);
-            if (m != NULL && is_listed(c) && reaches_only(c, m, now) && count++ == 0)
+            if (m != nullptr && is_listed(c) && reaches_only(c, m, now) && count++ == 0)
                 gateway_ip_of(c->theirs, ip);
         }
         if (count > 0)
@@ -200,7 +200,7 @@ static bool is_troubled(const struct carrier *c, struct moment now)
         if (unreached_has(c, c->unreached.members[i], now))
             return true;
     }
-    return listed_relay(c) != NULL;
+    return listed_relay(c) != nullptr;
 }
 
 static void list_ports(const struct carrier *c, const struct shard_map *map, struct buffer *out)
@@ -224,15 +224,15 @@ static void list_gateway(const struct carrier *c, uint32_t index, struct moment 
     buffer_printf(out, "gateway%" PRIu32 ":ip=%s,version=", index, ip);
     list_version(c->version, out);
     buffer_printf(out, ",connections=%u,relay=%s,unreached=", HASH_COUNT(c->tunnels.all),
-                  relay != NULL ? relay->name : "");
+                  relay != nullptr ? relay->name : "");
     for (uint32_t i = 0, named = 0; i <= mesh->members.count; i++) {
         const struct member *m = running_way(mesh, i);
-        if (m != NULL && unreached_has(c, m, now))
+        if (m != nullptr && unreached_has(c, m, now))
             buffer_printf(out, "%s%s", named++ > 0 ? " " : "", m->name);
     }
     if (c->ca_mark != 0)
         buffer_printf(out, ",ca=%" PRIu32, c->ca_mark);
-    if (c->job.session->clients->shards != NULL)
+    if (c->job.session->clients->shards != nullptr)
         list_ports(c, c->job.session->clients->shards, out);
     buffer_append_text(out, "\n");
 }
@@ -259,9 +259,9 @@ static void list_connected(const struct clients *clients, struct moment now, uin
 {
     const uint32_t room = gateway_list_totals(clients, now).connected;
     struct ranked_gateway *all =
-        room == 0 ? NULL : allocator_alloc(clients->replica->allocator, room * sizeof *all);
+        room == 0 ? nullptr : allocator_alloc(clients->replica->allocator, room * sizeof *all);
     uint32_t count = 0;
-    if (all == NULL)
+    if (all == nullptr)
         return;
     list_for_each (item, &clients->carriers) {
         const struct carrier *c = carrier_of_item(item);

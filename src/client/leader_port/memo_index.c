@@ -28,10 +28,10 @@ struct memo_index {
 void receipts_drop_index(struct clients *clients)
 {
     struct memo_index *x = clients->receipts.index;
-    if (x != NULL)
+    if (x != nullptr)
         buffer_close(&x->items);
     allocator_free(clients->replica->allocator, x);
-    clients->receipts.index = NULL;
+    clients->receipts.index = nullptr;
 }
 
 bool receipts_may_search(const struct clients *clients)
@@ -114,8 +114,8 @@ static struct memo_index *index_new(struct clients *clients)
 {
     struct replica *r = clients->replica;
     struct memo_index *x = allocator_zalloc(r->allocator, sizeof *x);
-    if (x == NULL)
-        return NULL;
+    if (x == nullptr)
+        return nullptr;
     x->term = r->log.term;
     x->seed = clients->awaited.seed;
     x->base = x->end = r->log.offset;
@@ -134,13 +134,13 @@ static struct memo_index *update_index(struct clients *clients)
 {
     const struct oplog *log = &clients->replica->log;
     struct oplog_entry e;
-    if (clients->receipts.index != NULL && is_outdated_index(clients->receipts.index, log))
+    if (clients->receipts.index != nullptr && is_outdated_index(clients->receipts.index, log))
         receipts_drop_index(clients);
-    if (clients->receipts.index == NULL)
+    if (clients->receipts.index == nullptr)
         clients->receipts.index = index_new(clients);
     struct memo_index *x = clients->receipts.index;
-    if (x == NULL || log->offset + log->sealed_bytes - x->base > UINT32_MAX)
-        return NULL;
+    if (x == nullptr || log->offset + log->sealed_bytes - x->base > UINT32_MAX)
+        return nullptr;
     while (oplog_read(oplog_bytes_from(log, x->end), &e))
         add_entry(clients, x, &e);
     if (buffer_failed(&x->items))
@@ -151,7 +151,7 @@ static struct memo_index *update_index(struct clients *clients)
 bool memo_index_update(struct clients *clients)
 {
     CHECK(clients->replica->log.term != 0);
-    return update_index(clients) != NULL;
+    return update_index(clients) != nullptr;
 }
 
 /* A position of another cluster has a term that this one does not know. */
@@ -173,7 +173,7 @@ enum obstacle memo_index_cover(struct clients *clients, struct oplog_position af
     if (clients->replica->log.term == 0 || !reaches_back(clients->replica, after))
         return OBSTACLE_DOUBT;
     const struct memo_index *x = update_index(clients);
-    if (x == NULL)
+    if (x == nullptr)
         return OBSTACLE_NO_ROOM;
     if (oplog_is_before(after, x->whole_after))
         return OBSTACLE_DOUBT;
@@ -187,7 +187,7 @@ struct memo_search memo_index_search(struct clients *clients, uint64_t key,
 {
     const struct memo_index *x = clients->receipts.index;
     const struct oplog *log = &clients->replica->log;
-    CHECK(x != NULL && x->term == log->term && x->end == log->offset + log->sealed_bytes);
+    CHECK(x != nullptr && x->term == log->term && x->end == log->offset + log->sealed_bytes);
     clients->receipts.work++;
     return (struct memo_search){clients, after, *chain_of(clients->receipts.index, key)};
 }
@@ -196,9 +196,9 @@ bool memo_index_next(struct memo_search *search, struct memo_match *match)
 {
     const struct memo_index *x = search->clients->receipts.index;
     const struct oplog *log = &search->clients->replica->log;
-    const struct indexed *item = search->next == 0 ? NULL : item_at(x, search->next);
+    const struct indexed *item = search->next == 0 ? nullptr : item_at(x, search->next);
     struct oplog_entry e;
-    if (item == NULL || x->base + item->entry < log->offset ||
+    if (item == nullptr || x->base + item->entry < log->offset ||
         !oplog_read(oplog_bytes_from(log, x->base + item->entry), &e) ||
         !oplog_is_before(search->after, e.at))
         return false;

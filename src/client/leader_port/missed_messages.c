@@ -55,8 +55,8 @@ static bool may_miss_removals(const struct session *s, struct moment now)
     if (!removes_outside_log(s->clients, now))
         return false;
     for (enum topic_kind kind = TOPIC_CHANNEL; kind <= TOPIC_PATTERN; kind++) {
-        const struct subscription *at = NULL;
-        for (const struct topic *t; (t = pubsub_next(s, kind, &at)) != NULL;) {
+        const struct subscription *at = nullptr;
+        for (const struct topic *t; (t = pubsub_next(s, kind, &at)) != nullptr;) {
             if (may_hear_removals(t))
                 return true;
         }
@@ -84,8 +84,8 @@ static void collect_messages(struct replay *p, uint64_t key)
 
 static void collect_channels(struct replay *p, enum topic_kind kind)
 {
-    const struct subscription *at = NULL;
-    for (const struct topic *t; (t = pubsub_next(p->session, kind, &at)) != NULL;)
+    const struct subscription *at = nullptr;
+    for (const struct topic *t; (t = pubsub_next(p->session, kind, &at)) != nullptr;)
         collect_messages(p, hash_key(topic_name(t)) | 1);
 }
 
@@ -152,8 +152,8 @@ static bool replay_unsealed(struct replay *p)
 static void end_absence(const struct session *s)
 {
     for (enum topic_kind kind = TOPIC_CHANNEL; kind <= TOPIC_SHARD; kind++) {
-        const struct subscription *at = NULL;
-        for (const struct topic *t; (t = pubsub_next(s, kind, &at)) != NULL;)
+        const struct subscription *at = nullptr;
+        for (const struct topic *t; (t = pubsub_next(s, kind, &at)) != nullptr;)
             absent_subscribers_subtract(s->clients->mesh, t);
     }
 }

@@ -6,8 +6,8 @@
 /* Scripts, SORT_RO and XREAD describe their keys in other ways, and DBSIZE has none. */
 static bool shows_only_named_keys(const struct command_call *call)
 {
-    const struct command *row = call->command != NULL ? command_row_of(call) : NULL;
-    if (row == NULL)
+    const struct command *row = call->command != nullptr ? command_row_of(call) : nullptr;
+    if (row == nullptr)
         return false;
     return (row->flags & COMMAND_SETS_UP) != 0 ||
            ((row->flags & COMMAND_READONLY) != 0 && row->keys[0].search == KEYS_FIXED &&
@@ -17,7 +17,7 @@ static bool shows_only_named_keys(const struct command_call *call)
 /* The error must not wait for the disk that has caused it. */
 static bool is_refused_by_hang(const struct command_call *call)
 {
-    return command_meets_hung_disk(call) && call->command != NULL &&
+    return command_meets_hung_disk(call) && call->command != nullptr &&
            (call->command->flags & (COMMAND_WRITE | COMMAND_HEALTH)) != 0;
 }
 
@@ -40,8 +40,8 @@ void route_note_command(const struct command_call *call)
  * A session that tracks keys is a subscriber, too. */
 static bool has_other_sources(const struct session *s)
 {
-    return s->job != NULL || session_has_pending(s) || s->subscriber != NULL ||
-           s->transaction != NULL || s->clients->replica->request.paused;
+    return s->job != nullptr || session_has_pending(s) || s->subscriber != nullptr ||
+           s->transaction != nullptr || s->clients->replica->request.paused;
 }
 
 void narrow_reads_limit(struct route *r, struct election_claim *claim)
@@ -54,7 +54,8 @@ void narrow_reads_limit(struct route *r, struct election_claim *claim)
     r->sees_all = has_other_sources(s);
     /* The next claim replaces this one if these replies are still here, so `seen` never goes back. */
     r->seen = stamp_greater(r->seen, s->last_write);
-    if (replica_disk_hangs(replica) && log->term == 0 && !has_published && s->subscriber == NULL) {
+    if (replica_disk_hangs(replica) && log->term == 0 && !has_published &&
+        s->subscriber == nullptr) {
         claim->unlogged = 0; /* transactions and scripts get their errors, too */
     } else if (is_wide) {
         r->seen = stamp_greater(r->seen, stamp_greater(log->last, replica->last_write));

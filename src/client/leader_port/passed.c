@@ -93,7 +93,7 @@ void route_receive(struct session *s, struct moment now)
 enum obstacle passed_take_over(struct route *r, struct moment now)
 {
     struct session *s = r->session;
-    bool is_blocked = s->job != NULL && s->job->waits;
+    bool is_blocked = s->job != nullptr && s->job->waits;
     enum obstacle obstacle = checkpoints_obstacle(r);
     if (obstacle != OBSTACLE_NONE)
         return obstacle;
@@ -149,7 +149,7 @@ static void resume_here(struct route *r, struct moment now)
 static bool client_has_gone(const struct session *s)
 {
     const struct node_host *host = &s->clients->host;
-    return s->killed || (host->has_ended != NULL && host->has_ended(host->owner, s));
+    return s->killed || (host->has_ended != nullptr && host->has_ended(host->owner, s));
 }
 
 /* If only the link to the leader is broken, the leader holds its log for this node's tickets. */
@@ -167,12 +167,12 @@ bool passed_resume(struct route *r, struct moment now)
     if (p->state != PASSAGE_CUT)
         return true;
     struct link *l = election_way_to_leader(clients->mesh, now);
-    bool goes_on = l != NULL ? passage_may_resume(p, l->candidacy.request.term)
-                             : resumption_may_begin(clients, now) &&
-                                   passage_may_resume(p, clients->mesh->election.term);
+    bool goes_on = l != nullptr ? passage_may_resume(p, l->candidacy.request.term)
+                                : resumption_may_begin(clients, now) &&
+                                      passage_may_resume(p, clients->mesh->election.term);
     if (goes_on && client_has_gone(r->session))
         passage_give_up(p, OBSTACLE_ENDED);
-    else if (goes_on && l != NULL)
+    else if (goes_on && l != nullptr)
         open_tunnel(r, now, l);
     else if (goes_on)
         resume_here(r, now);

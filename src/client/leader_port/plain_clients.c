@@ -13,21 +13,22 @@
 /* Returns NULL unless the session's client is behind a gateway that is still connected. */
 static struct carrier *plain_carrier_of(const struct session *s)
 {
-    struct tunnels *tunnels = s->gateway != NULL ? s->route->tunnel->carrier : NULL;
-    return tunnels != NULL ? container_of(tunnels, struct carrier, tunnels) : NULL;
+    struct tunnels *tunnels = s->gateway != nullptr ? s->route->tunnel->carrier : nullptr;
+    return tunnels != nullptr ? container_of(tunnels, struct carrier, tunnels) : nullptr;
 }
 
 void plain_clients_note_question(const struct session *s)
 {
     struct carrier *c = plain_carrier_of(s);
-    if (c != NULL && !bytes_equal(session_label(s, SESSION_NAME), bytes_text(PLAIN_CLIENTS_TOOL)))
+    if (c != nullptr &&
+        !bytes_equal(session_label(s, SESSION_NAME), bytes_text(PLAIN_CLIENTS_TOOL)))
         c->has_cluster_client = true;
 }
 
 void plain_clients_note_key(const struct session *s, struct moment now)
 {
     struct carrier *c = plain_carrier_of(s);
-    if (c != NULL)
+    if (c != nullptr)
         c->keyed_mono_ms = now.mono_ms;
 }
 
@@ -39,8 +40,8 @@ bool plain_clients_have_asked(const struct session *s)
 /* A worker may wait for a job for hours. */
 static bool plain_session_is_busy(const struct session *s, struct moment now)
 {
-    return s->last_command != NULL && s->last_command->keys[0].first != 0 &&
-           (s->job != NULL || now.mono_ms < s->active_mono_ms + PLAIN_OPEN_MS);
+    return s->last_command != nullptr && s->last_command->keys[0].first != 0 &&
+           (s->job != nullptr || now.mono_ms < s->active_mono_ms + PLAIN_OPEN_MS);
 }
 
 static bool plain_carrier_is_busy(const struct clients *clients, const struct carrier *c,

@@ -99,8 +99,8 @@ void receipts_tick(struct session *s, struct moment now)
 static struct bytes final_pending_replies(const struct route *r)
 {
     const struct session *s = r->session;
-    bool is_final = s->job == NULL && !r->receipts.hides && session_awaits_only_entrance(s);
-    return is_final ? buffer_bytes(&s->pending_text) : bytes_of(NULL, 0);
+    bool is_final = s->job == nullptr && !r->receipts.hides && session_awaits_only_entrance(s);
+    return is_final ? buffer_bytes(&s->pending_text) : bytes_of(nullptr, 0);
 }
 
 /* Finds the end of the output that the receipt must have. Returns its size. */
@@ -141,7 +141,7 @@ static void write_receipt(struct route *r)
     struct bytes news = session_state_public_news(s);
     size_t size = RECEIPT_HEAD_BYTES + news.size + choose_replies(r, pieces);
     struct buffer *out = memos_begin(&s->clients->replica->log, MEMO_RECEIPT, size);
-    if (out == NULL)
+    if (out == nullptr)
         return;
     size_t end = buffer_size(out) + size;
     frame_put_u64(out, r->id);

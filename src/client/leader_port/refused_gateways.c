@@ -7,7 +7,7 @@ void gateway_ip_of(const char *address, char ip[TUNNEL_ADDRESS_BYTES])
 {
     snprintf(ip, TUNNEL_ADDRESS_BYTES, "%s", address);
     char *port = strrchr(ip, ':');
-    if (port != NULL)
+    if (port != nullptr)
         *port = '\0';
 }
 
@@ -19,17 +19,17 @@ static bool refusal_is_live(const struct refused_gateway *r, struct moment now)
 void refused_gateways_note(struct refused_gateways *all, const char *address, struct moment now)
 {
     struct refused_gateway fresh = {.first_mono_ms = now.mono_ms, .last_mono_ms = now.mono_ms};
-    struct refused_gateway *vacant = NULL;
+    struct refused_gateway *vacant = nullptr;
     gateway_ip_of(address, fresh.ip);
     for (struct refused_gateway *r = all->rows; r < all->rows + REFUSED_GATEWAYS_MAX; r++) {
         if (!refusal_is_live(r, now)) {
-            vacant = vacant != NULL ? vacant : r;
+            vacant = vacant != nullptr ? vacant : r;
         } else if (strcmp(r->ip, fresh.ip) == 0) {
             r->last_mono_ms = now.mono_ms;
             return;
         }
     }
-    if (vacant != NULL)
+    if (vacant != nullptr)
         *vacant = fresh;
 }
 

@@ -29,7 +29,7 @@ void route_refuse_repeat(struct session *s, enum obstacle obstacle)
         route_note_refusal(s, obstacle);
     s->closing = true;
     s->replies = SESSION_SILENT;
-    if (s->job != NULL)
+    if (s->job != nullptr)
         s->job->silent = true;
 }
 
@@ -101,7 +101,7 @@ enum obstacle resumption_apply(struct route *r, struct moment now, const struct 
     struct session *s = r->session;
     struct receipts_found found = {.point = ticket->point};
     CHECK(r->state == ROUTE_RESUMES || r->state == ROUTE_PASSED);
-    CHECK(s->job == NULL && buffer_size(&s->in) == 0 && r->skips == 0);
+    CHECK(s->job == nullptr && buffer_size(&s->in) == 0 && r->skips == 0);
     buffer_init(&found.news, s->clients->replica->allocator);
     route_lead(r);
     enum obstacle obstacle = catch_up_with_log(r, ticket, &found);
@@ -109,7 +109,7 @@ enum obstacle resumption_apply(struct route *r, struct moment now, const struct 
     if (obstacle == OBSTACLE_NONE)
         obstacle = session_state_restore(s, now, ticket, &found);
     /* Rule 16: this leader does not know what the client has read, also in the replies from receipts. */
-    if (obstacle == OBSTACLE_NONE && s->tracker != NULL)
+    if (obstacle == OBSTACLE_NONE && s->tracker != nullptr)
         buffer_append_text(&s->out, CHECKPOINT_DROP_CACHE);
     if (obstacle == OBSTACLE_NONE)
         obstacle = receipts_resume(s, now, &found);
@@ -136,7 +136,7 @@ enum obstacle resumption_apply(struct route *r, struct moment now, const struct 
 bool resumption_of_guest(struct route *r, struct moment now)
 {
     struct tunnel *t = r->tunnel;
-    if (t->carrier == NULL || !resumption_may_begin(r->session->clients, now))
+    if (t->carrier == nullptr || !resumption_may_begin(r->session->clients, now))
         return false;
     struct ticket ticket = ticket_read(&(struct frame_reader){.rest = buffer_bytes(&t->ticket)});
     ticket.id = r->id;

@@ -40,7 +40,7 @@ static inline void route_end(struct route *r)
 /* True if a command has run, and its reply is not complete yet. */
 static inline bool route_is_in_command(const struct session *s)
 {
-    return session_has_pending(s) || (s->job != NULL && !s->job->waits);
+    return session_has_pending(s) || (s->job != nullptr && !s->job->waits);
 }
 
 /* checkpoints.c: for a session that this node runs */

@@ -103,5 +103,5 @@ void keys_look_ahead(const struct command_call *call, size_t index)
     keys.left.first = index;
     while (count < STORE_PREFETCH_MAX && (index = keys_next(&keys)) != 0)
         batch[count++] = call->words[index];
-    store_prefetch(call->replica->store, call->database, batch, NULL, count);
+    store_prefetch(call->replica->store, call->database, batch, nullptr, count);
 }

@@ -22,7 +22,7 @@ const struct label LABELS_OF_FLAGS[] = {{"write", COMMAND_WRITE},
                                         {"no_multi", COMMAND_NO_MULTI},
                                         {"movablekeys", MOVABLE_KEYS},
                                         {"allow_busy", COMMAND_BUSY},
-                                        {NULL}};
+                                        {nullptr}};
 
 const struct label LABELS_OF_CATEGORIES[] = {{"@keyspace", 0, "generic"},
                                              {"@read", COMMAND_READONLY},
@@ -45,7 +45,7 @@ const struct label LABELS_OF_CATEGORIES[] = {{"@keyspace", 0, "generic"},
                                              {"@connection", 0, "connection"},
                                              {"@transaction", 0, "transactions"},
                                              {"@scripting", 0, "scripting"},
-                                             {NULL}};
+                                             {nullptr}};
 
 static unsigned shown_flags(const struct command *c)
 {
@@ -59,15 +59,15 @@ static unsigned shown_flags(const struct command *c)
 
 bool label_applies(const struct label *label, const struct command *c)
 {
-    struct bytes info = bytes_text(c->info != NULL ? c->info : "");
+    struct bytes info = bytes_text(c->info != nullptr ? c->info : "");
     for (struct bytes word; (word = bytes_take_word(&info)).size > 0;) {
         if (bytes_equal(bytes_after(word, 1), bytes_text(label->name)))
             return word.data[0] == '+';
     }
-    if (c->subcommands != NULL && c->arity == -2) /* only its subcommands can run */
+    if (c->subcommands != nullptr && c->arity == -2) /* only its subcommands can run */
         return label->flag == NOT_FAST;
-    bool helps = c->parent != NULL && strcmp(c->name, "HELP") == 0;
-    if (label->group != NULL)
+    bool helps = c->parent != nullptr && strcmp(c->name, "HELP") == 0;
+    if (label->group != nullptr)
         return strcmp(c->group, label->group) == 0 && !(helps && strcmp(c->group, "pubsub") == 0);
     return ((helps ? COMMAND_LOADING | NOT_FAST : shown_flags(c)) & label->flag) != 0;
 }
@@ -75,16 +75,16 @@ bool label_applies(const struct label *label, const struct command *c)
 uint32_t labels_categories_of(const struct command *c)
 {
     uint32_t bits = 0;
-    for (size_t i = 0; c->name != NULL && LABELS_OF_CATEGORIES[i].name != NULL; i++)
+    for (size_t i = 0; c->name != nullptr && LABELS_OF_CATEGORIES[i].name != nullptr; i++)
         bits |= (uint32_t)label_applies(&LABELS_OF_CATEGORIES[i], c) << i;
     return bits;
 }
 
 const struct label *label_find_category(struct bytes name)
 {
-    for (const struct label *label = LABELS_OF_CATEGORIES; label->name != NULL; label++) {
+    for (const struct label *label = LABELS_OF_CATEGORIES; label->name != nullptr; label++) {
         if (bytes_equal_ignoring_case(name, bytes_text(label->name + 1)))
             return label;
     }
-    return NULL;
+    return nullptr;
 }

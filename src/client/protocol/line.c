@@ -14,7 +14,7 @@ size_t line_next(struct bytes from, size_t searched, struct bytes *line)
     if (searched >= from.size)
         return 0;
     const uint8_t *end = memchr(from.data + searched, '\n', from.size - searched);
-    if (end == NULL)
+    if (end == nullptr)
         return 0;
     size_t size = (size_t)(end - from.data);
     *line = line_last(bytes_of(from.data, size));
@@ -147,7 +147,7 @@ int line_split(struct bytes line, size_t rest_index, struct bytes *words, struct
             return -E2BIG;
         if (line_is_quote(line.data[at])) {
             /* Reserve room for the whole line: if scratch grew later, earlier words would move. */
-            if (buffer_reserve(scratch, line.size - at) == NULL)
+            if (buffer_reserve(scratch, line.size - at) == nullptr)
                 return -ENOMEM;
             at = line_read_quoted(line, at, scratch, &words[count++]);
             if (at == 0)

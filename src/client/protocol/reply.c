@@ -33,7 +33,7 @@ static void end_outermost(struct reply *r)
 {
     char number[LINES_BYTES_MAX];
     size_t digits = print_count(r, number);
-    if (buffer_reserve(r->out, digits) == NULL)
+    if (buffer_reserve(r->out, digits) == nullptr)
         return;
     uint8_t *begin = r->out->data + r->out->start + r->begun;
     memmove(begin + digits, begin, buffer_size(r->out) - r->begun);
@@ -116,7 +116,7 @@ static inline size_t print_length(uint8_t *at, char type, uint64_t number)
 static void append_length(struct buffer *out, char type, uint64_t number)
 {
     uint8_t *at = buffer_reserve(out, LENGTH_BYTES_MAX);
-    if (at != NULL)
+    if (at != nullptr)
         buffer_added(out, print_length(at, type, number));
 }
 
@@ -135,7 +135,7 @@ static inline size_t print_bulk(uint8_t *at, struct bytes value)
 static void append_bulk(struct buffer *out, struct bytes value)
 {
     uint8_t *at = buffer_reserve(out, BULK_BYTES_MORE + value.size);
-    if (at != NULL)
+    if (at != nullptr)
         buffer_added(out, print_bulk(at, value));
 }
 
@@ -145,7 +145,7 @@ static void append_bulks(struct buffer *out, const struct bytes *values, size_t 
     for (size_t i = 0; i < count; i++)
         most += values[i].size;
     uint8_t *begin = buffer_reserve(out, most), *at = begin;
-    if (begin == NULL)
+    if (begin == nullptr)
         return;
     for (size_t i = 0; i < count; i++)
         at += print_bulk(at, values[i]);
@@ -360,8 +360,8 @@ void reply_info(struct reply *r, struct bytes lines)
                   size + count + (r->form == REPLY_RESP3 ? strlen("txt:") : 0));
     if (r->form == REPLY_RESP3)
         buffer_append_text(r->out, "txt:");
-    uint8_t *at = size == 0 ? NULL : buffer_reserve(r->out, size + count);
-    while (at != NULL && lines.size > 0) {
+    uint8_t *at = size == 0 ? nullptr : buffer_reserve(r->out, size + count);
+    while (at != nullptr && lines.size > 0) {
         const struct bytes line = bytes_take_until(&lines, '\n');
         bytes_copy(line, at);
         bytes_copy(bytes_text("\r\n"), at + line.size);
@@ -405,10 +405,10 @@ static void append_error(struct reply *r, const char *code, char *reason)
 {
     reply_clean(r, reason);
     r->errors++;
-    if (r->counts != NULL)
-        error_counts_add(r->counts, code != NULL ? code : reason);
+    if (r->counts != nullptr)
+        error_counts_add(r->counts, code != nullptr ? code : reason);
     buffer_append_text(r->out, is_line(r) ? "ERROR " : "-");
-    if (!is_line(r) && code != NULL) {
+    if (!is_line(r) && code != nullptr) {
         buffer_append_text(r->out, code);
         buffer_append_text(r->out, " ");
     }
@@ -450,7 +450,7 @@ void reply_known_error(struct reply *r, const char *known, const char *format, .
         append_error(r, known, reason);
     } else {
         snprintf(reason, sizeof reason, "%s", known);
-        append_error(r, NULL, reason);
+        append_error(r, nullptr, reason);
     }
 }
 

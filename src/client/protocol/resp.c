@@ -79,7 +79,7 @@ static int64_t read_begin(struct resp_reader *reader, struct bytes from,
     size_t wanted =
         count < WORDS_RESERVED_MAX ? (size_t)(count > 0 ? count : 0) : WORDS_RESERVED_MAX;
     reader->first = resp_word_count(reader);
-    if (wanted > 0 && buffer_reserve(&reader->words, wanted * sizeof(struct bytes)) == NULL)
+    if (wanted > 0 && buffer_reserve(&reader->words, wanted * sizeof(struct bytes)) == nullptr)
         return -ENOMEM;
     reader->left = count > 0 ? (uint64_t)count : 0;
     reader->at = (size_t)end;
@@ -119,7 +119,7 @@ static int64_t read_word(struct resp_reader *reader, struct bytes from,
     /* Store an offset, not a pointer: the input can move until the command is complete. */
     struct bytes word = bytes_of((const uint8_t *)(uintptr_t)begin, (size_t)size);
     uint8_t *at = buffer_reserve(&reader->words, sizeof word);
-    if (at == NULL)
+    if (at == nullptr)
         return -ENOMEM;
     memcpy(at, &word, sizeof word);
     buffer_added(&reader->words, sizeof word);
@@ -173,7 +173,7 @@ static int64_t read_whole(struct resp_reader *reader, struct bytes from,
         return 0;
     struct bytes *words =
         (struct bytes *)(void *)buffer_reserve(&reader->words, count * sizeof(struct bytes));
-    if (words == NULL)
+    if (words == nullptr)
         return 0;
     at += digits;
     for (size_t i = 0; i < count; i++) {
@@ -293,7 +293,7 @@ int resp_split_inline(struct bytes line, struct buffer *scratch, struct resp_rea
     resp_reset(reader);
     buffer_truncate(scratch, 0);
     /* Reserve room for the whole line: if scratch grew later, earlier words would move. */
-    if (buffer_reserve(scratch, line.size + 1) == NULL)
+    if (buffer_reserve(scratch, line.size + 1) == nullptr)
         return -ENOMEM;
     for (;;) {
         while (at < line.size && resp_is_space(line.data[at]))

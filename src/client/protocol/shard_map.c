@@ -19,11 +19,11 @@ static uint16_t slot_checksum(struct bytes text)
 
 uint16_t shard_slot_of(struct bytes key)
 {
-    const uint8_t *open = key.size == 0 ? NULL : memchr(key.data, '{', key.size);
-    if (open != NULL) {
+    const uint8_t *open = key.size == 0 ? nullptr : memchr(key.data, '{', key.size);
+    if (open != nullptr) {
         struct bytes rest = bytes_after(key, (size_t)(open - key.data) + 1);
         const uint8_t *close = memchr(rest.data, '}', rest.size);
-        if (close != NULL && close != rest.data)
+        if (close != nullptr && close != rest.data)
             key = bytes_of(rest.data, (size_t)(close - rest.data));
     }
     return slot_checksum(key) % SHARD_SLOTS;
@@ -126,7 +126,7 @@ struct shard_node *shard_map_find(struct shard_map *map, const char *host, uint1
         if (map->nodes[i].port == port && strcmp(map->nodes[i].host, host) == 0)
             return &map->nodes[i];
     }
-    return NULL;
+    return nullptr;
 }
 
 void shard_map_inherit(struct shard_map *map, struct shard_map *old)
@@ -135,7 +135,7 @@ void shard_map_inherit(struct shard_map *map, struct shard_map *old)
         struct shard_node *n = &map->nodes[i];
         const struct shard_node *was = shard_map_find(old, n->host, n->port);
         uint8_t shard = n->shard;
-        if (was == NULL || strcmp(old->shards[was->shard].name, map->shards[shard].name) != 0)
+        if (was == nullptr || strcmp(old->shards[was->shard].name, map->shards[shard].name) != 0)
             continue;
         *n = *was;
         n->shard = shard;

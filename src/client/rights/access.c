@@ -17,18 +17,18 @@ static void access_warn(struct clients *clients, const struct denial *d)
     char theirs[64], ours[64], cause[80];
     session_addresses(d->session, theirs, ours, sizeof ours);
     char *port = strrchr(theirs, ':');
-    if (port != NULL)
+    if (port != nullptr)
         *port = 0;
     snprintf(cause, sizeof cause, "login %s", theirs);
     /* Only names that exist: somebody may have swapped the name and the password. */
     const struct user *u = users_find(&clients->users, d->user_name);
     notice_warn_once(&clients->replica->notices, d->now.mono_ms, cause,
                      "refused a login from %s: %s%.*s", theirs,
-                     u == NULL  ? "unknown user"
-                     : u->is_on ? "wrong password for "
-                                : "the rules turn off ",
-                     u == NULL ? 0 : (int)u->name.size,
-                     u == NULL ? "" : (const char *)u->name.data);
+                     u == nullptr ? "unknown user"
+                     : u->is_on   ? "wrong password for "
+                                  : "the rules turn off ",
+                     u == nullptr ? 0 : (int)u->name.size,
+                     u == nullptr ? "" : (const char *)u->name.data);
 }
 
 /* Without passwords and other users, there is nothing to guess. */
@@ -42,10 +42,10 @@ void access_denied(struct clients *clients, const struct denial *d)
 {
     struct denial logged = *d;
     /* The client may have swapped the name and the password. */
-    if (d->reason == ACCESS_REFUSES_LOGIN && users_find(&clients->users, d->user_name) == NULL)
+    if (d->reason == ACCESS_REFUSES_LOGIN && users_find(&clients->users, d->user_name) == nullptr)
         logged.user_name = bytes_text("(unknown user)");
     denials_add(&clients->denials, &logged, clients->replica->config.acl_log_length);
-    if (d->reason == ACCESS_REFUSES_LOGIN && d->session != NULL && has_secrets(&clients->users))
+    if (d->reason == ACCESS_REFUSES_LOGIN && d->session != nullptr && has_secrets(&clients->users))
         access_warn(clients, d);
 }
 
@@ -53,7 +53,7 @@ void access_denied(struct clients *clients, const struct denial *d)
 
 void access_log_out(struct session *s)
 {
-    s->user = s->clients->users.closed ? NULL : s->clients->users.standard;
+    s->user = s->clients->users.closed ? nullptr : s->clients->users.standard;
     s->password = USER_NO_PASSWORD;
     state_news_of_logout(s);
 }
@@ -71,14 +71,14 @@ bool access_log_in(struct command_call *call, struct bytes name, struct bytes pa
     uint32_t found;
     const struct user *user = users_check(users, name, password, &found);
     bool is_unsure = call->replica->joining || call->clients->stored.are_missing;
-    if (user != NULL && !may_be_replaced(call->clients, user)) {
+    if (user != nullptr && !may_be_replaced(call->clients, user)) {
         s->user = user;
         s->password = found;
         state_news_of_login(s, &password);
         return true;
     }
     /* The user may be stored in the cluster. Clients try again after LOADING, but not after WRONGPASS. */
-    if (is_unsure && (user != NULL || users_find(users, name) == NULL)) {
+    if (is_unsure && (user != nullptr || users_find(users, name) == nullptr)) {
         command_refuse_loading(call);
         return false;
     }
@@ -104,14 +104,14 @@ static const struct user *user_of_proof(const struct users *users, struct bytes 
                                         enum access_proof proof, struct bytes secret,
                                         uint32_t *found)
 {
-    const struct user *named = users_find(users, name), *user = NULL;
+    const struct user *named = users_find(users, name), *user = nullptr;
     if (proof == ACCESS_BY_PASSWORD)
         return users_check(users, name, secret, found);
     if (proof == ACCESS_BY_DIGEST && secret.size == USER_DIGEST_BYTES)
         user = users_find_by_digest(users, name, secret.data, found);
-    if (user == NULL && named != NULL && named->nopass)
+    if (user == nullptr && named != nullptr && named->nopass)
         user = named;
-    return user != NULL && user->is_on ? user : NULL;
+    return user != nullptr && user->is_on ? user : nullptr;
 }
 
 bool access_log_in_again(struct session *s, struct moment now, struct bytes name,
@@ -121,14 +121,14 @@ bool access_log_in_again(struct session *s, struct moment now, struct bytes name
     struct clients *clients = s->clients;
     uint32_t found = USER_NO_PASSWORD;
     const struct user *user = proof == ACCESS_BY_DIGEST && !is_trusted
-                                  ? NULL
+                                  ? nullptr
                                   : user_of_proof(&clients->users, name, proof, secret, &found);
-    if (user != NULL && may_be_replaced(clients, user))
+    if (user != nullptr && may_be_replaced(clients, user))
         return false;
-    if (user != NULL) {
+    if (user != nullptr) {
         s->user = user;
         s->password = found;
-        state_news_of_login(s, proof == ACCESS_BY_PASSWORD ? &secret : NULL);
+        state_news_of_login(s, proof == ACCESS_BY_PASSWORD ? &secret : nullptr);
     } else if (!is_trusted) {
         access_denied(clients,
                       &(struct denial){.reason = ACCESS_REFUSES_LOGIN,
@@ -138,14 +138,14 @@ bool access_log_in_again(struct session *s, struct moment now, struct bytes name
                                        .session = s,
                                        .now = now});
     }
-    return user != NULL;
+    return user != nullptr;
 }
 
 /* --- calls ------------------------------------------------------------------------------------ */
 
 static bool is_queuing(const struct session *s)
 {
-    return s->transaction != NULL && s->transaction->open;
+    return s->transaction != nullptr && s->transaction->open;
 }
 
 /* The subcommands of CLUSTER have no rows, but rules name them. words: a well-formed call. */
@@ -171,11 +171,11 @@ static void deny_call(const struct command_call *call, const struct verdict *v)
                                   : in_multi      ? DENIED_IN_MULTI
                                                   : DENIED_AT_TOP_LEVEL,
                        .object = v->word != 0 ? call->words[v->word] : bytes_text("*"),
-                       .command = s->caller != NULL ? s->caller->last_command
-                                  : call->in_exec   ? s->last_command
-                                                    : call->command,
+                       .command = s->caller != nullptr ? s->caller->last_command
+                                  : call->in_exec      ? s->last_command
+                                                       : call->command,
                        .user_name = s->user->name,
-                       .session = s->caller != NULL ? s->caller : s,
+                       .session = s->caller != nullptr ? s->caller : s,
                        .now = call->now};
     if (v->refusal == ACCESS_REFUSES_COMMAND)
         d.object = bytes_text(refused_name(v, call->words, name));
@@ -188,7 +188,7 @@ struct verdict access_judge(const struct command_call *call)
     struct verdict v = user_check(u, call->command, call->words, call->word_count);
     if (v.refusal == ACCESS_REFUSES_CHANNEL && u->source == USER_OF_USERS_FILE)
         v.refusal = ACCESS_GRANTED; /* see access_check_channels() */
-    if (v.refusal != ACCESS_GRANTED && u != NULL)
+    if (v.refusal != ACCESS_GRANTED && u != nullptr)
         deny_call(call, &v);
     return v;
 }
@@ -269,7 +269,7 @@ static void note_refused_gateway(const struct command_call *call)
     const struct shard_map *map = call->clients->shards;
     char theirs[TUNNEL_ADDRESS_BYTES], ours[TUNNEL_ADDRESS_BYTES];
     if (!call->session->of_leader_port || strcmp(call->command->name, "GATEWAY") != 0 ||
-        (map != NULL && map->shards[map->own].slot_count == 0))
+        (map != nullptr && map->shards[map->own].slot_count == 0))
         return;
     session_addresses(call->session, theirs, ours, sizeof ours);
     refused_gateways_note(&call->clients->refused_gateways, theirs, call->now);
@@ -282,14 +282,14 @@ static bool refuse_call(struct command_call *call, const struct verdict *v)
     char text[ACCESS_REFUSAL_BYTES], known[sizeof aborted + sizeof "NOPERM " + sizeof text];
     snprintf(known, sizeof known, "%s%s %s",
              (call->command->flags & COMMAND_EXECABORT) != 0 ? aborted : "",
-             u == NULL ? "NOAUTH" : "NOPERM", access_refusal_text(call, v, text));
+             u == nullptr ? "NOAUTH" : "NOPERM", access_refusal_text(call, v, text));
     if ((call->command->flags & COMMAND_EXECABORT) != 0)
         transaction_free(call->session);
     /* As in Redis, EXEC runs nothing after a refused DISCARD. The users file allows DISCARD to all. */
-    else if (is_queuing(call->session) && u != NULL && u->source != USER_OF_USERS_FILE)
+    else if (is_queuing(call->session) && u != nullptr && u->source != USER_OF_USERS_FILE)
         call->session->transaction->failed = true;
     note_refused_gateway(call);
-    if (u == NULL)
+    if (u == nullptr)
         reply_known_error(call->reply, known, "log in first: AUTH [user] password");
     else if (u->source == USER_OF_USERS_FILE)
         refuse_by_users_file(call, v, known);

@@ -19,20 +19,20 @@ static struct user *acl_begin_user(struct acl_reader *r, struct bytes name)
     const struct user *old = user_table_find(&r->users->of_files, name);
     if (name.size == 0 || !user_name_is_valid(name)) {
         acl_fail(r, "expected a user name without blanks after \"user\", and then the rules");
-        return NULL;
+        return nullptr;
     }
-    if (old != NULL) {
+    if (old != nullptr) {
         snprintf(r->error, sizeof r->error, "user '%.*s' %s",
                  (int)(name.size < 64 ? name.size : 64), (const char *)name.data,
                  old->source == USER_OF_USERS_FILE
                      ? "is in both --users-file and the ACL; remove one of them"
                      : "exists already; expected all its rules on one line");
-        return NULL;
+        return nullptr;
     }
     struct user *u = user_new(r->allocator, name, USER_OF_ACL_FILE);
-    if (u == NULL || !user_table_add(&r->users->of_files, u)) {
+    if (u == nullptr || !user_table_add(&r->users->of_files, u)) {
         acl_fail(r, "out of memory");
-        return NULL;
+        return nullptr;
     }
     if (r->all_channels)
         user_begin_with_all_channels(u);
@@ -57,7 +57,7 @@ bool acl_read_user(struct acl_reader *r, struct bytes name, const struct bytes *
 {
     struct rule_error error;
     struct user *u = acl_begin_user(r, name);
-    return u != NULL &&
+    return u != nullptr &&
            (user_apply(u, r->commands, rules, count, &error) || acl_refuse_rule(r, &error));
 }
 
@@ -111,7 +111,7 @@ static bool acl_read_line(struct acl_reader *r, struct bytes line)
         return acl_fail(r, "expected \"user NAME\" and all its rules on one line, or # before a "
                            "comment; lines with a class, such as read, belong into --users-file");
     struct user *u = acl_begin_user(r, text_file_take_word(&line));
-    return u != NULL &&
+    return u != nullptr &&
            (user_apply_line(u, r->commands, line, &error) || acl_refuse_rule(r, &error));
 }
 
@@ -135,7 +135,7 @@ bool acl_read_file(struct acl_reader *r, struct bytes text)
 enum acl_protection acl_protection_of(const struct user *standard,
                                       const struct command_index *commands)
 {
-    if (standard == NULL)
+    if (standard == nullptr)
         return ACL_OPEN;
     if (!standard->is_on || !standard->nopass)
         return ACL_PROTECTED;
@@ -143,7 +143,8 @@ enum acl_protection acl_protection_of(const struct user *standard,
         return ACL_OPEN;
     for (size_t i = 0; i < commands->row_count; i++) {
         const struct command *row = &commands->rows[i];
-        if (row->name != NULL && row->access != ACCESS_ANYBODY && user_has_command(standard, row))
+        if (row->name != nullptr && row->access != ACCESS_ANYBODY &&
+            user_has_command(standard, row))
             return ACL_LIMITED;
     }
     return ACL_PROTECTED;

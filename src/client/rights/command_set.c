@@ -78,16 +78,16 @@ static const uint8_t *find_exception(const struct command_set *s, const struct c
         struct bytes argument = bytes_take_until(&rest, ' ');
         *end = argument.data + argument.size + 1;
         if (get_u16(begin) == row->number &&
-            (first == NULL || bytes_equal_ignoring_case(argument, *first)))
+            (first == nullptr || bytes_equal_ignoring_case(argument, *first)))
             return begin;
     }
-    return NULL;
+    return nullptr;
 }
 
 static void remove_exceptions(struct command_set *s, const struct command *row,
                               const struct bytes *first)
 {
-    for (const uint8_t *begin, *end; (begin = find_exception(s, row, first, &end)) != NULL;)
+    for (const uint8_t *begin, *end; (begin = find_exception(s, row, first, &end)) != nullptr;)
         cut_out(&s->exceptions, begin, end);
 }
 
@@ -96,7 +96,7 @@ static void set_first_argument(struct command_set *s, const struct command *row,
 {
     remove_exceptions(s, row, &first);
     if (has_bit(s, row) == allows ||
-        buffer_reserve(&s->exceptions, sizeof row->number + first.size + 1) == NULL)
+        buffer_reserve(&s->exceptions, sizeof row->number + first.size + 1) == nullptr)
         return;
     buffer_append(&s->exceptions, bytes_of(&row->number, sizeof row->number));
     buffer_append(&s->exceptions, first);
@@ -107,13 +107,14 @@ static void set_bit(struct command_set *s, const struct command *row, bool allow
 {
     uint64_t bit = UINT64_C(1) << row->number % 64, *word = &s->bits[row->number / 64];
     *word = allows ? *word | bit : *word & ~bit;
-    remove_exceptions(s, row, NULL);
+    remove_exceptions(s, row, nullptr);
 }
 
 static void set_with_subcommands(struct command_set *s, const struct command *row, bool allows)
 {
     set_bit(s, row, allows);
-    for (const struct command *sub = row->subcommands; sub != NULL && sub->name != NULL; sub++)
+    for (const struct command *sub = row->subcommands; sub != nullptr && sub->name != nullptr;
+         sub++)
         set_bit(s, sub, allows);
 }
 
@@ -125,7 +126,7 @@ bool command_set_has(const struct command_set *s, const struct command *row,
         return s->restores;
     if ((s->barred[row->number / 64] >> row->number % 64 & 1) != 0 && !twins_spare(row, first))
         return false;
-    return has_bit(s, row) != (first != NULL && find_exception(s, row, first, &end) != NULL);
+    return has_bit(s, row) != (first != nullptr && find_exception(s, row, first, &end) != nullptr);
 }
 
 /* --- rules ------------------------------------------------------------------------------------ */
@@ -139,27 +140,27 @@ static const char *apply_category(struct command_set *s, const struct command_in
                                   struct bytes name, bool allows)
 {
     const struct label *label = label_find_category(name);
-    if (label == NULL)
-        return foreign_has_category(name) ? NULL : UNKNOWN_COMMAND;
+    if (label == nullptr)
+        return foreign_has_category(name) ? nullptr : UNKNOWN_COMMAND;
     for (size_t i = 0; i < commands->row_count; i++) {
         if (is_of_category(&commands->rows[i], label))
             set_with_subcommands(s, &commands->rows[i], allows);
     }
-    return NULL;
+    return nullptr;
 }
 
 static const char *apply_command(struct command_set *s, const struct command_index *commands,
                                  struct bytes name, bool allows)
 {
     const struct command *row = command_find_original(commands, name);
-    if (row == NULL)
-        return foreign_has_command(name) ? NULL : UNKNOWN_COMMAND;
+    if (row == nullptr)
+        return foreign_has_command(name) ? nullptr : UNKNOWN_COMMAND;
     set_with_subcommands(s, row, allows);
     for (size_t i = 0; i < sizeof FOLLOWERS / sizeof FOLLOWERS[0]; i++) {
         if (allows && strcmp(row->name, FOLLOWERS[i].leader) == 0)
             set_bit(s, command_find_original(commands, bytes_text(FOLLOWERS[i].follower)), true);
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Returns true if the name is "command|subcommand", here or in Redis. */
@@ -167,7 +168,8 @@ static bool is_subcommand(const struct command_index *commands, struct bytes nam
 {
     struct bytes parent = bytes_take_until(&name, '|');
     const struct command *row = command_find_original(commands, parent);
-    return (row != NULL && row->subcommands != NULL && subcommand_find(row, name) != NULL) ||
+    return (row != nullptr && row->subcommands != nullptr &&
+            subcommand_find(row, name) != nullptr) ||
            foreign_has_subcommand(parent, name);
 }
 
@@ -183,19 +185,19 @@ static const char *apply_pair(struct command_set *s, const struct command_index 
     if (!is_subcommand(commands, name)) {
         if (allows && is_subcommand(commands, parent))
             return "Allowing first-arg of a subcommand is not supported";
-        if (!allows || (row == NULL && !foreign_has_command(parent)))
+        if (!allows || (row == nullptr && !foreign_has_command(parent)))
             return UNKNOWN_COMMAND;
         if (word.size == 0 || !rule_is_one_word(word))
             return RULE_SYNTAX_ERROR;
-        if ((row != NULL && row->subcommands != NULL) || foreign_has_subcommands(parent))
+        if ((row != nullptr && row->subcommands != nullptr) || foreign_has_subcommands(parent))
             return UNKNOWN_COMMAND;
     }
     /* The subcommands of CLUSTER have no rows. So they are first arguments, which can be forbidden, too. */
-    if (row != NULL && row->subcommands == NULL)
+    if (row != nullptr && row->subcommands == nullptr)
         set_first_argument(s, row, word, allows);
-    else if (row != NULL && subcommand_find(row, word) != NULL)
+    else if (row != nullptr && subcommand_find(row, word) != nullptr)
         set_bit(s, subcommand_find(row, word), allows);
-    return NULL;
+    return nullptr;
 }
 
 /* Appends the rule, and removes the earlier ones about the same name and its subcommands, as Redis does. */
@@ -210,7 +212,7 @@ static void note_rule(struct buffer *rules, struct bytes rule)
         rest.data = word.data - 1;
     }
     uint8_t *at = buffer_reserve(rules, 1 + rule.size);
-    if (at == NULL)
+    if (at == nullptr)
         return;
     at[0] = ' ';
     bytes_lower(rule, at + 1);
@@ -225,18 +227,18 @@ const char *command_set_apply(struct command_set *s, const struct command_index 
     const char *error;
     if (bytes_equal_ignoring_case(name, bytes_text("@all"))) {
         command_set_reset(s, allows);
-        return NULL;
+        return nullptr;
     }
     if (name.size > 0 && name.data[0] == '@')
         error = apply_category(s, commands, bytes_after(name, 1), allows);
-    else if (name.size > 0 && memchr(name.data, '|', name.size) != NULL)
+    else if (name.size > 0 && memchr(name.data, '|', name.size) != nullptr)
         error = apply_pair(s, commands, name, allows);
     else
         error = apply_command(s, commands, name, allows);
-    if (error != NULL)
+    if (error != nullptr)
         return error;
     note_rule(&s->rules, rule);
-    return command_set_failed(s) ? RULE_OUT_OF_MEMORY : NULL;
+    return command_set_failed(s) ? RULE_OUT_OF_MEMORY : nullptr;
 }
 
 void command_set_finish(struct command_set *s, const struct command_index *commands)
@@ -247,13 +249,14 @@ void command_set_finish(struct command_set *s, const struct command_index *comma
     s->writes = false;
     for (size_t i = 0; i < commands->row_count; i++) {
         const struct command *row = &commands->rows[i];
-        if (row->name == NULL)
+        if (row->name == nullptr)
             continue;
         s->is_complete = s->is_complete && has_bit(s, row);
         s->writes = s->writes || (has_bit(s, row) && is_of_category(row, writing));
     }
-    s->restores = command_set_has(s, command_find_original(commands, bytes_text("BACKUP")), NULL) &&
-                  has_bit(s, command_find_original(commands, bytes_text("RESTORE")));
+    s->restores =
+        command_set_has(s, command_find_original(commands, bytes_text("BACKUP")), nullptr) &&
+        has_bit(s, command_find_original(commands, bytes_text("RESTORE")));
 }
 
 void command_set_describe(const struct command_set *s, struct buffer *out)

@@ -35,8 +35,8 @@ static struct denial_entry *denials_new_entry(struct denials *log, const struct 
     struct bytes texts[] = {denials_cut(d->object), denials_cut(d->user_name), denials_cut(client)};
     struct denial_entry *entry = allocator_zalloc(
         log->allocator, sizeof *entry + texts[0].size + texts[1].size + texts[2].size);
-    if (entry == NULL)
-        return NULL;
+    if (entry == nullptr)
+        return nullptr;
     uint8_t *at = entry->texts;
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
         bytes_copy(texts[i], at);
@@ -67,13 +67,13 @@ static struct denial_entry *denials_find_equal(const struct denials *log,
             bytes_equal(old->user_name, entry->user_name))
             return old;
     }
-    return NULL;
+    return nullptr;
 }
 
 static void denials_insert(struct denials *log, struct denial_entry *entry)
 {
     struct denial_entry *equal = denials_find_equal(log, entry);
-    if (equal != NULL) {
+    if (equal != nullptr) {
         entry->id = equal->id;
         entry->count += equal->count;
         entry->created_ms = equal->created_ms;
@@ -90,12 +90,12 @@ void denials_add(struct denials *log, const struct denial *d, uint64_t length_ma
     struct buffer client;
     log->counts[d->reason]++;
     buffer_init(&client, log->allocator);
-    if (d->session != NULL && log->describe != NULL)
+    if (d->session != nullptr && log->describe != nullptr)
         log->describe(d, &client);
     struct denial_entry *entry =
-        buffer_failed(&client) ? NULL : denials_new_entry(log, d, buffer_bytes(&client));
+        buffer_failed(&client) ? nullptr : denials_new_entry(log, d, buffer_bytes(&client));
     buffer_close(&client);
-    if (entry != NULL)
+    if (entry != nullptr)
         denials_insert(log, entry);
     denials_shorten(log, length_max);
 }

@@ -55,7 +55,7 @@ bool foreign_has_command(struct bytes name)
     if (rest.size == 0)
         return is_listed(FOREIGN_COMMANDS, name);
     return is_listed(FOREIGN_MODULES, module) && rule_is_one_word(rest) &&
-           memchr(rest.data, '|', rest.size) == NULL;
+           memchr(rest.data, '|', rest.size) == nullptr;
 }
 
 static const char *foreign_subcommands_of(struct bytes command)

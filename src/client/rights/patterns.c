@@ -30,7 +30,7 @@ struct pattern *patterns_find(const struct patterns *p, struct bytes text)
         if (bytes_equal(patterns_at(p, i)->text, text))
             return patterns_at(p, i);
     }
-    return NULL;
+    return nullptr;
 }
 
 struct bytes pattern_plain_part(struct bytes text)
@@ -45,7 +45,7 @@ bool patterns_append(struct patterns *p, struct bytes text, unsigned rights)
 {
     struct allocator *allocator = p->list.allocator;
     uint8_t *copy = allocator_alloc(allocator, text.size + 1);
-    if (copy == NULL)
+    if (copy == nullptr)
         return false;
     bytes_copy(text, copy);
     struct bytes rest = bytes_after(text, pattern_plain_part(text).size);
@@ -80,14 +80,14 @@ bool patterns_merge_equal(struct patterns *p)
     if (count < 2)
         return true;
     struct pattern **slots = allocator_zalloc(p->list.allocator, slot_count * sizeof(void *));
-    if (slots == NULL)
+    if (slots == nullptr)
         return false;
     for (size_t i = 0; i < count; i++) {
         struct pattern next = *patterns_at(p, i);
         size_t at = hash_key(next.text) % slot_count;
-        while (slots[at] != NULL && !bytes_equal(slots[at]->text, next.text))
+        while (slots[at] != nullptr && !bytes_equal(slots[at]->text, next.text))
             at = (at + 1) % slot_count;
-        if (slots[at] == NULL) {
+        if (slots[at] == nullptr) {
             slots[at] = patterns_at(p, kept++);
             *slots[at] = next;
         } else {
@@ -126,5 +126,5 @@ bool patterns_match(const struct patterns *p, struct bytes name, unsigned rights
 bool patterns_match_all(const struct patterns *p, unsigned rights)
 {
     const struct pattern *star = patterns_find(p, bytes_text("*"));
-    return p->all || (star != NULL && (star->rights & rights) == rights);
+    return p->all || (star != nullptr && (star->rights & rights) == rights);
 }

@@ -18,7 +18,7 @@ static struct bytes take_rule(struct bytes *text)
 
 static bool begins_with_one_of(struct bytes rule, const char *signs)
 {
-    return rule.size > 0 && rule.data[0] != 0 && strchr(signs, rule.data[0]) != NULL;
+    return rule.size > 0 && rule.data[0] != 0 && strchr(signs, rule.data[0]) != nullptr;
 }
 
 static bool ends_selector(struct bytes rule)
@@ -48,14 +48,14 @@ static const char *apply_password(struct user *u, struct bytes rule)
         return "The password hash must be exactly 64 characters and contain only lowercase "
                "hexadecimal characters";
     if (begins_with_one_of(rule, ">#"))
-        return user_add_digest(u, digest) ? NULL : RULE_OUT_OF_MEMORY;
+        return user_add_digest(u, digest) ? nullptr : RULE_OUT_OF_MEMORY;
     uint32_t index = user_find_digest(u, digest);
     if (index == USER_NO_PASSWORD)
         return "The password you are trying to remove from the user does not exist";
     uint8_t *at = u->digests.data + (size_t)index * USER_DIGEST_BYTES;
     memmove(at, at + USER_DIGEST_BYTES, (user_password_count(u) - index - 1) * USER_DIGEST_BYTES);
     buffer_truncate(&u->digests, buffer_size(&u->digests) - USER_DIGEST_BYTES);
-    return NULL;
+    return nullptr;
 }
 
 /* rule: with its parentheses */
@@ -64,11 +64,11 @@ static const char *apply_selector(struct user *u, const struct command_index *co
 {
     struct selector *s = user_add_selector(u);
     struct bytes rest = bytes_of(rule.data + 1, rule.size - 2), word;
-    const char *reason = s == NULL ? RULE_OUT_OF_MEMORY : NULL;
+    const char *reason = s == nullptr ? RULE_OUT_OF_MEMORY : nullptr;
     /* A pattern that ends with a parenthesis would end the selector when its description is read. */
-    while (reason == NULL && (word = take_rule(&rest)).size > 0)
+    while (reason == nullptr && (word = take_rule(&rest)).size > 0)
         reason = ends_selector(word) ? RULE_SYNTAX_ERROR : selector_apply(s, commands, word);
-    if (reason == NULL)
+    if (reason == nullptr)
         command_set_finish(&s->commands, commands);
     return reason;
 }
@@ -105,7 +105,7 @@ static const char *apply_rule(struct user *u, const struct command_index *comman
     } else if (rule.size > 0) {
         return selector_apply(user_selector(u, 0), commands, rule);
     }
-    return NULL;
+    return nullptr;
 }
 
 /* --- errors ----------------------------------------------------------------------------------- */
@@ -168,10 +168,10 @@ static bool apply_words(struct user *u, const struct command_index *commands,
     struct bytes rule = count > 1 ? buffer_bytes(&joined) : words[0];
     const char *reason =
         buffer_failed(&joined) ? RULE_OUT_OF_MEMORY : apply_rule(u, commands, rule);
-    if (reason != NULL)
+    if (reason != nullptr)
         refuse_rule(error, reason, rule);
     buffer_close(&joined);
-    return reason == NULL;
+    return reason == nullptr;
 }
 
 bool user_apply(struct user *u, const struct command_index *commands, const struct bytes *rules,

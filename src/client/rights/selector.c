@@ -31,7 +31,7 @@ static const char *add_pattern(struct patterns *p, struct bytes text, unsigned r
 {
     if (!rule_is_one_word(text))
         return RULE_SYNTAX_ERROR;
-    return patterns_append(p, text, rights) ? NULL : RULE_OUT_OF_MEMORY;
+    return patterns_append(p, text, rights) ? nullptr : RULE_OUT_OF_MEMORY;
 }
 
 /* ~pattern, %R~pattern, %W~pattern or %RW~pattern */
@@ -40,7 +40,7 @@ static const char *add_key_pattern(struct selector *s, struct bytes rule)
     if (s->keys.all)
         return AFTER_STAR("allkeys", "resetkeys", "patterns");
     struct bytes letters = rule;
-    if (memchr(rule.data, '~', rule.size) != NULL)
+    if (memchr(rule.data, '~', rule.size) != nullptr)
         letters = bytes_take_until(&rule, '~');
     else /* Redis takes "%R" for "%R~" */
         rule = bytes_text("");
@@ -77,7 +77,7 @@ const char *selector_apply(struct selector *s, const struct command_index *comma
     /* Valkey writes "alldbs" for every user. Its other rules about databases would not be enforced. */
     else if (!rule_is(rule, "alldbs"))
         return RULE_SYNTAX_ERROR;
-    return NULL;
+    return nullptr;
 }
 
 /* --- descriptions ----------------------------------------------------------------------------- */

@@ -57,7 +57,7 @@ static inline struct bytes text_file_without_bom(struct bytes text)
 /* Returns false and an error if the text has a NUL byte. */
 static inline bool text_file_check(struct bytes text, char error[ACCESS_ERROR_BYTES])
 {
-    return text.size == 0 || memchr(text.data, 0, text.size) == NULL ||
+    return text.size == 0 || memchr(text.data, 0, text.size) == nullptr ||
            text_file_fail(error, "it has NUL bytes, as UTF-16 does; expected a text file in UTF-8");
 }
 

@@ -29,9 +29,9 @@ static const struct command *row_of_name(const struct command_index *commands, s
 {
     struct bytes word = name, parent = bytes_take_until(&word, '|');
     const struct command *row = command_find_original(commands, parent.size > 0 ? parent : name);
-    if (row == NULL || parent.size == 0)
+    if (row == nullptr || parent.size == 0)
         return row;
-    return row->subcommands == NULL ? NULL : subcommand_find(row, word);
+    return row->subcommands == nullptr ? nullptr : subcommand_find(row, word);
 }
 
 /* True if the rule, without its sign, is this name or that of its command. */
@@ -55,9 +55,9 @@ static bool rules_forbid(struct bytes rules, struct bytes name, const struct com
     bool forbid = false;
     for (struct bytes rule; (rule = bytes_take_word(&rules)).size > 0;) {
         const struct label *category =
-            rule.data[1] == '@' ? label_find_category(bytes_after(rule, 2)) : NULL;
-        if (category != NULL ? (row->categories >> (category - LABELS_OF_CATEGORIES) & 1) != 0
-                             : rule_names(bytes_after(rule, 1), name))
+            rule.data[1] == '@' ? label_find_category(bytes_after(rule, 2)) : nullptr;
+        if (category != nullptr ? (row->categories >> (category - LABELS_OF_CATEGORIES) & 1) != 0
+                                : rule_names(bytes_after(rule, 1), name))
             forbid = rule.data[0] == '-';
     }
     return forbid;
@@ -68,16 +68,16 @@ bool twins_find_barred(struct bytes rules, const struct command_index *commands,
 {
     bool found = false;
     memset(barred, 0, (COMMAND_COUNT_MAX + 63) / 64 * sizeof *barred);
-    if (rules.size == 0 || memchr(rules.data, '-', rules.size) == NULL)
+    if (rules.size == 0 || memchr(rules.data, '-', rules.size) == nullptr)
         return false;
     for (size_t i = 0; i < sizeof TWINS / sizeof TWINS[0]; i++) {
         struct bytes name = bytes_text(TWINS[i].name), originals = bytes_text(TWINS[i].originals);
         const struct command *twin = row_of_name(commands, name);
-        if (twin == NULL || rules_allow_by_name(rules, name))
+        if (twin == nullptr || rules_allow_by_name(rules, name))
             continue;
         for (struct bytes original; (original = bytes_take_word(&originals)).size > 0;) {
             const struct command *row = row_of_name(commands, original);
-            if (!rules_forbid(rules, original, row != NULL ? row : twin))
+            if (!rules_forbid(rules, original, row != nullptr ? row : twin))
                 continue;
             barred[twin->number / 64] |= UINT64_C(1) << twin->number % 64;
             found = true;
@@ -90,5 +90,5 @@ bool twins_find_barred(struct bytes rules, const struct command_index *commands,
 bool twins_spare(const struct command *row, const struct bytes *first)
 {
     return strcmp(row->name, "RESHARD") == 0 &&
-           (first == NULL || rule_is(*first, "MAP") || rule_is(*first, "RUN"));
+           (first == nullptr || rule_is(*first, "MAP") || rule_is(*first, "RUN"));
 }

@@ -13,7 +13,7 @@ struct selector *user_add_selector(struct user *u)
     selector_init(&s, u->selectors.allocator);
     s.channels.all = u->begins_with_all_channels;
     buffer_append(&u->selectors, bytes_of(&s, sizeof s));
-    return buffer_failed(&u->selectors) ? NULL : user_selector(u, user_selector_count(u) - 1);
+    return buffer_failed(&u->selectors) ? nullptr : user_selector(u, user_selector_count(u) - 1);
 }
 
 void user_keep_selectors(struct user *u, size_t count)
@@ -31,17 +31,17 @@ size_t user_selector_count(const struct user *u)
 struct user *user_new(struct allocator *allocator, struct bytes name, enum user_source source)
 {
     struct user *u = allocator_alloc(allocator, sizeof *u + name.size);
-    if (u == NULL)
-        return NULL;
+    if (u == nullptr)
+        return nullptr;
     *u =
         (struct user){.lines = USER_NO_LINES, .source = source, .name = bytes_of(u + 1, name.size)};
     bytes_copy(name, (uint8_t *)(u + 1));
     buffer_init(&u->digests, allocator);
     buffer_init(&u->selectors, allocator);
-    if (user_add_selector(u) != NULL)
+    if (user_add_selector(u) != nullptr)
         return u;
     user_free(u);
-    return NULL;
+    return nullptr;
 }
 
 void user_begin_with_all_channels(struct user *u)
@@ -53,8 +53,8 @@ void user_begin_with_all_channels(struct user *u)
 struct user *user_copy(const struct user *u)
 {
     struct user *copy = user_new(u->selectors.allocator, u->name, u->source);
-    if (copy == NULL)
-        return NULL;
+    if (copy == nullptr)
+        return nullptr;
     copy->is_on = u->is_on;
     copy->nopass = u->nopass;
     copy->skips_sanitizing = u->skips_sanitizing;
@@ -64,11 +64,11 @@ struct user *user_copy(const struct user *u)
     bool copied = !buffer_failed(&copy->digests);
     for (size_t i = 0; copied && i < user_selector_count(u); i++) {
         struct selector *s = i == 0 ? user_selector(copy, 0) : user_add_selector(copy);
-        copied = s != NULL && selector_copy(s, user_selector(u, i));
+        copied = s != nullptr && selector_copy(s, user_selector(u, i));
     }
     if (!copied) {
         user_free(copy);
-        return NULL;
+        return nullptr;
     }
     user_summarize(copy);
     return copy;
@@ -76,7 +76,7 @@ struct user *user_copy(const struct user *u)
 
 void user_free(struct user *u)
 {
-    if (u == NULL)
+    if (u == nullptr)
         return;
     struct allocator *allocator = u->selectors.allocator;
     user_keep_selectors(u, 0);

@@ -28,19 +28,19 @@ static bool grow_buckets(struct user_table *t)
 {
     size_t count = t->bucket_count == 0 ? BUCKETS_MIN : 2 * t->bucket_count;
     struct user **buckets = allocator_zalloc(t->allocator, count * sizeof(struct user *));
-    if (buckets == NULL)
+    if (buckets == nullptr)
         return false;
     allocator_free(t->allocator, (void *)t->buckets);
     t->buckets = buckets;
     t->bucket_count = count;
-    for (struct user *u = t->oldest; u != NULL; u = u->newer)
+    for (struct user *u = t->oldest; u != nullptr; u = u->newer)
         put_into_bucket(t, u);
     return true;
 }
 
 void user_table_close(struct user_table *t)
 {
-    for (struct user *u = t->oldest, *newer; u != NULL; u = newer) {
+    for (struct user *u = t->oldest, *newer; u != nullptr; u = newer) {
         newer = u->newer;
         user_free(u);
     }
@@ -50,8 +50,8 @@ void user_table_close(struct user_table *t)
 
 struct user *user_table_find(const struct user_table *t, struct bytes name)
 {
-    struct user *u = t->count == 0 ? NULL : *bucket_of(t, name);
-    while (u != NULL && !bytes_equal(u->name, name))
+    struct user *u = t->count == 0 ? nullptr : *bucket_of(t, name);
+    while (u != nullptr && !bytes_equal(u->name, name))
         u = u->next;
     return u;
 }
@@ -59,9 +59,9 @@ struct user *user_table_find(const struct user_table *t, struct bytes name)
 const struct user *user_table_next_token_app(const struct user_table *t, const struct user *after)
 {
     if (t->count == 0)
-        return NULL;
-    const struct user *u = after == NULL ? t->buckets[TOKEN_APPS_BUCKET] : after->next;
-    while (u != NULL && !token_is_app(u->name))
+        return nullptr;
+    const struct user *u = after == nullptr ? t->buckets[TOKEN_APPS_BUCKET] : after->next;
+    while (u != nullptr && !token_is_app(u->name))
         u = u->next;
     return u;
 }
@@ -75,8 +75,8 @@ bool user_table_add(struct user_table *t, struct user *u)
     }
     put_into_bucket(t, u);
     u->older = t->newest;
-    u->newer = NULL;
-    *(t->newest == NULL ? &t->oldest : &t->newest->newer) = u;
+    u->newer = nullptr;
+    *(t->newest == nullptr ? &t->oldest : &t->newest->newer) = u;
     t->newest = u;
     t->count++;
     return true;
@@ -88,7 +88,7 @@ void user_table_remove(struct user_table *t, struct user *u)
     while (*link != u)
         link = &(*link)->next;
     *link = u->next;
-    *(u->older == NULL ? &t->oldest : &u->older->newer) = u->newer;
-    *(u->newer == NULL ? &t->newest : &u->newer->older) = u->older;
+    *(u->older == nullptr ? &t->oldest : &u->older->newer) = u->newer;
+    *(u->newer == nullptr ? &t->newest : &u->newer->older) = u->older;
     t->count--;
 }

@@ -16,8 +16,8 @@ void users_close(struct users *u)
 static struct user *new_with_all_rights(struct allocator *allocator)
 {
     struct user *u = user_new(allocator, bytes_text(USER_DEFAULT), USER_BUILT_IN);
-    if (u == NULL)
-        return NULL;
+    if (u == nullptr)
+        return nullptr;
     struct selector *s = user_selector(u, 0);
     command_set_reset(&s->commands, true);
     u->is_on = s->keys.all = s->channels.all = true;
@@ -41,11 +41,11 @@ bool users_finish(struct users *u, struct allocator *allocator, const struct pas
                   const struct passwords *clients)
 {
     struct user *standard = user_table_find(&u->of_files, bytes_text(USER_DEFAULT));
-    if (standard != NULL) {
+    if (standard != nullptr) {
         u->closed = !standard->is_on || !standard->nopass;
     } else {
         standard = new_with_all_rights(allocator);
-        if (standard == NULL || !user_table_add(&u->of_files, standard))
+        if (standard == nullptr || !user_table_add(&u->of_files, standard))
             return false;
         standard->nopass = cluster->count + clients->count == 0;
         u->closed = cluster->count > 0 && !cluster->none;
@@ -53,7 +53,7 @@ bool users_finish(struct users *u, struct allocator *allocator, const struct pas
     u->standard = standard;
     u->closed_by_files = u->closed;
     u->cluster = new_with_all_rights(allocator);
-    return u->cluster != NULL && add_passwords(u->cluster, cluster) &&
+    return u->cluster != nullptr && add_passwords(u->cluster, cluster) &&
            (standard->nopass || add_passwords(standard, clients));
 }
 
@@ -63,7 +63,7 @@ void users_settle(struct users *u)
     struct user *stored = user_table_find(&u->stored, of_file->name);
     u->standard = of_file;
     u->closed = u->closed_by_files || of_file->yields;
-    if (!of_file->yields || stored == NULL)
+    if (!of_file->yields || stored == nullptr)
         return;
     /* As for the rules of a file, "nopass" has no effect on a node that has a password. */
     stored->nopass = stored->nopass && of_file->nopass && !u->closed_by_files;
@@ -75,19 +75,19 @@ void users_settle(struct users *u)
 const struct user *users_find(const struct users *u, struct bytes name)
 {
     const struct user *of_file = user_table_find(&u->of_files, name);
-    if (of_file != NULL && !of_file->yields)
+    if (of_file != nullptr && !of_file->yields)
         return of_file;
     const struct user *stored = user_table_find(&u->stored, name);
-    return of_file == NULL && stored != NULL && stored->replaces != 0 ? NULL : stored;
+    return of_file == nullptr && stored != nullptr && stored->replaces != 0 ? nullptr : stored;
 }
 
 const struct user *users_next(const struct users *u, const struct user *after)
 {
     do {
-        after = after == NULL                 ? u->of_files.oldest
+        after = after == nullptr              ? u->of_files.oldest
                 : after == u->of_files.newest ? u->stored.oldest
                                               : after->newer;
-    } while (after != NULL && users_find(u, after->name) != after);
+    } while (after != nullptr && users_find(u, after->name) != after);
     return after;
 }
 
@@ -98,21 +98,21 @@ const struct user *users_find_by_digest(const struct users *u, struct bytes name
     *found = user_find_digest(u->cluster, digest);
     if (bytes_equal(name, u->cluster->name) && *found != USER_NO_PASSWORD)
         return u->cluster;
-    *found = user == NULL ? USER_NO_PASSWORD : user_find_digest(user, digest);
-    return *found == USER_NO_PASSWORD ? NULL : user;
+    *found = user == nullptr ? USER_NO_PASSWORD : user_find_digest(user, digest);
+    return *found == USER_NO_PASSWORD ? nullptr : user;
 }
 
 /* Many libraries cannot send a user name. A token's password is random, so it identifies its user. */
 static const struct user *find_token_app(const struct users *u,
                                          const uint8_t digest[USER_DIGEST_BYTES], uint32_t *found)
 {
-    for (const struct user *app = NULL;
-         (app = user_table_next_token_app(&u->stored, app)) != NULL;) {
+    for (const struct user *app = nullptr;
+         (app = user_table_next_token_app(&u->stored, app)) != nullptr;) {
         /* A user of the files may hide the stored one, and then decides. */
         if (app->is_on && user_find_digest(app, digest) != USER_NO_PASSWORD)
             return users_find_by_digest(u, app->name, digest, found);
     }
-    return NULL;
+    return nullptr;
 }
 
 const struct user *users_check(const struct users *u, struct bytes name, struct bytes password,
@@ -123,11 +123,11 @@ const struct user *users_check(const struct users *u, struct bytes name, struct 
     SHA256(password.data, password.size, digest);
     const struct user *named = users_find(u, name);
     const struct user *user = users_find_by_digest(u, name, digest, &index);
-    if (user == NULL && named != NULL && named->nopass)
+    if (user == nullptr && named != nullptr && named->nopass)
         user = named;
-    if (user == NULL && bytes_equal(name, bytes_text(USER_DEFAULT)))
+    if (user == nullptr && bytes_equal(name, bytes_text(USER_DEFAULT)))
         user = find_token_app(u, digest, &index);
-    if (found != NULL)
+    if (found != nullptr)
         *found = index;
-    return user != NULL && user->is_on ? user : NULL;
+    return user != nullptr && user->is_on ? user : nullptr;
 }

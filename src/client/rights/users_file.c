@@ -34,7 +34,7 @@ bool access_class_includes(enum access_class has, enum access_class needed)
 static bool read_class(struct bytes word, enum access_class *found)
 {
     for (size_t i = 0; i < CLASS_COUNT; i++) {
-        if (CLASSES[i] != NULL && bytes_equal(word, bytes_text(CLASSES[i]))) {
+        if (CLASSES[i] != nullptr && bytes_equal(word, bytes_text(CLASSES[i]))) {
             *found = (enum access_class)i;
             return true;
         }
@@ -55,15 +55,15 @@ static bool translate_class(struct command_set *s, const struct command_index *c
     struct bytes rules = bytes_text(FIRST_RULES[c]), word;
     bool applied = true;
     while (applied && (word = bytes_take_word(&rules)).size > 0)
-        applied = command_set_apply(s, commands, word) == NULL;
+        applied = command_set_apply(s, commands, word) == nullptr;
     for (size_t i = 0; applied && i < commands->row_count; i++) {
         const struct command *row = &commands->rows[i];
         bool allows = access_class_includes(c, row->access);
         char rule[1 + COMMAND_FULL_NAME_BYTES] = {allows ? '+' : '-'};
-        if (row->name == NULL || command_set_has(s, row, NULL) == allows)
+        if (row->name == nullptr || command_set_has(s, row, nullptr) == allows)
             continue;
         command_name(row, rule + 1);
-        applied = command_set_apply(s, commands, bytes_text(rule)) == NULL;
+        applied = command_set_apply(s, commands, bytes_text(rule)) == nullptr;
     }
     command_set_finish(s, commands);
     return applied;
@@ -81,8 +81,8 @@ static struct bytes take_field(struct bytes *rest)
 static void warn_of_mistake(struct users_file *f, struct bytes prefix)
 {
     bool has_sign = prefix.data[0] == '~' || prefix.data[0] == '%';
-    bool has_wildcard = memchr(prefix.data, '*', prefix.size) != NULL ||
-                        memchr(prefix.data, '?', prefix.size) != NULL;
+    bool has_wildcard = memchr(prefix.data, '*', prefix.size) != nullptr ||
+                        memchr(prefix.data, '?', prefix.size) != nullptr;
     if (f->notes->warning[0] != 0)
         return;
     if (bytes_equal(prefix, bytes_text("-")))
@@ -144,7 +144,7 @@ static bool check_user_name(const struct users_file *f, struct bytes name)
     if (name.size > NAME_BYTES_MAX || line_has_control_bytes(name))
         return text_file_fail(error, "line %zu: expected a name of 1 to %u printable bytes",
                               f->line, NAME_BYTES_MAX);
-    if (is_default || user_table_find(&f->users->of_files, name) != NULL)
+    if (is_default || user_table_find(&f->users->of_files, name) != nullptr)
         return text_file_fail(error, "line %zu: user '%.*s' exists already%s", f->line,
                               (int)name.size, (const char *)name.data,
                               is_default ? "; its password is in --password-file" : "");
@@ -176,7 +176,7 @@ static bool read_user_line(struct users_file *f, struct bytes rest)
     if (!check_user_name(f, name))
         return false;
     struct user *u = user_new(f->allocator, name, USER_OF_USERS_FILE);
-    if (u == NULL || !user_table_add(&f->users->of_files, u))
+    if (u == nullptr || !user_table_add(&f->users->of_files, u))
         return text_file_fail(error, "out of memory");
     u->is_on = true;
     u->file_class = file_class;
@@ -198,7 +198,7 @@ static void mend_line_ends(struct buffer *text)
 static bool read_user_lines(struct users_file *f, struct bytes rest)
 {
     for (size_t i = 0; i < CLASS_COUNT; i++) {
-        if (CLASSES[i] != NULL &&
+        if (CLASSES[i] != nullptr &&
             !translate_class(&f->of_class[i], f->commands, (enum access_class)i))
             return text_file_fail(f->notes->error, "out of memory");
     }

@@ -65,7 +65,7 @@ static bool only_reads_keys(const struct request *r)
 static bool lacks_all_keys(const struct selector *s, const struct request *r)
 {
     /* Rules can forbid ACL by name. The users file cannot, so there prefixes do. */
-    if (r->row->parent != NULL && row_is(r->row->parent, "ACL") &&
+    if (r->row->parent != nullptr && row_is(r->row->parent, "ACL") &&
         r->user->source != USER_OF_USERS_FILE)
         return false;
     return (r->row->flags & COMMAND_ALL_KEYS) != 0 &&
@@ -74,8 +74,8 @@ static bool lacks_all_keys(const struct selector *s, const struct request *r)
 
 bool user_has_key(const struct user *u, struct bytes key, unsigned rights)
 {
-    if (u == NULL || u->unlimited)
-        return u != NULL;
+    if (u == nullptr || u->unlimited)
+        return u != nullptr;
     for (size_t i = 0; i < user_selector_count(u); i++) {
         if (patterns_match(&user_selector(u, i)->keys, key, rights))
             return true;
@@ -85,8 +85,8 @@ bool user_has_key(const struct user *u, struct bytes key, unsigned rights)
 
 bool user_has_all_keys(const struct user *u, unsigned rights)
 {
-    if (u == NULL || u->unlimited)
-        return u != NULL;
+    if (u == nullptr || u->unlimited)
+        return u != nullptr;
     for (size_t i = 0; i < user_selector_count(u); i++) {
         if (patterns_match_all(&user_selector(u, i)->keys, rights))
             return true;
@@ -97,7 +97,7 @@ bool user_has_all_keys(const struct user *u, unsigned rights)
 static bool has_key_pattern(const struct user *u, struct bytes text)
 {
     for (size_t i = 0; i < user_selector_count(u); i++) {
-        if (patterns_find(&user_selector(u, i)->keys, text) != NULL)
+        if (patterns_find(&user_selector(u, i)->keys, text) != nullptr)
             return true;
     }
     return false;
@@ -151,13 +151,13 @@ static bool selector_has_channel(const struct selector *s, const struct user *u,
         return true;
     if (u->source == USER_OF_USERS_FILE)
         return users_file_has_channel(s, u, name, use);
-    return use == CHANNEL_PATTERN ? patterns_find(&s->channels, name) != NULL
+    return use == CHANNEL_PATTERN ? patterns_find(&s->channels, name) != nullptr
                                   : patterns_match(&s->channels, name, KEY_KNOW);
 }
 
 bool user_has_channel(const struct user *u, struct bytes name, enum channel_use use)
 {
-    for (size_t i = 0; u != NULL && i < user_selector_count(u); i++) {
+    for (size_t i = 0; u != nullptr && i < user_selector_count(u); i++) {
         if (selector_has_channel(user_selector(u, i), u, name, use))
             return true;
     }
@@ -192,13 +192,14 @@ static size_t refused_channel(const struct selector *s, const struct request *r)
 /* Without the address of the leader, a client could not use any of its rights. */
 static bool asks_sentinel(const struct command *row)
 {
-    return row->parent != NULL && row->access == ACCESS_MONITOR && row_is(row->parent, "SENTINEL");
+    return row->parent != nullptr && row->access == ACCESS_MONITOR &&
+           row_is(row->parent, "SENTINEL");
 }
 
 bool user_has_command(const struct user *u, const struct command *row)
 {
-    for (size_t i = 0; u != NULL && i < user_selector_count(u); i++) {
-        if (command_set_has(&user_selector(u, i)->commands, row, NULL))
+    for (size_t i = 0; u != nullptr && i < user_selector_count(u); i++) {
+        if (command_set_has(&user_selector(u, i)->commands, row, nullptr))
             return true;
     }
     return false;
@@ -207,7 +208,7 @@ bool user_has_command(const struct user *u, const struct command *row)
 static struct verdict selector_check(const struct selector *s, const struct request *r)
 {
     struct verdict v = {.row = r->row};
-    if (!command_set_has(&s->commands, r->row, r->count > 1 ? &r->words[1] : NULL) &&
+    if (!command_set_has(&s->commands, r->row, r->count > 1 ? &r->words[1] : nullptr) &&
         !asks_sentinel(r->row))
         v.refusal = ACCESS_REFUSES_COMMAND;
     else if ((v.word = refused_key(s, r)) != 0 || lacks_all_keys(s, r))
@@ -221,7 +222,7 @@ static struct request request_of(const struct user *u, const struct command *c,
                                  const struct bytes *words, size_t count)
 {
     const struct command *row = command_row(c, words, count);
-    return (struct request){u, c, row != NULL ? row : c, words, count};
+    return (struct request){u, c, row != nullptr ? row : c, words, count};
 }
 
 struct verdict user_check(const struct user *u, const struct command *c, const struct bytes *words,
@@ -229,10 +230,10 @@ struct verdict user_check(const struct user *u, const struct command *c, const s
 {
     struct request r = request_of(u, c, words, count);
     struct verdict worst = {.row = r.row};
-    if (r.row->access == ACCESS_ANYBODY || (u != NULL && u->unlimited))
+    if (r.row->access == ACCESS_ANYBODY || (u != nullptr && u->unlimited))
         return worst;
     worst.refusal = ACCESS_REFUSES_STRANGER;
-    for (size_t i = 0; u != NULL && i < user_selector_count(u); i++) {
+    for (size_t i = 0; u != nullptr && i < user_selector_count(u); i++) {
         struct verdict v = selector_check(user_selector(u, i), &r);
         if (v.refusal == ACCESS_GRANTED)
             return v;
@@ -246,7 +247,7 @@ bool user_reads_all_keys_with(const struct user *u, const struct command *c,
                               const struct bytes *words, size_t count)
 {
     struct request r = request_of(u, c, words, count);
-    for (size_t i = 0; u != NULL && i < user_selector_count(u); i++) {
+    for (size_t i = 0; u != nullptr && i < user_selector_count(u); i++) {
         const struct selector *s = user_selector(u, i);
         if (patterns_match_all(&s->keys, KEY_READ) &&
             selector_check(s, &r).refusal == ACCESS_GRANTED)

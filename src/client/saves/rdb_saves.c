@@ -5,7 +5,7 @@
 
 uint64_t rdb_saves_ask_rewrite(struct rdb_saves *s, struct moment now, struct oplog_position needed)
 {
-    if (s->name == NULL)
+    if (s->name == nullptr)
         return 0;
     if (s->wanted == s->begun || oplog_is_before(s->needed, needed))
         s->needed = needed;
@@ -22,7 +22,7 @@ uint64_t rdb_saves_ask(struct rdb_saves *s, struct moment now, struct oplog_posi
 
 void rdb_saves_note_failure(struct rdb_saves *s, struct moment now)
 {
-    if (s->name == NULL || s->ended < s->wanted)
+    if (s->name == nullptr || s->ended < s->wanted)
         return;
     s->dump_wanted = s->ended = s->begun = ++s->wanted;
     s->dump_has_failed = true;

@@ -69,7 +69,7 @@ static bool has_answered(const struct save_round *r, const struct member *m)
 
 static bool round_awaits(const struct save_round *r, const struct member *m)
 {
-    return m->sender != NULL && m->receiver != NULL && !has_answered(r, m);
+    return m->sender != nullptr && m->receiver != nullptr && !has_answered(r, m);
 }
 
 /* origin: 0 = of all linked peers. */
@@ -157,7 +157,7 @@ static void round_end(struct clients *clients)
             notice_add(&clients->replica->notices, NOTICE_WARN,
                        "the save has failed, because %s does not finish its dump; check its disk",
                        m->name);
-        else if (clients->rdb_saves.name != NULL && member_is_active(m) && !has_answered(r, m))
+        else if (clients->rdb_saves.name != nullptr && member_is_active(m) && !has_answered(r, m))
             notice_add(&clients->replica->notices, NOTICE_WARN,
                        "%s has missed the save, so its dump is old; copy that of another node",
                        m->name);

@@ -45,8 +45,8 @@ static unsigned awaited_hash(const struct awaited *a, struct bytes key)
 
 struct awaited_key *awaited_find(const struct awaited *a, uint8_t database, struct bytes key)
 {
-    struct awaited_key *found = NULL;
-    if (a->keys[database] != NULL)
+    struct awaited_key *found = nullptr;
+    if (a->keys[database] != nullptr)
         HASH_FIND_BYHASHVALUE(hh, a->keys[database], key.data, (unsigned)key.size,
                               awaited_hash(a, key), found);
     return found;
@@ -56,8 +56,8 @@ static struct awaited_key *awaited_add_key(struct awaited *a, uint8_t database, 
 {
     bool oom = false;
     struct awaited_key *made = allocator_zalloc(a->allocator, sizeof *made + key.size);
-    if (made == NULL)
-        return NULL;
+    if (made == nullptr)
+        return nullptr;
     made->database = database;
     list_init(&made->waits);
     list_init(&made->readers);
@@ -68,7 +68,7 @@ static struct awaited_key *awaited_add_key(struct awaited *a, uint8_t database, 
                                 awaited_hash(a, key), made);
     if (oom) {
         allocator_free(a->allocator, made);
-        return NULL;
+        return nullptr;
     }
     a->changes->listeners++;
     return made;
@@ -78,8 +78,8 @@ static struct awaited_key *awaited_add_key(struct awaited *a, uint8_t database, 
 static struct awaited_key *use_key(struct awaited *a, uint8_t database, struct bytes name)
 {
     struct awaited_key *key = awaited_find(a, database, name);
-    key = key != NULL ? key : awaited_add_key(a, database, name);
-    if (key != NULL)
+    key = key != nullptr ? key : awaited_add_key(a, database, name);
+    if (key != nullptr)
         key->uses++;
     return key;
 }
@@ -106,7 +106,7 @@ int awaited_watch(struct awaited *a, struct awaited_watch *watch, uint8_t databa
                   struct bytes key, uint64_t outlives)
 {
     watch->key = use_key(a, database, key);
-    if (watch->key == NULL)
+    if (watch->key == nullptr)
         return -ENOMEM;
     watch->changes = changes_seen(watch);
     watch->key->outlives[watch->sees_open] = outlives;
@@ -147,7 +147,7 @@ void awaited_count_change(struct awaited *a, const struct record *rec, bool repe
         return;
     struct awaited_key *key =
         rec->flush ? a->keys[rec->database] : awaited_find(a, rec->database, rec->key);
-    for (; key != NULL; key = rec->flush ? key->hh.next : NULL) {
+    for (; key != nullptr; key = rec->flush ? key->hh.next : nullptr) {
         if (!deletes_nothing(rec, key->outlives[false]))
             key->changes[false]++;
         if (!deletes_nothing(rec, key->outlives[true]))
@@ -180,7 +180,7 @@ struct oplog_position awaited_last_change(const struct awaited_watch *watch)
 int awaited_add(struct awaited *a, struct awaited_wait *wait, uint8_t database, struct bytes key)
 {
     wait->key = use_key(a, database, key);
-    if (wait->key == NULL)
+    if (wait->key == nullptr)
         return -ENOMEM;
     a->waited_keys += wait->key->uses - wait->key->watches == 1;
     list_push_back(awaited_is_reader(wait) ? &wait->key->readers : &wait->key->waits,
@@ -201,7 +201,7 @@ void awaited_remove(struct awaited *a, struct awaited_wait *wait)
 void awaited_note(struct awaited *a, uint8_t database, struct bytes key)
 {
     struct awaited_key *found = awaited_find(a, database, key);
-    if (found == NULL)
+    if (found == nullptr)
         return;
     found->unasked = found->readers.next;
     if (list_is_empty(&found->ready))
@@ -210,13 +210,13 @@ void awaited_note(struct awaited *a, uint8_t database, struct bytes key)
 
 static struct awaited_key *first_ready(const struct awaited *a)
 {
-    return !awaited_has_ready(a) ? NULL : container_of(a->ready.next, struct awaited_key, ready);
+    return !awaited_has_ready(a) ? nullptr : container_of(a->ready.next, struct awaited_key, ready);
 }
 
 bool awaited_ready(const struct awaited *a, uint8_t *database, struct bytes *key)
 {
     const struct awaited_key *first = first_ready(a);
-    if (first == NULL)
+    if (first == nullptr)
         return false;
     *database = first->database;
     *key = bytes_of(first->name, first->hh.keylen);
@@ -230,7 +230,7 @@ struct awaited_wait *awaited_first(const struct awaited *a, uint8_t kind)
         if (wait->kind == kind)
             return wait;
     }
-    return NULL;
+    return nullptr;
 }
 
 struct awaited_wait *awaited_next_reader(struct awaited *a)
@@ -238,7 +238,7 @@ struct awaited_wait *awaited_next_reader(struct awaited *a)
     struct awaited_key *key = first_ready(a);
     struct list *next = key->unasked;
     if (next == &key->readers)
-        return NULL;
+        return nullptr;
     key->unasked = next->next;
     return container_of(next, struct awaited_wait, of_key);
 }

@@ -26,7 +26,7 @@ void both_ports_check(const struct command_call *call)
         return;
     call->clients->observers -= --r->wrong_port.checks == 0;
     const struct command *row = command_row(call->command, call->words, call->word_count);
-    if (row == NULL || s->of_leader_port || s->is_tool || s->moves_keys)
+    if (row == nullptr || s->of_leader_port || s->is_tool || s->moves_keys)
         return;
     if ((row->flags & (COMMAND_WRITE | COMMAND_READONLY)) != 0)
         election_note_local_client(call->clients->mesh, call->now);

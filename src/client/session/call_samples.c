@@ -51,7 +51,7 @@ static struct call_sample *admit_sample(struct call_samples *all, uint64_t mono_
     while (priority >= slice->bar && slice->count == SLICE_SAMPLES_MAX)
         raise_bar(slice);
     if (priority < slice->bar)
-        return NULL;
+        return nullptr;
     struct call_sample *sample = &slice->all[slice->count++];
     sample->load = load;
     sample->priority = priority;
@@ -96,7 +96,7 @@ static void learn_ip(struct session *s)
 static void sample_client(struct sampled_client *to, struct session *s)
 {
     memset(to, 0, sizeof *to);
-    if (s->user != NULL)
+    if (s->user != nullptr)
         abridge_name(s->user->name, to->user, sizeof to->user);
     abridge_name(session_label(s, SESSION_NAME), to->name, sizeof to->name);
     if (s->ip[0] == '\0')
@@ -108,11 +108,11 @@ static void describe_sample(struct call_sample *to, const struct command_call *c
                             struct call_samples *all)
 {
     const struct command *row = command_row_of(call);
-    to->row = row != NULL ? row : call->command;
+    to->row = row != nullptr ? row : call->command;
     sample_key(to, call, &all->random);
     if (!call->in_script)
         sample_client(&to->client, call->session);
-    else if (call->session->caller != NULL)
+    else if (call->session->caller != nullptr)
         sample_client(&to->client, call->session->caller);
     else
         to->client = all->script.client;
@@ -121,17 +121,17 @@ static void describe_sample(struct call_sample *to, const struct command_call *c
 void call_samples_offer(const struct command_call *call, struct call_load load)
 {
     struct call_samples *all = call->clients->host.samples;
-    if (all == NULL || call->session->reads_samples)
+    if (all == nullptr || call->session->reads_samples)
         return;
     struct call_sample *sample = admit_sample(all, call->now.mono_ms, load);
-    if (sample != NULL)
+    if (sample != nullptr)
         describe_sample(sample, call, all);
 }
 
 void call_samples_begin_script(const struct command_call *call, struct call_load load)
 {
     struct call_samples *all = call->clients->host.samples;
-    if (all != NULL)
+    if (all != nullptr)
         describe_sample(&all->script, call, all);
     call_samples_offer(call, load);
 }
@@ -140,8 +140,8 @@ void call_samples_continue_script(struct clients *clients, struct moment now, ui
 {
     struct call_samples *all = clients->host.samples;
     struct call_sample *sample =
-        all == NULL ? NULL : admit_sample(all, now.mono_ms, (struct call_load){.us = us});
-    if (sample == NULL)
+        all == nullptr ? nullptr : admit_sample(all, now.mono_ms, (struct call_load){.us = us});
+    if (sample == nullptr)
         return;
     all->script.load = sample->load;
     all->script.priority = sample->priority;
@@ -160,7 +160,7 @@ void call_samples_visit(const struct call_samples *all, uint64_t mono_ms,
                                       struct call_load load),
                         void *context)
 {
-    for (size_t i = 0; all != NULL && i < MINUTE_SLICES; i++) {
+    for (size_t i = 0; all != nullptr && i < MINUTE_SLICES; i++) {
         const struct sample_slice *slice = &all->slices[i];
         if (!minute_has_slice(mono_ms, slice->number))
             continue;
@@ -204,7 +204,8 @@ static void add_to_client(void *table, const struct call_sample *sample, struct 
     struct busy_table *t = table;
     const struct sampled_client *client = &sample->client;
     size_t at = hash_seeded(bytes_of(client, sizeof *client), t->seed) % BUSY_SLOTS;
-    while (t->slots[at].client != NULL && memcmp(t->slots[at].client, client, sizeof *client) != 0)
+    while (t->slots[at].client != nullptr &&
+           memcmp(t->slots[at].client, client, sizeof *client) != 0)
         at = (at + 1) % BUSY_SLOTS;
     t->slots[at].client = client;
     call_load_add(&t->slots[at].load, load);
@@ -217,12 +218,12 @@ size_t call_samples_busiest(const struct clients *clients, struct moment now,
     struct busy_table *t = allocator_zalloc(clients->replica->allocator, sizeof *t);
     size_t count = 0;
     *total = (struct call_load){0};
-    if (t == NULL)
+    if (t == nullptr)
         return 0;
     t->seed = clients->awaited.seed;
     call_samples_visit(clients->host.samples, now.mono_ms, add_to_client, t);
     for (const struct busy_slot *slot = t->slots; slot < t->slots + BUSY_SLOTS; slot++) {
-        if (slot->client == NULL)
+        if (slot->client == nullptr)
             continue;
         const double share = call_load_share(slot->load, t->total);
         size_t at = count;

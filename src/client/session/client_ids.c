@@ -32,7 +32,8 @@ void client_ids_begin_term(struct clients *clients)
 
 uint64_t client_id_of(const struct session *s)
 {
-    return s->route != NULL && s->route->client_id.value != 0 ? s->route->client_id.value : s->id;
+    return s->route != nullptr && s->route->client_id.value != 0 ? s->route->client_id.value
+                                                                 : s->id;
 }
 
 static struct list *bucket_of_id(const struct session *s, uint64_t id)
@@ -64,7 +65,7 @@ static struct route *holder_of_id(const struct session *s, uint64_t id)
         if (r->client_id.value == id)
             return r;
     }
-    return NULL;
+    return nullptr;
 }
 
 void client_id_assign(struct session *s)
@@ -72,7 +73,7 @@ void client_id_assign(struct session *s)
     struct client_ids *ids = &s->clients->ids;
     client_ids_begin_term(s->clients);
     while (s->route->client_id.value == 0) {
-        if (holder_of_id(s, ++ids->last) == NULL)
+        if (holder_of_id(s, ++ids->last) == nullptr)
             take_id(s, ids->last, false);
     }
 }
@@ -82,7 +83,7 @@ bool client_id_restore(struct session *s, uint64_t id, bool is_claimed)
     struct route *holder = holder_of_id(s, id);
     if (id < IDS_FIRST || id >= IDS_END)
         return false;
-    if (holder != NULL && holder != s->route) {
+    if (holder != nullptr && holder != s->route) {
         /* After a broken link, this leader may still have the earlier tunnel of the connection. */
         bool is_same = holder->has_checkpoints && holder->id == s->route->id;
         if (!is_same && (is_claimed || !holder->client_id.is_claimed))
@@ -97,6 +98,6 @@ bool client_id_restore(struct session *s, uint64_t id, bool is_claimed)
 
 bool client_id_is_believed(const struct session *from, const struct session *to)
 {
-    return to->route == NULL || !to->route->client_id.is_claimed ||
+    return to->route == nullptr || !to->route->client_id.is_claimed ||
            (from->is_guest && from->route->tunnel->carrier == to->route->tunnel->carrier);
 }

@@ -10,7 +10,7 @@
 /* If the other pause still holds, the gate delays the commands again. */
 static void pause_wake_all(struct clients *clients)
 {
-    clients->pause.is_on = clients->pause.mode != PAUSE_NONE || clients->pause.owner != NULL;
+    clients->pause.is_on = clients->pause.mode != PAUSE_NONE || clients->pause.owner != nullptr;
     clients->woken_waits = true;
     list_for_each (item, &clients->sessions) {
         struct session *s = container_of(item, struct session, all);
@@ -25,7 +25,7 @@ void pause_begin(const struct session *by, enum pause_mode mode, uint64_t until_
     struct pause *p = &by->clients->pause;
     bool is_of_leader = by->of_leader_port && (p->mode == PAUSE_NONE || p->led != 0);
     p->led = is_of_leader ? by->clients->mesh->election.began : 0;
-    if (by->route != NULL)
+    if (by->route != nullptr)
         by->route->state_notes.has_paused = true;
     p->is_on = true;
     p->mode = mode > p->mode ? mode : p->mode;
@@ -57,7 +57,7 @@ void pause_release(struct session *owner)
 {
     if (owner->clients->pause.owner != owner)
         return;
-    owner->clients->pause.owner = NULL;
+    owner->clients->pause.owner = nullptr;
     pause_wake_all(owner->clients);
 }
 
@@ -67,7 +67,7 @@ void pause_turn(struct clients *clients, struct moment now)
     bool has_lost_lead = p->led != 0 && !election_has_led_since(&clients->mesh->election, p->led);
     if (p->mode != PAUSE_NONE && (now.mono_ms >= p->until_mono_ms || has_lost_lead))
         pause_end(clients);
-    if (p->owner != NULL && now.mono_ms >= p->owner_until_mono_ms)
+    if (p->owner != nullptr && now.mono_ms >= p->owner_until_mono_ms)
         pause_release(p->owner);
 }
 
@@ -75,9 +75,9 @@ bool pause_counts_as_write(const struct command_call *call)
 {
     const struct command *c = call->command;
     if ((c->flags & COMMAND_EXECABORT) != 0)
-        return call->session->transaction != NULL && call->session->transaction->may_write;
+        return call->session->transaction != nullptr && call->session->transaction->may_write;
     return (c->flags & (COMMAND_WRITE | COMMAND_PUBLISHES)) != 0 ||
-           (c->may_write != NULL && c->may_write(call));
+           (c->may_write != nullptr && c->may_write(call));
 }
 
 bool pause_delays(const struct command_call *call)
@@ -88,6 +88,6 @@ bool pause_delays(const struct command_call *call)
     if (call->in_exec || call->session == p->owner ||
         (p->mode != PAUSE_ALL && (is_job || !pause_counts_as_write(call))))
         return false;
-    call->session->is_paused = call->served == NULL; /* a blocked command can still time out */
+    call->session->is_paused = call->served == nullptr; /* a blocked command can still time out */
     return true;
 }

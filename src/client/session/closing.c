@@ -79,7 +79,7 @@ static const char *closing_line(const struct closing_record *c, char line[PROBLE
 static void closing_refuse(struct command_call *call, struct closing_record c)
 {
     char line[PROBLEM_TEXT_BYTES], text[PROBLEM_TEXT_BYTES + sizeof "LOADING "];
-    if (call->session->user == NULL) /* PING needs no login */
+    if (call->session->user == nullptr) /* PING needs no login */
         c.other = bytes_text("another server");
     (void)snprintf(text, sizeof text, "LOADING %s", closing_line(&c, line));
     reply_known_error(call->reply, text, "%s", text);
@@ -91,7 +91,8 @@ bool closing_allows_keys(struct command_call *call, bool writes)
 {
     if (closing_is_idle(&call->clients->closing, call->session))
         return true;
-    const struct session *s = call->session->caller != NULL ? call->session->caller : call->session;
+    const struct session *s =
+        call->session->caller != nullptr ? call->session->caller : call->session;
     struct closing_record c = closing_read(call->clients);
     if (writes && s->transfer_token != 0) {
         if (c.state == CLOSING_FILLING && c.token == s->transfer_token)
@@ -134,7 +135,7 @@ static void closing_disconnect_listeners(struct clients *clients)
 {
     list_for_each (item, &clients->sessions) {
         struct session *s = container_of(item, struct session, all);
-        if (s->is_tool || (s->subscriber == NULL && (s->job == NULL || !s->job->waits)))
+        if (s->is_tool || (s->subscriber == nullptr && (s->job == nullptr || !s->job->waits)))
             continue;
         s->killed = true;
         session_wake(s);

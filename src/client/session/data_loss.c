@@ -58,7 +58,7 @@ bool data_loss_is_stored(const struct replica *r)
 
 static bool data_loss_has_shards(const struct clients *clients)
 {
-    return clients->shards != NULL && clients->shards->node_count > 0;
+    return clients->shards != nullptr && clients->shards->node_count > 0;
 }
 
 bool data_loss_closes_cluster(const struct clients *clients)
@@ -132,9 +132,9 @@ static bool may_write_loss(const struct clients *clients, struct moment now)
     const struct election *e = &clients->mesh->election;
     return !r->joining && election_may_run(clients->mesh, now) && !e->hides_tail && !e->stands_in &&
            !r->outbox.blocked && !clients->mesh->clock_disagrees && !replica_is_paused(r) &&
-           clients->script_session == NULL &&
+           clients->script_session == nullptr &&
            !(r->log.term != 0 && oplog_has_tail(&r->log) && !r->log.is_open) &&
-           (clients->storage == NULL || !clients->storage->stopping);
+           (clients->storage == nullptr || !clients->storage->stopping);
 }
 
 /* True if only a change of the cluster records can give data_loss_turn() work. */
@@ -160,7 +160,7 @@ void data_loss_turn(struct clients *clients, struct moment now)
     e->due = e->due || knows_of_loss != e->knows_of_loss;
     e->knows_of_loss = knows_of_loss;
     if (closing->open_at != *closing->changes && data_loss_closes_cluster(clients))
-        notice_warn_once(&r->notices, now.mono_ms, NULL, "clients get TRYAGAIN, because %s",
+        notice_warn_once(&r->notices, now.mono_ms, nullptr, "clients get TRYAGAIN, because %s",
                          CLUSTER_IS_LOST);
     const enum data_loss_step step = next_loss_step(clients);
     if (step == LOSS_HAS_NO_STEP || !may_write_loss(clients, now))

@@ -97,7 +97,7 @@ static void note_event(struct clients *clients, enum noted_event event, const st
         return;
     uint8_t head[NOTE_HEAD_BYTES] = {key->database, (uint8_t)event};
     put_u32(head + 2, (uint32_t)key->key.size);
-    if (buffer_reserve(&clients->expired, sizeof head + key->key.size) != NULL) {
+    if (buffer_reserve(&clients->expired, sizeof head + key->key.size) != nullptr) {
         buffer_append(&clients->expired, bytes_of(head, sizeof head));
         buffer_append(&clients->expired, key->key);
     }
@@ -151,7 +151,7 @@ __attribute__((noinline)) static void send_of_call(const struct command_call *ca
     struct session *caller = call->session->caller; /* of a script */
     struct event e = {.clients = call->clients,
                       .now = call->now,
-                      .running = caller != NULL ? caller : call->session,
+                      .running = caller != nullptr ? caller : call->session,
                       .name = bytes_text(event),
                       .key = key,
                       .database = call->database,

@@ -13,7 +13,7 @@ const char *address_cut_to_host(char *address)
     while (end > 0 && address[end] != ':')
         end--;
     address[end > 0 && address[end - 1] == ']' ? end - 1 : end] = 0;
-    if (strncmp(address, mapped, sizeof mapped - 1) == 0 && strchr(address, '.') != NULL)
+    if (strncmp(address, mapped, sizeof mapped - 1) == 0 && strchr(address, '.') != nullptr)
         return address + sizeof mapped - 1;
     return address + (address[0] == '[');
 }
@@ -26,19 +26,19 @@ static uint16_t port_used_by(const struct session *s)
 
 static bool comes_through_gateway(const struct session *s)
 {
-    return s->gateway != NULL && strchr(s->gateway, ':') != NULL;
+    return s->gateway != nullptr && strchr(s->gateway, ':') != nullptr;
 }
 
 /* A script uses the port of its client. */
 static const struct session *port_user_of(const struct session *s)
 {
-    return s->caller != NULL ? s->caller : s;
+    return s->caller != nullptr ? s->caller : s;
 }
 
 static struct bytes ports_of_gateway(const struct session *s)
 {
     const struct tunnels *carrier = s->route->tunnel->carrier;
-    return carrier != NULL ? carrier->ports : bytes_of(NULL, 0);
+    return carrier != nullptr ? carrier->ports : bytes_of(nullptr, 0);
 }
 
 static struct greeting_port port_of_shard(const struct session *s, uint32_t shard)

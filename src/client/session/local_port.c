@@ -65,7 +65,7 @@ bool local_port_refuse_claim(struct command_call *call)
     if (!local_port_refuses_claims(call))
         return false;
     const bool is_claim = (call->in_script && (c->flags & COMMAND_WRITE) != 0) ||
-                          (c->claims != NULL && c->claims(call));
+                          (c->claims != nullptr && c->claims(call));
     return is_claim && local_port_refuse(call);
 }
 

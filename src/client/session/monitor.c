@@ -11,16 +11,16 @@
 bool monitor_begin(struct session *s)
 {
     struct subscriber *subscriber = pubsub_subscriber(s);
-    if (subscriber != NULL && !monitor_is_on(s)) {
+    if (subscriber != nullptr && !monitor_is_on(s)) {
         list_push_back(&s->clients->monitors, &subscriber->monitoring);
         s->clients->observers++;
     }
-    return subscriber != NULL;
+    return subscriber != nullptr;
 }
 
 bool monitor_is_on(const struct session *s)
 {
-    return s->subscriber != NULL && !list_is_empty(&s->subscriber->monitoring);
+    return s->subscriber != nullptr && !list_is_empty(&s->subscriber->monitoring);
 }
 
 static void append_quoted(struct buffer *line, struct bytes word)
@@ -29,7 +29,7 @@ static void append_quoted(struct buffer *line, struct bytes word)
     buffer_append(line, bytes_text(" \""));
     for (size_t i = 0; i < word.size; i++) {
         const char *found = memchr(special, word.data[i], sizeof special - 1);
-        if (found != NULL)
+        if (found != nullptr)
             buffer_printf(line, "\\%c", letters[found - special]);
         else if (word.data[i] < ' ' || word.data[i] > '~')
             buffer_printf(line, "\\x%02x", word.data[i]);
@@ -70,7 +70,8 @@ void monitor_show(const struct command_call *call)
 {
     struct buffer line;
     const struct command *row = command_row_of(call);
-    if ((row->flags & COMMAND_ADMIN) != 0 || (row->parent != NULL && row->access == ACCESS_ADMIN))
+    if ((row->flags & COMMAND_ADMIN) != 0 ||
+        (row->parent != nullptr && row->access == ACCESS_ADMIN))
         return;
     buffer_init(&line, call->replica->allocator);
     describe(&line, call);

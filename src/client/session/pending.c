@@ -103,8 +103,8 @@ static uint32_t confirmations(const struct session *s, const struct pending_repl
 /* To keep the entry is not enough: the link may end before the entrance has acted on the news of the commit. */
 static bool is_at_entrance(const struct session *s, const struct pending_reply *p)
 {
-    const struct link *l = p->wait.at_entrance ? tunnel_link(s->route->tunnel) : NULL;
-    if (l == NULL)
+    const struct link *l = p->wait.at_entrance ? tunnel_link(s->route->tunnel) : nullptr;
+    if (l == nullptr)
         return true;
     uint64_t term = s->clients->replica->log.term;
     struct oplog_position merged = l->vote.answer.merged;
@@ -116,7 +116,7 @@ static bool is_at_entrance(const struct session *s, const struct pending_reply *
 static bool is_delayed(const struct session *s, const struct pending_reply *p)
 {
     return p->wait.only_delays &&
-           (s->route == NULL || s->clients->mesh->election.stage == ELECTION_RUNS);
+           (s->route == nullptr || s->clients->mesh->election.stage == ELECTION_RUNS);
 }
 
 static void answer_pending(struct session *s, const struct pending_reply *p, uint32_t confirmed)
@@ -177,7 +177,7 @@ void session_release(struct session *s, struct moment now)
 
 bool session_is_waiting(const struct session *s)
 {
-    return session_has_pending(s) || (s->job != NULL && !s->job->reads) || route_is_remote(s);
+    return session_has_pending(s) || (s->job != nullptr && !s->job->reads) || route_is_remote(s);
 }
 
 bool session_awaits_only_entrance(const struct session *s)
@@ -190,7 +190,7 @@ bool session_awaits_only_entrance(const struct session *s)
 
 const struct command_wait *session_first_wait(const struct session *s)
 {
-    return session_has_pending(s) ? &first_pending(s)->wait : NULL;
+    return session_has_pending(s) ? &first_pending(s)->wait : nullptr;
 }
 
 void session_limit_pending(struct session *s, uint64_t deadline_mono_ms)
@@ -225,8 +225,8 @@ void session_promise(struct session *s, uint64_t written, struct command_wait *w
     const struct replica *r = s->clients->replica;
     uint32_t peers = r->config.min_acks;
     /* A job that takes over its connection restores a backup, outside of the log. The commit includes the sync. */
-    s->wrote_log =
-        s->route != NULL && r->log.term != 0 && (s->job == NULL || s->job->kind->read == NULL);
+    s->wrote_log = s->route != nullptr && r->log.term != 0 &&
+                   (s->job == nullptr || s->job->kind->read == nullptr);
     bool synced = !s->wrote_log && !replica_is_durable(r, written);
     if (s->wrote_log && commit_confirms(&s->clients->mesh->election, peers))
         peers = 0;

@@ -14,14 +14,14 @@ bool session_set_label(struct session *s, enum session_label which, struct bytes
 {
     struct allocator *allocator = s->clients->replica->allocator;
     struct buffer fresh;
-    if (s->labels == NULL && text.size == 0)
+    if (s->labels == nullptr && text.size == 0)
         return true;
-    if (s->labels == NULL) {
+    if (s->labels == nullptr) {
         s->labels = allocator_alloc(allocator, SESSION_LABELS * sizeof *s->labels);
-        for (size_t i = 0; s->labels != NULL && i < SESSION_LABELS; i++)
+        for (size_t i = 0; s->labels != nullptr && i < SESSION_LABELS; i++)
             buffer_init(&s->labels[i], allocator);
     }
-    if (s->labels == NULL)
+    if (s->labels == nullptr)
         return false;
     buffer_init(&fresh, allocator);
     buffer_append(&fresh, text);
@@ -36,8 +36,8 @@ bool session_set_label(struct session *s, enum session_label which, struct bytes
 
 void session_free_labels(struct session *s)
 {
-    for (size_t i = 0; s->labels != NULL && i < SESSION_LABELS; i++)
+    for (size_t i = 0; s->labels != nullptr && i < SESSION_LABELS; i++)
         buffer_close(&s->labels[i]);
     allocator_free(s->clients->replica->allocator, s->labels);
-    s->labels = NULL;
+    s->labels = nullptr;
 }

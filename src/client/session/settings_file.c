@@ -12,7 +12,7 @@ enum settings_file_state settings_file_state(const struct clients *clients)
     bool has_shared = false;
     for (enum setting_id id = 0; id < SETTING_IDS; id++)
         has_shared = has_shared || mesh->settings.all[id].stamp != 0;
-    if (!has_shared || storage == NULL ||
+    if (!has_shared || storage == nullptr ||
         (mesh->settings_noted == mesh->settings.generation && storage_members_are_written(storage)))
         return SETTINGS_FILE_WRITTEN;
     return storage->members.failing || storage->error != 0 ? SETTINGS_FILE_FAILS

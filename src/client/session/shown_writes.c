@@ -12,7 +12,7 @@ static bool names_key_pattern(const struct command_call *call)
 {
     for (size_t i = 2; i < call->word_count; i++) {
         if (call->words[i].size > 0 &&
-            memchr(call->words[i].data, '*', call->words[i].size) != NULL)
+            memchr(call->words[i].data, '*', call->words[i].size) != nullptr)
             return true;
     }
     return false;
@@ -52,7 +52,7 @@ static uint64_t shown_by_call(const struct command_call *call)
 {
     const struct command *command = call->command;
     const struct command *row = command_row_of(call);
-    if (row == NULL || (command->flags & COMMAND_TAKES_OVER) != 0)
+    if (row == nullptr || (command->flags & COMMAND_TAKES_OVER) != 0)
         return 0;
     if (command_runs_script(command)) /* its commands have noted their keys */
         return strncmp(command->name, "FCALL", strlen("FCALL")) == 0 ? call->replica->touched.all
@@ -92,7 +92,7 @@ void shown_writes_await(struct session *s, struct command_wait *wait)
 {
     struct replica *r = s->clients->replica;
     const uint64_t shown = s->shown;
-    if (s->route != NULL) /* see narrow_reads_limit() */
+    if (s->route != nullptr) /* see narrow_reads_limit() */
         return;
     s->shown = 0;
     if (wait->synced || replica_is_durable(r, shown))

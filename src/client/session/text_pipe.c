@@ -35,12 +35,12 @@ void text_pipe_note_array(struct session *s, struct moment now, struct bytes inp
 void text_pipe_note_end(struct session *s)
 {
     struct bytes rest = buffer_bytes(&s->in);
-    if (s->may_be_pipe && s->job == NULL && rest.size > 0 && rest.data[rest.size - 1] != '\n')
+    if (s->may_be_pipe && s->job == nullptr && rest.size > 0 && rest.data[rest.size - 1] != '\n')
         text_pipe_warn(s, s->active_mono_ms);
 }
 
 void text_pipe_note_close(struct session *s)
 {
-    if (s->may_be_pipe && s->job == NULL && !s->closing && !s->failed && !s->killed)
+    if (s->may_be_pipe && s->job == nullptr && !s->closing && !s->failed && !s->killed)
         text_pipe_warn(s, s->active_mono_ms);
 }

@@ -57,7 +57,7 @@ static bool text_set_is_quoted(struct bytes value)
 bool text_set_is_ambiguous(const struct session *s, const struct command *command,
                            struct bytes value)
 {
-    return s->asked_bytes != strlen(SESSION_ASKS_FOR_LINES) && s->user != NULL &&
+    return s->asked_bytes != strlen(SESSION_ASKS_FOR_LINES) && s->user != nullptr &&
            (text_set_is_quoted(text_set_trim(value)) ||
             (strcmp(command->name, "SET") == 0 && text_set_ends_with_option(value)));
 }

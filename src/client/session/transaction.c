@@ -14,11 +14,11 @@
 
 struct transaction *transaction_of(struct session *s)
 {
-    if (s->transaction != NULL)
+    if (s->transaction != nullptr)
         return s->transaction;
     struct transaction *t = allocator_zalloc(s->clients->replica->allocator, sizeof *t);
-    if (t == NULL)
-        return NULL;
+    if (t == nullptr)
+        return nullptr;
     buffer_init(&t->queue, s->clients->replica->allocator);
     buffer_init(&t->watches, s->clients->replica->allocator);
     hash_set_init(&t->watched, s->clients->replica->allocator);
@@ -35,9 +35,9 @@ void transaction_close(struct session *s, struct transaction *t)
 
 void transaction_free(struct session *s)
 {
-    if (s->transaction != NULL)
+    if (s->transaction != nullptr)
         transaction_close(s, s->transaction);
-    s->transaction = NULL;
+    s->transaction = nullptr;
 }
 
 /* --- watched keys -------------------------------------------------------------------------- */
@@ -97,7 +97,7 @@ static bool is_watched(const struct transaction *t, const struct awaited_key *ke
         if (watch_at(t, i)->watch.key == key)
             return true;
     }
-    return key != NULL && hash_set_has(&t->watched, watched_id(key));
+    return key != nullptr && hash_set_has(&t->watched, watched_id(key));
 }
 
 static bool add_watch(struct transaction *t, struct awaited *awaited,
@@ -105,7 +105,7 @@ static bool add_watch(struct transaction *t, struct awaited *awaited,
 {
     struct watch w = {.watch = {.sees_open = sees_open, .existed = found->existed},
                       .found = *found};
-    if (buffer_reserve(&t->watches, sizeof w) == NULL ||
+    if (buffer_reserve(&t->watches, sizeof w) == nullptr ||
         awaited_watch(awaited, &w.watch, found->database, found->key, found->outlives) != 0)
         return false;
     if (transaction_watch_count(t) >= WATCHES_SCANNED &&
@@ -201,15 +201,15 @@ bool transaction_is_outdated(const struct transaction *t, const struct command_c
 
 int64_t transaction_queued(const struct session *s)
 {
-    return s->transaction == NULL || !s->transaction->open ? -1 : (int64_t)s->transaction->count;
+    return s->transaction == nullptr || !s->transaction->open ? -1 : (int64_t)s->transaction->count;
 }
 
 bool transaction_takes(const struct command_call *call)
 {
     const struct transaction *t = call->session->transaction;
-    if (t == NULL || !t->open)
+    if (t == nullptr || !t->open)
         return false;
-    return call->command == NULL || (call->command->flags & COMMAND_AT_ONCE) == 0 ||
+    return call->command == nullptr || (call->command->flags & COMMAND_AT_ONCE) == 0 ||
            !command_arity_fits(call->command->arity, call->word_count);
 }
 
@@ -241,7 +241,7 @@ bool transaction_fits_memory(struct command_call *call)
     for (size_t i = 2; i < call->word_count; i++)
         bytes += call->words[i].size;
     struct record rec = {.key = call->words[call->command->keys[0].first],
-                         .value = bytes_of(NULL, bytes), /* only the sizes are used */
+                         .value = bytes_of(nullptr, bytes), /* only the sizes are used */
                          .database = call->database};
     if (replica_admits_memory(call->replica, &rec))
         return true;
@@ -266,7 +266,7 @@ bool transaction_add(struct command_call *call)
                     (unsigned long long)call->replica->config.max_query_bytes);
         return false;
     }
-    if (buffer_reserve(&t->queue, bytes) == NULL) {
+    if (buffer_reserve(&t->queue, bytes) == nullptr) {
         t->queue.failed = false; /* the commands queued before are intact */
         reply_error(call->reply, "out of memory; the command was not queued");
         return false;
@@ -277,14 +277,14 @@ bool transaction_add(struct command_call *call)
         buffer_append(&t->queue, call->words[i]);
     }
     t->may_write = t->may_write || pause_counts_as_write(call);
-    if (call->session->route != NULL && !command_may_repeat(call))
+    if (call->session->route != nullptr && !command_may_repeat(call))
         t->acts_outside_log = true;
     t->flags |= call->command->flags;
     t->most_words = call->word_count > t->most_words ? call->word_count : t->most_words;
     t->large_bytes +=
         bytes > LARGE_VALUE_BYTES && pause_counts_as_write(call) ? large_words_bytes(call) : 0;
     /* The flags of FUNCTION do not say whether its subcommand writes. */
-    if (call->command->subcommands != NULL && call->command->may_write != NULL &&
+    if (call->command->subcommands != nullptr && call->command->may_write != nullptr &&
         call->command->may_write(call))
         t->flags |= COMMAND_WRITE;
     t->count++;
@@ -306,7 +306,7 @@ bool transaction_take(const struct command_call *exec, struct bytes *queue,
     call->words = resp_words(words);
     call->word_count = count;
     call->command = command_find(&exec->clients->commands, call->words[0]);
-    if (call->command == NULL) /* a tool has queued it under its original name */
+    if (call->command == nullptr) /* a tool has queued it under its original name */
         call->command = command_find_original(&exec->clients->commands, call->words[0]);
     call->database = exec->session->database; /* SELECT may be among the commands */
     return true;

@@ -90,7 +90,7 @@ static void find_awaited_acks(const struct clients *clients, struct command_wait
     list_for_each (item, &clients->waiting) {
         const struct command_wait *wait =
             session_first_wait(container_of(item, struct session, waiting));
-        if (wait != NULL && !wait->counts && !wait->counts_synced && lacks_acks(clients, wait)) {
+        if (wait != nullptr && !wait->counts && !wait->counts_synced && lacks_acks(clients, wait)) {
             *acks = *wait;
             return;
         }
@@ -150,7 +150,7 @@ void waits_end_turn(struct waits *w, const struct clients *clients, struct momen
         passed_us += turn.busy_us;
     if (turn.writing_us >= WAIT_LONG_US)
         note_wait(w, clients, now, WAIT_DISK, turn.writing_us);
-    if (clients->storage != NULL)
+    if (clients->storage != nullptr)
         follow_disk(w, clients, now, passed_us);
     if (clients->mesh->members.count > 0 || w->term != 0 || w->acks.wanted)
         follow_peers(w, clients, now, passed_us);

@@ -49,5 +49,5 @@ const char *output_limit_parse(const struct node_config *config, struct bytes va
             return EXPECTED;
         }
     } while ((name = bytes_take_word(&value)).size > 0);
-    return NULL;
+    return nullptr;
 }

@@ -28,14 +28,14 @@ struct tuning_place {
 
 #define PLACE_CONFIG(field)               &config->field, sizeof config->field
 #define PLACE_SLOWLOG(field)              &clients->slowlog->field, sizeof clients->slowlog->field
-#define PLACE_CODE                        NULL, 0
+#define PLACE_CODE                        nullptr, 0
 #define PLACE(id, name, kind, place, ...) {PLACE_##place},
 
 static struct tuning_place tuning_place_of(const struct clients *clients, enum setting_id id)
 {
     struct node_config *config = &clients->replica->config;
     const struct tuning_place places[SETTING_IDS] = {SETTINGS(PLACE)};
-    CHECK(places[id].field == NULL || places[id].size == sizeof(uint32_t) ||
+    CHECK(places[id].field == nullptr || places[id].size == sizeof(uint32_t) ||
           places[id].size == sizeof(int64_t));
     return places[id];
 }
@@ -46,8 +46,8 @@ static int64_t tuning_read(const struct clients *clients, enum setting_id id)
     uint32_t narrow = 0;
     int64_t wide = 0;
     if (id == SETTING_FSYNC)
-        return clients->storage == NULL ? STORAGE_SYNC_NO : clients->storage->config.sync;
-    if (place.field != NULL)
+        return clients->storage == nullptr ? STORAGE_SYNC_NO : clients->storage->config.sync;
+    if (place.field != nullptr)
         memcpy(place.size == sizeof narrow ? (void *)&narrow : (void *)&wide, place.field,
                place.size);
     return place.size == sizeof narrow ? narrow : wide;
@@ -57,7 +57,7 @@ static int64_t tuning_read(const struct clients *clients, enum setting_id id)
 static uint32_t tuning_make_room(const struct clients *clients, uint32_t wanted)
 {
     uint32_t before = clients->replica->config.max_clients;
-    if (wanted <= before || clients->host.make_room == NULL)
+    if (wanted <= before || clients->host.make_room == nullptr)
         return wanted;
     uint32_t room = clients->host.make_room(clients->host.owner, wanted);
     return room > before ? room : before;
@@ -66,13 +66,13 @@ static uint32_t tuning_make_room(const struct clients *clients, uint32_t wanted)
 static void tuning_write(struct clients *clients, enum setting_id id, int64_t number)
 {
     struct tuning_place place = tuning_place_of(clients, id);
-    if (id == SETTING_FSYNC && clients->storage != NULL)
+    if (id == SETTING_FSYNC && clients->storage != nullptr)
         storage_set_sync(clients->storage, (enum storage_sync)number);
     /* Without any limit, a script would never pause for the peers. */
     if (id == SETTING_SCRIPT_TIMEOUT && (number == 0 || number > TUNING_DAY_MS))
         number = TUNING_DAY_MS;
     uint32_t narrow = (uint32_t)number;
-    if (place.field != NULL)
+    if (place.field != nullptr)
         memcpy(place.field, place.size == sizeof narrow ? (void *)&narrow : (void *)&number,
                place.size);
 }
@@ -134,11 +134,11 @@ static bool tuning_output_limit_fits(const struct node_config *config, struct by
 {
     struct unread_limit limit;
     const char *refusal = output_limit_parse(config, value, &limit);
-    if (refusal == NULL && limit.hard_bytes != UNREAD_UNLIMITED &&
+    if (refusal == nullptr && limit.hard_bytes != UNREAD_UNLIMITED &&
         limit.hard_bytes != config->subscriber_limit.hard_bytes &&
         limit.hard_bytes > config->max_output_total_bytes)
         refusal = "all clients together may leave less unread; raise --max-output-total";
-    return refusal == NULL || tuning_refuse(reason, refusal);
+    return refusal == nullptr || tuning_refuse(reason, refusal);
 }
 
 /* Like tuning_check(), only for this node. */
@@ -150,9 +150,9 @@ static bool tuning_fits(const struct clients *clients, enum setting_id id, struc
         return tuning_output_limit_fits(&clients->replica->config, value, reason);
     if (!tuning_parse(id, value, &number, reason))
         return false;
-    if (id == SETTING_SAVE && value.size > 0 && clients->rdb_saves.name == NULL)
+    if (id == SETTING_SAVE && value.size > 0 && clients->rdb_saves.name == nullptr)
         return tuning_refuse(reason, "this node writes no dump; start it with --save");
-    if (id == SETTING_FSYNC && number != STORAGE_SYNC_NO && clients->storage == NULL)
+    if (id == SETTING_FSYNC && number != STORAGE_SYNC_NO && clients->storage == nullptr)
         return tuning_refuse(reason, "this node has no journal; start it with --data-dir");
     if (id != SETTING_MAX_CLIENTS)
         return true;

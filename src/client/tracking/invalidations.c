@@ -21,12 +21,12 @@ struct sending {
 
 static bool is_open(const struct session *s)
 {
-    return s != NULL && !s->closing && !s->killed && !s->failed;
+    return s != nullptr && !s->closing && !s->killed && !s->failed;
 }
 
 static void finish_message(struct sending *out, struct session *to)
 {
-    if (pubsub_subscriber(to) != NULL) {
+    if (pubsub_subscriber(to) != nullptr) {
         pubsub_send(to, out->now, &out->text);
     } else {
         to->failed = true; /* a client drops its cache when the connection ends */
@@ -58,7 +58,7 @@ static struct session *begin_message(struct sending *out, struct tracker *t)
         tell_broken(out, t);
     /* Without RESP3, only a subscriber can tell a message from a reply. */
     if (!is_open(to) || (to->form != REPLY_RESP3 && !(redirects && pubsub_is_subscribed(to))))
-        return NULL;
+        return nullptr;
     reply_init(&out->reply, &out->text, to->form);
     reply_push(&out->reply, to->form == REPLY_RESP3 ? 2 : 3);
     if (to->form != REPLY_RESP3)
@@ -75,7 +75,7 @@ static void drop_all(struct sending *out, struct tracker *t)
 /* True if the connection that gets the client's messages has a user that must not learn the name. */
 static bool is_secret(const struct tracker *t, struct bytes key)
 {
-    const struct session *to = t->mode.target != NULL ? t->mode.target : t->session;
+    const struct session *to = t->mode.target != nullptr ? t->mode.target : t->session;
     return !user_has_key(to->user, key, KEY_KNOW);
 }
 
@@ -85,12 +85,12 @@ static void send_key(struct sending *out, const struct tracked_key *key)
 {
     for (uint32_t i = 0; i < key->count; i++) {
         struct tracker *t = tracking_find(out->tracking, key->readers[i]);
-        if (t == NULL || t->mode.bcast || (t->mode.noloop && key->writer == t->id))
+        if (t == nullptr || t->mode.bcast || (t->mode.noloop && key->writer == t->id))
             continue;
         if (is_secret(t, tracked_key_name(key)))
             drop_all(out, t);
-        struct session *to = t->drops_all ? NULL : begin_message(out, t);
-        if (to == NULL)
+        struct session *to = t->drops_all ? nullptr : begin_message(out, t);
+        if (to == nullptr)
             continue;
         reply_list(&out->reply, 1);
         reply_key(&out->reply, tracked_key_name(key));
@@ -122,8 +122,8 @@ static void send_changes(struct sending *out, struct tracker *t, const struct tr
         names_all = !is_secret(t, change.key);
     if (!names_all)
         drop_all(out, t);
-    struct session *to = count == 0 || t->drops_all ? NULL : begin_message(out, t);
-    if (to == NULL)
+    struct session *to = count == 0 || t->drops_all ? nullptr : begin_message(out, t);
+    if (to == nullptr)
         return;
     reply_list(&out->reply, count);
     for (struct bytes rest = buffer_bytes(&p->changes); next_change(t, &rest, &change);)
@@ -149,10 +149,10 @@ static void send_prefixes(struct sending *out)
 static void send_drops(struct sending *out)
 {
     out->tracking->some_drop_all = false;
-    for (struct tracker *t = out->tracking->trackers; t != NULL; t = t->hh.next) {
-        struct session *to = t->drops_all ? begin_message(out, t) : NULL;
+    for (struct tracker *t = out->tracking->trackers; t != nullptr; t = t->hh.next) {
+        struct session *to = t->drops_all ? begin_message(out, t) : nullptr;
         t->drops_all = false;
-        if (to == NULL)
+        if (to == nullptr)
             continue;
         reply_missing(&out->reply);
         finish_message(out, to);
@@ -164,7 +164,7 @@ static void send_drops(struct sending *out)
 bool invalidations_are_due(const struct clients *clients)
 {
     const struct tracking *t = &clients->tracking;
-    return t->keys.first != NULL || t->prefixes.changes_bytes > 0 || t->some_drop_all ||
+    return t->keys.first != nullptr || t->prefixes.changes_bytes > 0 || t->some_drop_all ||
            tracking_is_overfull(clients);
 }
 
@@ -176,7 +176,7 @@ void invalidations_send(struct clients *clients, struct moment now)
     struct sending out = {.tracking = t, .now = now};
     buffer_init(&out.text, clients->replica->allocator);
     for (uint32_t evicted = 0;; evicted++) {
-        for (; t->keys.first != NULL; tracked_keys_pop(&t->keys))
+        for (; t->keys.first != nullptr; tracked_keys_pop(&t->keys))
             send_key(&out, t->keys.first);
         if (evicted == EVICTED_KEYS_MAX || !tracking_is_overfull(clients))
             break;

@@ -24,8 +24,8 @@ static unsigned tracked_hash(const struct tracked_keys *t, struct bytes name)
 
 static struct tracked_key *tracked_find(const struct tracked_keys *t, bool port, struct bytes name)
 {
-    struct tracked_key *found = NULL;
-    if (t->of_port[port] != NULL)
+    struct tracked_key *found = nullptr;
+    if (t->of_port[port] != nullptr)
         HASH_FIND_BYHASHVALUE(hh, t->of_port[port], name.size > 0 ? name.data : (const uint8_t *)"",
                               (unsigned)name.size, tracked_hash(t, name), found);
     return found;
@@ -38,8 +38,8 @@ static struct tracked_key *tracked_new(struct tracked_keys *t, bool port, struct
 {
     bool oom = false;
     struct tracked_key *key = allocator_zalloc(&t->memory.allocator, sizeof *key + name.size);
-    if (key == NULL)
-        return NULL;
+    if (key == nullptr)
+        return nullptr;
     key->readers = &key->only;
     key->capacity = 1;
     if (name.size > 0)
@@ -48,7 +48,7 @@ static struct tracked_key *tracked_new(struct tracked_keys *t, bool port, struct
                                 tracked_hash(t, name), key);
     if (oom) {
         allocator_free(&t->memory.allocator, key);
-        return NULL;
+        return nullptr;
     }
     return key;
 }
@@ -72,7 +72,7 @@ static bool room_for_reader(struct tracked_keys *t, struct tracked_key *key)
     if (kept <= key->capacity / 2)
         return true;
     uint64_t *more = allocator_alloc(&t->memory.allocator, sizeof *more * 2 * key->capacity);
-    if (more == NULL)
+    if (more == nullptr)
         return false;
     memcpy(more, key->readers, sizeof *more * kept);
     free_readers(t, key);
@@ -98,7 +98,7 @@ static uint32_t place_of_reader(const struct tracked_key *key, uint64_t id)
 bool tracked_keys_add(struct tracked_keys *t, bool of_leader_port, struct bytes name, uint64_t id)
 {
     struct tracked_key *key = tracked_find(t, of_leader_port, name);
-    if (key == NULL && (key = tracked_new(t, of_leader_port, name)) == NULL)
+    if (key == nullptr && (key = tracked_new(t, of_leader_port, name)) == nullptr)
         return false;
     uint32_t at = place_of_reader(key, id);
     if (at < key->count && key->readers[at] == id)
@@ -119,10 +119,10 @@ bool tracked_keys_add(struct tracked_keys *t, bool of_leader_port, struct bytes 
 
 static void move_to_queue(struct tracked_keys *t, bool port, struct tracked_key *key)
 {
-    CHECK(key != NULL);
+    CHECK(key != nullptr);
     HASH_DEL(t->of_port[port], key);
     t->readers -= key->count;
-    *(t->first == NULL ? &t->first : &t->last->next) = key;
+    *(t->first == nullptr ? &t->first : &t->last->next) = key;
     t->last = key;
 }
 
@@ -130,7 +130,7 @@ void tracked_keys_change(struct tracked_keys *t, bool of_leader_port, struct byt
                          uint64_t writer)
 {
     struct tracked_key *key = tracked_find(t, of_leader_port, name);
-    if (key == NULL)
+    if (key == nullptr)
         return;
     key->writer = writer;
     move_to_queue(t, of_leader_port, key);
@@ -152,8 +152,8 @@ void tracked_keys_pop(struct tracked_keys *t)
 
 void tracked_keys_clear(struct tracked_keys *t)
 {
-    while (t->first != NULL || tracked_keys_count(t) > 0) {
-        if (t->first == NULL)
+    while (t->first != nullptr || tracked_keys_count(t) > 0) {
+        if (t->first == nullptr)
             tracked_keys_evict(t);
         tracked_keys_pop(t);
     }

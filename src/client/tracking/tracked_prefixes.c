@@ -23,9 +23,9 @@ static struct tracked_prefix *prefix_named(struct tracked_prefixes *t, struct by
     }
     struct tracked_prefix *p = t->count < TRACKED_PREFIXES_MAX
                                    ? allocator_zalloc(t->allocator, sizeof *p + name.size)
-                                   : NULL;
-    if (p == NULL)
-        return NULL;
+                                   : nullptr;
+    if (p == nullptr)
+        return nullptr;
     buffer_init(&p->readers, t->allocator);
     buffer_init(&p->changes, t->allocator);
     p->size = name.size;
@@ -51,14 +51,14 @@ struct tracked_prefix *tracked_prefixes_join(struct tracked_prefixes *t, struct 
                                              uint64_t id)
 {
     struct tracked_prefix *p = prefix_named(t, name);
-    if (p == NULL)
-        return NULL;
+    if (p == nullptr)
+        return nullptr;
     buffer_append(&p->readers, bytes_of(&id, sizeof id));
     if (!buffer_failed(&p->readers))
         return p;
     p->readers.failed = false; /* the other ids are intact */
     free_if_unused(t, p);
-    return NULL;
+    return nullptr;
 }
 
 void tracked_prefixes_leave(struct tracked_prefixes *t, struct tracked_prefix *p, uint64_t id)
@@ -101,8 +101,8 @@ static void add_change(struct tracked_prefixes *t, struct tracked_prefix *p,
     size_t size = CHANGE_HEAD_BYTES + change->key.size;
     uint8_t head[CHANGE_HEAD_BYTES] = {[8] = change->repeats};
     t->changes_bytes += size;
-    p->overflows =
-        t->changes_bytes > TRACKED_CHANGES_BYTES_MAX || buffer_reserve(&p->changes, size) == NULL;
+    p->overflows = t->changes_bytes > TRACKED_CHANGES_BYTES_MAX ||
+                   buffer_reserve(&p->changes, size) == nullptr;
     if (p->overflows)
         return;
     put_u64(head, change->writer);

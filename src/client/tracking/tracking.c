@@ -29,12 +29,12 @@ struct tracker *tracking_find(const struct tracking *t, uint64_t id)
 
 static bool still_tracks(const struct tracked_keys *keys, uint64_t id)
 {
-    return tracking_find(container_of(keys, struct tracking, keys), id) != NULL;
+    return tracking_find(container_of(keys, struct tracking, keys), id) != nullptr;
 }
 
 void tracking_init(struct tracking *t, struct allocator *allocator, uint64_t seed)
 {
-    *t = (struct tracking){.trackers = NULL};
+    *t = (struct tracking){.trackers = nullptr};
     tracked_keys_init(&t->keys, allocator, seed);
     t->keys.is_reader = still_tracks;
     tracked_prefixes_init(&t->prefixes, allocator);
@@ -42,7 +42,7 @@ void tracking_init(struct tracking *t, struct allocator *allocator, uint64_t see
 
 void tracking_close(struct tracking *t)
 {
-    CHECK(t->trackers == NULL);
+    CHECK(t->trackers == nullptr);
     tracked_keys_clear(&t->keys);
 }
 
@@ -54,7 +54,7 @@ static bool tracker_new(struct session *s)
     struct allocator *allocator = clients->replica->allocator;
     struct tracker *t = allocator_zalloc(allocator, sizeof *t);
     bool oom = false;
-    if (t == NULL)
+    if (t == nullptr)
         return false;
     t->id = s->id;
     t->session = s;
@@ -82,14 +82,14 @@ static void keep_prefixes(struct tracker *t, size_t count)
 static bool add_prefixes(struct tracker *t, const struct bytes *names, size_t count)
 {
     size_t before = tracker_prefix_count(t), size = sizeof(struct tracked_prefix *);
-    if (count > 0 && buffer_reserve(&t->prefixes, count * size) == NULL) {
+    if (count > 0 && buffer_reserve(&t->prefixes, count * size) == nullptr) {
         t->prefixes.failed = false;
         return false;
     }
     for (size_t i = 0; i < count; i++) {
         struct tracked_prefix *p =
             tracked_prefixes_join(&t->session->clients->tracking.prefixes, names[i], t->id);
-        if (p == NULL) {
+        if (p == nullptr) {
             keep_prefixes(t, before);
             return false;
         }
@@ -101,9 +101,9 @@ static bool add_prefixes(struct tracker *t, const struct bytes *names, size_t co
 bool tracking_begin(struct session *s, const struct tracking_mode *mode,
                     const struct bytes *prefixes, size_t prefix_count)
 {
-    bool was_on = s->tracker != NULL;
-    if (pubsub_subscriber(s) == NULL ||
-        (mode->target != NULL && pubsub_subscriber(mode->target) == NULL) ||
+    bool was_on = s->tracker != nullptr;
+    if (pubsub_subscriber(s) == nullptr ||
+        (mode->target != nullptr && pubsub_subscriber(mode->target) == nullptr) ||
         (!was_on && !tracker_new(s)))
         return false;
     if (!add_prefixes(s->tracker, prefixes, prefix_count)) {
@@ -114,7 +114,7 @@ bool tracking_begin(struct session *s, const struct tracking_mode *mode,
     s->tracker->mode = *mode;
     s->tracker->is_broken = false;
     state_news_of_prefixes(s);
-    if (mode->target == NULL)
+    if (mode->target == nullptr)
         return true;
     mode->target->is_target = true;
     session_wake(mode->target); /* its entrance must learn that it cannot be resumed */
@@ -126,13 +126,13 @@ void tracking_end(struct session *s)
     struct clients *clients = s->clients;
     struct allocator *allocator = clients->replica->allocator;
     struct tracker *t = s->tracker;
-    if (t == NULL)
+    if (t == nullptr)
         return;
     keep_prefixes(t, 0);
     buffer_close(&t->prefixes);
     HASH_DEL(clients->tracking.trackers, t);
     allocator_free(allocator, t);
-    s->tracker = NULL;
+    s->tracker = nullptr;
     state_news_of_prefixes(s);
     clients->observers--;
     clients->replica->changes.listeners--;
@@ -143,9 +143,9 @@ void tracking_forget(struct session *s)
     tracking_end(s);
     if (!s->is_target)
         return;
-    for (struct tracker *t = s->clients->tracking.trackers; t != NULL; t = t->hh.next) {
+    for (struct tracker *t = s->clients->tracking.trackers; t != nullptr; t = t->hh.next) {
         if (t->mode.target == s)
-            t->mode.target = NULL;
+            t->mode.target = nullptr;
     }
 }
 
@@ -168,7 +168,7 @@ bool tracking_is_overfull(const struct clients *clients)
 {
     const struct tracking *t = &clients->tracking;
     uint64_t count = tracked_keys_count(&t->keys), most = clients->replica->config.tracked_keys_max;
-    return count > 0 && (t->trackers == NULL || (most != 0 && count > most) ||
+    return count > 0 && (t->trackers == nullptr || (most != 0 && count > most) ||
                          t->keys.memory.bytes > table_bytes_max(clients->replica));
 }
 
@@ -184,7 +184,7 @@ void tracking_note_reads(const struct command_call *call)
     struct tracking *all = &call->clients->tracking;
     struct tracker *t =
         call->in_script ? tracking_find(all, call->session->id) : call->session->tracker;
-    if (t == NULL || !(t->session->job != NULL ? t->job_tracks : tracks_reads(t)))
+    if (t == nullptr || !(t->session->job != nullptr ? t->job_tracks : tracks_reads(t)))
         return;
     /* The commands of a script track the keys that it really reads. */
     if ((command_row_of(call)->flags & COMMAND_READONLY) == 0 || command_runs_script(call->command))
@@ -202,12 +202,12 @@ void tracking_note_reads(const struct command_call *call)
 void tracking_end_command(struct session *s)
 {
     struct tracker *t = s->tracker;
-    if (t == NULL)
+    if (t == nullptr)
         return;
     t->job_tracks = tracks_reads(t);
     /* As in Redis, CLIENT CACHING outlasts other CLIENT commands, and holds for a whole transaction. */
     if (t->caching && transaction_queued(s) < 0 &&
-        (s->last_command == NULL || strcmp(s->last_command->name, "CLIENT") != 0))
+        (s->last_command == nullptr || strcmp(s->last_command->name, "CLIENT") != 0))
         t->caching = false;
 }
 
@@ -217,29 +217,30 @@ void tracking_drop_all(struct tracking *t)
 {
     tracked_keys_clear(&t->keys);
     tracked_prefixes_settle(&t->prefixes);
-    for (struct tracker *one = t->trackers; one != NULL; one = one->hh.next)
+    for (struct tracker *one = t->trackers; one != nullptr; one = one->hh.next)
         one->drops_all = t->some_drop_all = true;
 }
 
 void tracking_note_change(struct clients *clients, enum key_change change, const struct record *rec)
 {
     struct tracking *t = &clients->tracking;
-    if (t->trackers == NULL)
+    if (t->trackers == nullptr)
         return;
     if (rec->flush) {
         tracking_drop_all(t);
         return;
     }
-    const struct command_call *call = change == CHANGE_WRITTEN ? t->running : NULL;
+    const struct command_call *call = change == CHANGE_WRITTEN ? t->running : nullptr;
     /* The merge of a committed record can cause a write of this node, which is news to all clients. */
     const struct oplog *log = &clients->replica->log;
     struct tracked_change noted = {.key = rec->key,
-                                   .writer = call != NULL ? call->session->id : 0,
+                                   .writer = call != nullptr ? call->session->id : 0,
                                    .repeats = log->repeats && rec->origin == log->noted_term};
     tracked_keys_change(&t->keys, false, noted.key, noted.writer);
     if (!noted.repeats)
         tracked_keys_change(&t->keys, true, noted.key, noted.writer);
-    if (call != NULL && call->in_script) /* as in Redis, NOLOOP of BCAST does not cover scripts */
+    if (call != nullptr &&
+        call->in_script) /* as in Redis, NOLOOP of BCAST does not cover scripts */
         noted.writer = 0;
     tracked_prefixes_note(&t->prefixes, &noted);
 }

@@ -65,7 +65,7 @@ static void print_flags(const struct session *s, struct buffer *out)
         buffer_append_text(out, "x");
     if (session_is_waiting(s))
         buffer_append_text(out, "b");
-    if (s->tracker != NULL)
+    if (s->tracker != nullptr)
         buffer_printf(out, "t%s%s", s->tracker->is_broken ? "R" : "",
                       s->tracker->mode.bcast ? "B" : "");
     if (s->closing)
@@ -82,14 +82,14 @@ static void print_flags(const struct session *s, struct buffer *out)
 static void print_command(const struct command_call *call, const struct session *s,
                           struct buffer *out)
 {
-    static const char *const own[] = {"info", "list", "kill", NULL};
-    const bool runs = s == call->session || call->session == NULL;
+    static const char *const own[] = {"info", "list", "kill", nullptr};
+    const bool runs = s == call->session || call->session == nullptr;
     const struct command *c = runs ? call->command : s->last_command;
     char name[COMMAND_NAME_BYTES_MAX + 1] = "";
-    if (c != NULL)
+    if (c != nullptr)
         bytes_lower(bytes_text(c->name), name);
-    buffer_printf(out, " cmd=%s", c == NULL ? "NULL" : name);
-    for (size_t i = 0; s == call->session && own[i] != NULL; i++) {
+    buffer_printf(out, " cmd=%s", c == nullptr ? "NULL" : name);
+    for (size_t i = 0; s == call->session && own[i] != nullptr; i++) {
         if (bytes_equal_ignoring_case(call->words[1], bytes_text(own[i])))
             buffer_printf(out, "|%s", own[i]);
     }
@@ -99,7 +99,7 @@ static void print_command(const struct command_call *call, const struct session 
 static int client_descriptor(const struct session *s)
 {
     const struct node_host *host = &s->clients->host;
-    return s->is_guest || host->descriptor == NULL ? -1 : host->descriptor(s);
+    return s->is_guest || host->descriptor == nullptr ? -1 : host->descriptor(s);
 }
 
 /* Prints the fields of Redis that apply to this node. */
@@ -120,14 +120,14 @@ static void print_client(const struct command_call *call, const struct session *
                   pubsub_count(s, TOPIC_CHANNEL), pubsub_count(s, TOPIC_PATTERN),
                   pubsub_count(s, TOPIC_SHARD));
     buffer_printf(out, " multi=%" PRId64 " watch=%zu", transaction_queued(s),
-                  t == NULL ? 0 : transaction_watch_count(t));
+                  t == nullptr ? 0 : transaction_watch_count(t));
     buffer_printf(out, " qbuf=%zu qbuf-free=%zu argv-mem=0 multi-mem=%zu", buffer_size(&s->in),
-                  s->in.capacity - buffer_size(&s->in), t == NULL ? 0 : buffer_size(&t->queue));
+                  s->in.capacity - buffer_size(&s->in), t == nullptr ? 0 : buffer_size(&t->queue));
     buffer_printf(out, " obl=%zu oll=0 omem=%zu tot-mem=%zu events=%s%s", output_bytes(s),
                   output_bytes(s), memory_bytes(s), session_wants_input(s) ? "r" : "",
                   output_bytes(s) > 0 ? "w" : "");
     print_command(call, s, out);
-    print_text(out, " user=", (s->user == NULL ? s->clients->users.standard : s->user)->name);
+    print_text(out, " user=", (s->user == nullptr ? s->clients->users.standard : s->user)->name);
     buffer_printf(out, " redir=%" PRId64 " resp=%d", client_redirect(s),
                   s->form == REPLY_RESP3 ? 3 : 2);
     print_text(out, " lib-name=", session_label(s, SESSION_LIBRARY_NAME));
@@ -197,8 +197,8 @@ static void list_by_id(struct command_call *call)
             buffer_close(&text);
             return;
         }
-        const struct session *s = id <= 0 ? NULL : clients_find(call->clients, (uint64_t)id);
-        if (s != NULL)
+        const struct session *s = id <= 0 ? nullptr : clients_find(call->clients, (uint64_t)id);
+        if (s != nullptr)
             print_client(call, s, &text);
     }
     command_reply_text(call, &text);
@@ -230,7 +230,7 @@ static bool may_disturb(const struct command_call *call, const struct session *s
 /* The connection of a gateway would take clients with it that do not match. Its guests match by themselves. */
 static bool is_spared_carrier(const struct session *s, const struct client_filter *filter)
 {
-    return session_is_carrier(s) && filter->id == 0 && filter->theirs == NULL;
+    return session_is_carrier(s) && filter->id == 0 && filter->theirs == nullptr;
 }
 
 static bool is_meant(const struct command_call *call, const struct session *s,
@@ -241,13 +241,13 @@ static bool is_meant(const struct command_call *call, const struct session *s,
         (filter->skips_self && s == call->session) ||
         (filter->id != 0 && client_id_of(s) != (uint64_t)filter->id) ||
         (call->now.mono_ms - s->opened_mono_ms) / 1000 < (uint64_t)filter->age_s ||
-        (filter->user != NULL &&
-         (s->user == NULL || !bytes_equal(s->user->name, filter->user->name))) ||
+        (filter->user != nullptr &&
+         (s->user == nullptr || !bytes_equal(s->user->name, filter->user->name))) ||
         !may_disturb(call, s))
         return false;
     session_addresses(s, theirs, ours, ADDRESS_BYTES);
-    return (filter->theirs == NULL || bytes_equal(*filter->theirs, bytes_text(theirs))) &&
-           (filter->ours == NULL || bytes_equal(*filter->ours, bytes_text(ours)));
+    return (filter->theirs == nullptr || bytes_equal(*filter->theirs, bytes_text(theirs))) &&
+           (filter->ours == nullptr || bytes_equal(*filter->ours, bytes_text(ours)));
 }
 
 /* Closes the matching connections, this one after its reply. Returns their number. */
@@ -276,7 +276,7 @@ static bool client_read_user(struct command_call *call, size_t index, struct cli
 {
     struct bytes word = call->words[index];
     filter->user = users_find(&call->clients->users, word);
-    if (filter->user != NULL)
+    if (filter->user != nullptr)
         return true;
     reply_error(call->reply, "No such user '%.*s'", (int)(word.size < 128 ? word.size : 128),
                 (const char *)word.data);
@@ -370,8 +370,8 @@ static void cmd_client_unblock(struct command_call *call)
     }
     if (!command_integer(call, 2, &id))
         return;
-    struct session *s = id <= 0 ? NULL : clients_find(call->clients, (uint64_t)id);
-    bool blocked = s != NULL && blocking_is_blocked(s) && may_disturb(call, s);
+    struct session *s = id <= 0 ? nullptr : clients_find(call->clients, (uint64_t)id);
+    bool blocked = s != nullptr && blocking_is_blocked(s) && may_disturb(call, s);
     if (blocked)
         blocking_end(s, call->now, with_error ? BLOCKING_ERROR : BLOCKING_TIMEOUT);
     reply_number(call->reply, blocked);

@@ -28,9 +28,9 @@ static bool may_close_others(const struct command_call *call)
 static bool may_redirect(const struct command_call *call, const struct session *to)
 {
     const struct session *s = call->session;
-    return to != NULL && to->of_leader_port == s->of_leader_port &&
-           (to->route == NULL || to->route->state == ROUTE_LED) && client_id_is_believed(s, to) &&
-           (to->user == s->user || may_close_others(call));
+    return to != nullptr && to->of_leader_port == s->of_leader_port &&
+           (to->route == nullptr || to->route->state == ROUTE_LED) &&
+           client_id_is_believed(s, to) && (to->user == s->user || may_close_others(call));
 }
 
 static bool read_redirect(struct command_call *call, size_t index, struct tracking_mode *mode)
@@ -53,7 +53,7 @@ static bool read_redirect(struct command_call *call, size_t index, struct tracki
 static bool read_prefix(struct command_call *call, size_t index, struct tracking_options *o)
 {
     const struct tracker *t = call->session->tracker;
-    if (o->prefix_count + (t != NULL ? tracker_prefix_count(t) : 0) >= TRACKER_PREFIXES_MAX ||
+    if (o->prefix_count + (t != nullptr ? tracker_prefix_count(t) : 0) >= TRACKER_PREFIXES_MAX ||
         call->words[index].size > TRACKED_PREFIX_BYTES_MAX) {
         reply_error(call->reply, "a client can track at most %u prefixes, each of at most %u bytes",
                     TRACKER_PREFIXES_MAX, TRACKED_PREFIX_BYTES_MAX);
@@ -95,15 +95,15 @@ static const char *mode_refusal(const struct tracker *t, const struct tracking_o
     const struct tracking_mode *m = &o->mode;
     if (!m->bcast && o->prefix_count > 0)
         return "PREFIX option requires BCAST mode to be enabled";
-    if (t != NULL && t->mode.bcast != m->bcast)
+    if (t != nullptr && t->mode.bcast != m->bcast)
         return "You can't switch BCAST mode on/off " SWITCH_TEXT;
     if (m->bcast && (m->optin || m->optout))
         return "OPTIN and OPTOUT are not compatible with BCAST";
     if (m->optin && m->optout)
         return "You can't specify both OPTIN mode and OPTOUT mode";
-    if (t != NULL && ((m->optin && t->mode.optout) || (m->optout && t->mode.optin)))
+    if (t != nullptr && ((m->optin && t->mode.optout) || (m->optout && t->mode.optin)))
         return "You can't switch OPTIN/OPTOUT mode " SWITCH_TEXT;
-    return NULL;
+    return nullptr;
 }
 
 /* If one prefix begins with the other, replies with an error and returns true. */
@@ -125,7 +125,7 @@ static bool refuse_overlaps(struct command_call *call, const struct tracking_opt
 {
     const struct tracker *t = call->session->tracker;
     for (size_t i = 0; i < o->prefix_count; i++) {
-        for (size_t k = 0; t != NULL && k < tracker_prefix_count(t); k++) {
+        for (size_t k = 0; t != nullptr && k < tracker_prefix_count(t); k++) {
             if (refuse_overlap(call, o->prefixes[i], "an existing",
                                tracked_prefix_name(tracker_prefix(t, k))))
                 return true;
@@ -140,7 +140,7 @@ static bool refuse_overlaps(struct command_call *call, const struct tracking_opt
 
 static bool has_empty_prefix(const struct tracker *t)
 {
-    for (size_t i = 0; t != NULL && i < tracker_prefix_count(t); i++) {
+    for (size_t i = 0; t != nullptr && i < tracker_prefix_count(t); i++) {
         if (tracker_prefix(t, i)->size == 0)
             return true;
     }
@@ -151,7 +151,7 @@ static void turn_tracking_on(struct command_call *call, struct tracking_options 
 {
     struct session *s = call->session;
     const char *refusal = mode_refusal(s->tracker, o);
-    if (refusal != NULL) {
+    if (refusal != nullptr) {
         reply_error(call->reply, "%s", refusal);
         return;
     }
@@ -191,7 +191,7 @@ void cmd_client_caching(struct command_call *call)
 {
     struct tracker *t = call->session->tracker;
     bool yes = command_word_is(call, 2, "YES");
-    if (t == NULL) {
+    if (t == nullptr) {
         reply_error(call->reply, "CLIENT CACHING can be called only when the client is in tracking "
                                  "mode with OPTIN or OPTOUT mode enabled");
     } else if (!yes && !command_word_is(call, 2, "NO")) {
@@ -208,7 +208,7 @@ void cmd_client_caching(struct command_call *call)
 
 int64_t client_redirect(const struct session *s)
 {
-    return s->tracker == NULL ? -1 : (int64_t)s->tracker->mode.redirect;
+    return s->tracker == nullptr ? -1 : (int64_t)s->tracker->mode.redirect;
 }
 
 void cmd_client_getredir(struct command_call *call)
@@ -218,18 +218,18 @@ void cmd_client_getredir(struct command_call *call)
 
 static void reply_tracking_flags(struct reply *reply, const struct tracker *t)
 {
-    const char *flags[6] = {t == NULL ? "off" : "on"};
+    const char *flags[6] = {t == nullptr ? "off" : "on"};
     size_t count = 1;
-    if (t != NULL && t->mode.bcast)
+    if (t != nullptr && t->mode.bcast)
         flags[count++] = "bcast";
-    if (t != NULL && (t->mode.optin || t->mode.optout)) {
+    if (t != nullptr && (t->mode.optin || t->mode.optout)) {
         flags[count++] = t->mode.optin ? "optin" : "optout";
         if (t->caching)
             flags[count++] = t->mode.optin ? "caching-yes" : "caching-no";
     }
-    if (t != NULL && t->mode.noloop)
+    if (t != nullptr && t->mode.noloop)
         flags[count++] = "noloop";
-    if (t != NULL && t->is_broken)
+    if (t != nullptr && t->is_broken)
         flags[count++] = "broken_redirect";
     reply_set(reply, count);
     for (size_t i = 0; i < count; i++)
@@ -239,7 +239,7 @@ static void reply_tracking_flags(struct reply *reply, const struct tracker *t)
 void cmd_client_trackinginfo(struct command_call *call)
 {
     const struct tracker *t = call->session->tracker;
-    size_t count = t == NULL ? 0 : tracker_prefix_count(t);
+    size_t count = t == nullptr ? 0 : tracker_prefix_count(t);
     reply_map(call->reply, 3);
     reply_value_text(call->reply, "flags");
     reply_tracking_flags(call->reply, t);

@@ -22,7 +22,7 @@ static void pong_to_subscriber(struct command_call *call)
 {
     reply_list(call->reply, 2);
     reply_value_text(call->reply, "pong");
-    reply_value(call->reply, call->word_count == 2 ? call->words[1] : bytes_of(NULL, 0));
+    reply_value(call->reply, call->word_count == 2 ? call->words[1] : bytes_of(nullptr, 0));
 }
 
 static void cmd_ping(struct command_call *call)
@@ -148,13 +148,13 @@ static void cmd_hello(struct command_call *call)
         return;
     }
     if (!connection_read_hello(call, &g) ||
-        (g.user.data != NULL && !access_log_in(call, g.user, g.password)))
+        (g.user.data != nullptr && !access_log_in(call, g.user, g.password)))
         return;
-    if (s->user == NULL) {
+    if (s->user == nullptr) {
         reply_coded_error(call->reply, "NOAUTH", HELLO_STRANGER_TEXT);
         return;
     }
-    if (g.name.data != NULL && !session_set_label(s, SESSION_NAME, g.name)) {
+    if (g.name.data != nullptr && !session_set_label(s, SESSION_NAME, g.name)) {
         reply_error(call->reply, "out of memory");
         return;
     }
@@ -169,7 +169,7 @@ static void cmd_reset(struct command_call *call)
     transaction_free(s);
     tracking_end(s);
     pubsub_end(s);
-    session_set_label(s, SESSION_NAME, bytes_of(NULL, 0));
+    session_set_label(s, SESSION_NAME, bytes_of(nullptr, 0));
     if (s->replies != SESSION_SKIPS_THIS) /* which also holds for this reply */
         s->replies = SESSION_REPLIES;
     access_log_out(s);
@@ -185,13 +185,13 @@ static void cmd_reset(struct command_call *call)
 static void cmd_help(struct command_call *call)
 {
     const struct command_index *index = &call->clients->commands;
-    const struct command *only = NULL;
+    const struct command *only = nullptr;
     struct buffer text;
     if (call->word_count > 2) {
         command_refuse_arity(call);
         return;
     }
-    if (call->word_count == 2 && (only = command_find(index, call->words[1])) == NULL) {
+    if (call->word_count == 2 && (only = command_find(index, call->words[1])) == nullptr) {
         reply_error(call->reply, "no such command; HELP lists the commands");
         return;
     }

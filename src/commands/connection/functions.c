@@ -126,12 +126,12 @@ static void cmd_function_restore(struct command_call *call)
     }
     struct rdb_libraries_size size;
     const char *error = rdb_measure_libraries(call->words[2], &size);
-    if (error == NULL && !function_may_add(call, size))
+    if (error == nullptr && !function_may_add(call, size))
         return;
     buffer_init(&list, call->replica->allocator);
-    if (error == NULL)
+    if (error == nullptr)
         error = rdb_read_libraries(call->words[2], &list);
-    if (error != NULL)
+    if (error != nullptr)
         reply_error(call->reply, "%s", error);
     else if (function_store(call, &list, policy))
         reply_ok(call->reply);
@@ -171,7 +171,7 @@ static void cmd_function_flush(struct command_call *call)
 static bool function_may_write(const struct command_call *call)
 {
     const struct command *row = command_row_of(call);
-    return row != NULL && row->access == ACCESS_WRITE && row->run != cmd_script_kill;
+    return row != nullptr && row->access == ACCESS_WRITE && row->run != cmd_script_kill;
 }
 
 /* --- reading --------------------------------------------------------------------------------- */

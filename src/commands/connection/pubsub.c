@@ -33,8 +33,8 @@ static struct reply *confirmation(struct command_call *call, struct reply *apart
     if (call->session->replies == SESSION_REPLIES)
         return call->reply;
     struct subscriber *subscriber = pubsub_subscriber(call->session);
-    if (subscriber == NULL)
-        return NULL;
+    if (subscriber == nullptr)
+        return nullptr;
     reply_init(apart, &subscriber->late, call->reply->form);
     return apart;
 }
@@ -47,7 +47,7 @@ static void begin_confirmation(const struct command_call *call, struct reply *r,
     bytes_lower(bytes_text(call->command->name), command);
     reply_push(r, 3);
     reply_value_text(r, command);
-    if (name == NULL)
+    if (name == nullptr)
         reply_missing(r);
     else
         reply_key(r, *name);
@@ -75,7 +75,7 @@ static void subscribe(struct command_call *call, enum topic_kind kind)
     for (size_t i = 1; i < call->word_count; i++) {
         int error = pubsub_subscribe(call->session, kind, call->words[i]);
         r = confirmation(call, &apart);
-        if (error != 0 || r == NULL) {
+        if (error != 0 || r == nullptr) {
             reply_error(call->reply, "%s",
                         error == -ENOSPC ? "the clients of this node have too many subscriptions"
                                          : "out of memory; not subscribed");
@@ -98,7 +98,7 @@ static void unsubscribe(struct command_call *call, enum topic_kind kind)
 {
     struct reply apart, *r = confirmation(call, &apart);
     const struct topic *topic = pubsub_first(call->session, kind);
-    if (r == NULL) {
+    if (r == nullptr) {
         reply_error(call->reply, "out of memory");
         return;
     }
@@ -106,11 +106,11 @@ static void unsubscribe(struct command_call *call, enum topic_kind kind)
         unsubscribe_from(call, r, kind, call->words[i]);
     if (call->word_count > 1)
         return;
-    if (topic == NULL) {
-        begin_confirmation(call, r, NULL);
+    if (topic == nullptr) {
+        begin_confirmation(call, r, nullptr);
         end_confirmation(call, r, kind);
     }
-    for (; topic != NULL; topic = pubsub_first(call->session, kind))
+    for (; topic != nullptr; topic = pubsub_first(call->session, kind))
         unsubscribe_from(call, r, kind, topic_name(topic));
 }
 
@@ -159,7 +159,7 @@ static void publish(struct command_call *call, enum topic_kind kind)
         return;
     struct session *caller = call->session->caller; /* of a script */
     uint64_t clients =
-        pubsub_publish(call->clients, call->now, caller != NULL ? caller : call->session, &m);
+        pubsub_publish(call->clients, call->now, caller != nullptr ? caller : call->session, &m);
     reply_number(call->reply, (int64_t)clients);
 }
 
@@ -184,7 +184,7 @@ static void filter(const struct command_call *call, struct buffer *names, const 
         struct message about = {.kind = TOPIC_CHANNEL, .channel = all[i]};
         if (user_has_channel(call->session->user, all[i], CHANNEL_BY_NAME) &&
             !pubsub_hides(call->session->user, &about) &&
-            (glob == NULL || glob_matches(glob, all[i])))
+            (glob == nullptr || glob_matches(glob, all[i])))
             all[kept++] = all[i];
     }
     buffer_truncate(names, kept * sizeof *all);
@@ -200,14 +200,14 @@ static void list_topics(struct command_call *call, enum topic_kind kind)
         return;
     }
     buffer_init(&names, call->replica->allocator);
-    bool made =
-        glob_init(&glob, all ? bytes_of(NULL, 0) : call->words[2], false, call->replica->allocator);
+    bool made = glob_init(&glob, all ? bytes_of(nullptr, 0) : call->words[2], false,
+                          call->replica->allocator);
     messages_topics(call->clients->mesh, kind, &names);
     if (!made || buffer_failed(&names)) {
         reply_error(call->reply, "out of memory");
     } else {
         if (buffer_size(&names) > 0)
-            filter(call, &names, all ? NULL : &glob);
+            filter(call, &names, all ? nullptr : &glob);
         const struct bytes *name = (const void *)buffer_bytes(&names).data;
         size_t count = buffer_size(&names) / sizeof *name;
         reply_list(call->reply, count);
@@ -239,7 +239,7 @@ static void count_clients(struct command_call *call, enum topic_kind kind)
         const struct topic *topic = topics_find(&mesh->topics, kind, call->words[i]);
         uint64_t clients = messages_clients(mesh, kind, call->words[i]);
         reply_key(call->reply, call->words[i]);
-        reply_number(call->reply, (int64_t)(clients + (topic == NULL ? 0 : topic->clients)));
+        reply_number(call->reply, (int64_t)(clients + (topic == nullptr ? 0 : topic->clients)));
     }
 }
 

@@ -239,8 +239,8 @@ static size_t found_count(const struct buffer *found)
 static bool search_cell(struct search *s, const struct geohash_cell *cell, struct buffer *found)
 {
     struct db_element member;
-    struct db_range range = {db_zset_before(&s->set, cell->first, bytes_of(NULL, 0)),
-                             db_zset_before(&s->set, cell->end, bytes_of(NULL, 0))};
+    struct db_range range = {db_zset_before(&s->set, cell->first, bytes_of(nullptr, 0)),
+                             db_zset_before(&s->set, cell->end, bytes_of(nullptr, 0))};
     struct db_walk w = db_elements_walk(&s->set, range, DB_FORWARD);
     while (db_elements_next(&w, &member) && !buffer_failed(found)) {
         struct found f = {.member = {member.name, member.score}, .number = found_count(found)};

@@ -25,7 +25,7 @@ static bool refuse_field_option(struct command_call *call, size_t index)
 static unsigned find_field_option(const struct command_call *call, size_t index,
                                   const char *const *names)
 {
-    for (unsigned i = 0; names[i] != NULL; i++) {
+    for (unsigned i = 0; names[i] != nullptr; i++) {
         if (command_word_is(call, index, names[i]))
             return i + 1;
     }
@@ -83,7 +83,7 @@ bool field_words_plain(struct command_call *call, struct field_words *w)
 
 bool field_words_of_expire(struct command_call *call, enum command_time time, struct field_words *w)
 {
-    static const char *const conditions[] = {"NX", "XX", "GT", "LT", NULL};
+    static const char *const conditions[] = {"NX", "XX", "GT", "LT", nullptr};
     bool conflict = false;
     *w = (struct field_words){0};
     if (!read_field_time(call, 2, time, w))
@@ -113,8 +113,9 @@ bool field_words_of_expire(struct command_call *call, enum command_time time, st
 static bool read_field_option(struct command_call *call, size_t *index, bool sets,
                               struct field_words *w)
 {
-    static const char *const times[] = {"EX", "PX", "EXAT", "PXAT", NULL}; /* enum command_time */
-    static const char *const conditions[] = {"FNX", "FXX", NULL};
+    static const char *const times[] = {"EX", "PX", "EXAT", "PXAT",
+                                        nullptr}; /* enum command_time */
+    static const char *const conditions[] = {"FNX", "FXX", nullptr};
     const char *timeless = sets ? "KEEPTTL" : "PERSIST";
     unsigned time = find_field_option(call, *index, times);
     unsigned condition = sets ? find_field_option(call, *index, conditions) : 0;

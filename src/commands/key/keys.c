@@ -188,7 +188,7 @@ static bool copy_and_notify(struct command_call *call, const struct db_key *key,
     uint8_t from = call->database;
     if (!db_copy(call, key, to))
         return false;
-    if (event_from != NULL)
+    if (event_from != nullptr)
         command_notify(call, EVENT_GENERIC, event_from, call->words[1]);
     call->database = to->database;
     command_notify(call, EVENT_GENERIC, event_to, to->name);
@@ -264,7 +264,7 @@ static void cmd_copy(struct command_call *call)
     else if (!db_find(call, call->words[1], DB_READ, &key) ||
              (!replace && is_taken(call, 2, to.database)))
         reply_number(call->reply, 0);
-    else if (copy_and_notify(call, &key, &to, NULL, "copy_to"))
+    else if (copy_and_notify(call, &key, &to, nullptr, "copy_to"))
         reply_number(call->reply, 1);
 }
 

@@ -55,22 +55,22 @@ static const uint8_t *find_arrow(struct bytes text)
         if (text.data[i] == '-' && text.data[i + 1] == '>')
             return text.data + i;
     }
-    return NULL;
+    return nullptr;
 }
 
 /* As in Redis, an arrow at the end belongs to the key. */
 static struct pattern read_pattern(struct bytes text)
 {
     struct pattern p = {.is_item = bytes_equal(text, bytes_text("#"))};
-    const uint8_t *star = text.size == 0 ? NULL : memchr(text.data, '*', text.size);
-    if (star == NULL)
+    const uint8_t *star = text.size == 0 ? nullptr : memchr(text.data, '*', text.size);
+    if (star == nullptr)
         return p;
     size_t before = (size_t)(star - text.data);
     p.has_star = true;
     p.before = bytes_of(text.data, before);
     p.after = bytes_after(text, before + 1);
     const uint8_t *arrow = find_arrow(p.after);
-    if (arrow != NULL) {
+    if (arrow != nullptr) {
         size_t size = (size_t)(arrow - p.after.data);
         p.field = bytes_after(p.after, size + 2);
         p.after.size = size;
@@ -150,14 +150,14 @@ static bool read_options(struct sorting *s)
         reply_error(call->reply, "out of memory");
         return false;
     }
-    return s->new_key.data == NULL || !command_refuse_rmw(call);
+    return s->new_key.data == nullptr || !command_refuse_rmw(call);
 }
 
 /* --- patterns ---------------------------------------------------------------------------------- */
 
 static struct bytes with_address(struct bytes value)
 {
-    return value.data == NULL ? bytes_text("") : value;
+    return value.data == nullptr ? bytes_text("") : value;
 }
 
 static void free_strings(struct sorting *s)
@@ -176,9 +176,9 @@ static void free_strings(struct sorting *s)
 static struct bytes whole_string(struct sorting *s, const struct db_key *key)
 {
     struct buffer copy;
-    s->failed = s->failed || buffer_reserve(&s->strings, sizeof copy) == NULL;
+    s->failed = s->failed || buffer_reserve(&s->strings, sizeof copy) == nullptr;
     if (s->failed)
-        return bytes_of(NULL, 0);
+        return bytes_of(nullptr, 0);
     struct bytes whole = db_string_peek(s->call, key, &copy);
     if (copy.capacity > 0)
         buffer_append(&s->strings, bytes_of(&copy, sizeof copy));
@@ -195,10 +195,10 @@ static struct bytes find_value(struct sorting *s, const struct pattern *p, struc
     if (p->is_item)
         return with_address(item);
     if (!p->has_star)
-        return bytes_of(NULL, 0);
+        return bytes_of(nullptr, 0);
     size_t size = p->before.size + item.size + p->after.size;
     if (size == 0 || size > RECORD_KEY_BYTES_MAX)
-        return bytes_of(NULL, 0);
+        return bytes_of(nullptr, 0);
     buffer_truncate(&s->key, 0);
     buffer_append(&s->key, p->before);
     buffer_append(&s->key, item);
@@ -210,7 +210,7 @@ static struct bytes find_value(struct sorting *s, const struct pattern *p, struc
     if (p->field.size > 0 && key.type == DB_HASH &&
         db_hash_get(s->call, &key, p->field, s->alpha, &value))
         return with_address(value);
-    return bytes_of(NULL, 0);
+    return bytes_of(nullptr, 0);
 }
 
 /* --- the items --------------------------------------------------------------------------------- */
@@ -239,9 +239,9 @@ static bool read_items(struct sorting *s, struct db_elements *e, struct db_range
     size_t item_bytes = sizeof s->items[0] + (s->keeps_order ? 0 : BULK_QSORT_BYTES);
     s->items =
         count > SIZE_MAX / item_bytes || !bulk_fits_scratch(s->call->clients, count * item_bytes)
-            ? NULL
+            ? nullptr
             : allocator_alloc(db_allocator(s->call), count * sizeof s->items[0]);
-    if (s->items == NULL) {
+    if (s->items == nullptr) {
         bulk_refuse_scratch(s->call);
         return false;
     }
@@ -280,7 +280,7 @@ static int compare_numbers(const void *first, const void *second)
 static int compare_texts(const void *first, const void *second)
 {
     const struct item *a = first, *b = second;
-    bool has_a = a->by.text.data != NULL, has_b = b->by.text.data != NULL;
+    bool has_a = a->by.text.data != nullptr, has_b = b->by.text.data != nullptr;
     int order = has_a && has_b ? bytes_compare(a->by.text, b->by.text) : has_a - has_b;
     return order != 0 ? order : compare_places(a, b);
 }
@@ -295,7 +295,8 @@ static bool weigh(struct sorting *s)
         item->place = s->descending ? s->read - i : i;
         if (s->alpha)
             item->by.text = by;
-        else if (by.data != NULL && (!command_parse_bound(by, &item->by.number) || errno == ERANGE))
+        else if (by.data != nullptr &&
+                 (!command_parse_bound(by, &item->by.number) || errno == ERANGE))
             valid = false;
         if (!s->alpha)
             free_strings(s);
@@ -358,7 +359,7 @@ static uint64_t value_count(const struct sorting *s)
 
 static bool add_to_reply(struct sorting *s, void *context, struct bytes value)
 {
-    if (value.data != NULL)
+    if (value.data != nullptr)
         reply_value(s->call->reply, value);
     else
         reply_missing(s->call->reply);
@@ -388,7 +389,7 @@ static void store_result(struct sorting *s)
     buffer_init(&copies, db_allocator(s->call));
     copies.failed = !each_value(s, &copies, add_to_copies);
     allocator_free(db_allocator(s->call), s->items); /* makes room for the write */
-    s->items = NULL;
+    s->items = nullptr;
     command_store(s->call, s->new_key, DB_LIST, &copies, "sortstore");
 }
 
@@ -404,7 +405,7 @@ static bool find_result(struct sorting *s)
         return false;
     set_range(s, db_elements_count(&e));
     /* As in Redis, scripts and lists get the members of a set in an order that is always the same. */
-    if (s->keeps_order && e.type == DB_SET && (s->call->in_exec || s->new_key.data != NULL)) {
+    if (s->keeps_order && e.type == DB_SET && (s->call->in_exec || s->new_key.data != nullptr)) {
         s->keeps_order = s->has_by = false;
         s->alpha = true;
     }
@@ -419,7 +420,7 @@ static void cmd_sort(struct command_call *call)
     buffer_init(&s.key, allocator);
     buffer_init(&s.strings, allocator);
     if (read_options(&s) && find_result(&s)) {
-        if (s.new_key.data != NULL)
+        if (s.new_key.data != nullptr)
             store_result(&s);
         else
             reply_result(&s);

@@ -11,7 +11,7 @@
 static void cluster_print_link(const struct member *m, struct buffer *out)
 {
     buffer_printf(out, " region=%s", m->region[0] != 0 ? m->region : "-");
-    if (m->sender != NULL)
+    if (m->sender != nullptr)
         buffer_printf(out, " round_trip_ms=%" PRIu64 " compressed=%d", distance_round_trip_ms(m),
                       compression_is_on(m->sender));
     buffer_printf(out, " sent_bytes=%" PRIu64 " received_bytes=%" PRIu64, m->sent_bytes,
@@ -22,26 +22,27 @@ static void cluster_print_peer(struct command_call *call, const char *name, cons
                                const struct member *m, const struct address *a, struct buffer *out)
 {
     const struct clients *clients = call->clients;
-    const struct link *sender = m == NULL ? NULL : m->sender;
-    const char *state = sender != NULL ? link_state_name(sender) : "down";
-    const char *reason = a != NULL && sender == NULL && a->reason[0] != 0 ? a->reason : "-";
-    if (sender == NULL && a != NULL && a->state == ADDRESS_LINKED)
+    const struct link *sender = m == nullptr ? nullptr : m->sender;
+    const char *state = sender != nullptr ? link_state_name(sender) : "down";
+    const char *reason = a != nullptr && sender == nullptr && a->reason[0] != 0 ? a->reason : "-";
+    if (sender == nullptr && a != nullptr && a->state == ADDRESS_LINKED)
         state = "hello";
-    else if (sender == NULL && (m != NULL ? !member_is_active(m) : address_is_forgotten(a)))
+    else if (sender == nullptr && (m != nullptr ? !member_is_active(m) : address_is_forgotten(a)))
         state = "forgotten";
-    else if (sender == NULL && a != NULL && a->refusal != REFUSED_NOT)
+    else if (sender == nullptr && a != nullptr && a->refusal != REFUSED_NOT)
         state = "refused";
-    else if (sender == NULL && a != NULL && (a->state == ADDRESS_DIALING || a->reason[0] == 0))
+    else if (sender == nullptr && a != nullptr &&
+             (a->state == ADDRESS_DIALING || a->reason[0] == 0))
         state = "connecting";
     buffer_printf(out, "name=%s address=%s state=%s", name, address, state);
-    if (m != NULL) {
+    if (m != nullptr) {
         buffer_printf(out, " run_id=%016" PRIx64 " lag_ms=%" PRIu64, m->origin,
                       mesh_lag_ms(clients->mesh, m, call->now));
         bool all;
         uint64_t records = mesh_lag_records(clients->mesh, m, &all);
         buffer_printf(out, " lag_records=%" PRIu64 "%s", records, all ? "" : "+");
         buffer_printf(out, " queued_bytes=%" PRIu64 " clock_offset_ms=%+" PRId64,
-                      sender == NULL ? 0 : link_queued_bytes(sender), m->clock_difference_ms);
+                      sender == nullptr ? 0 : link_queued_bytes(sender), m->clock_difference_ms);
         if (m->contact_mono_ms != 0)
             buffer_printf(out, " last_seen_ms=%" PRIu64, call->now.mono_ms - m->contact_mono_ms);
         cluster_print_link(m, out);
@@ -62,10 +63,10 @@ static void cmd_peers(struct command_call *call)
     }
     for (uint32_t i = 0; i < members->address_count; i++) {
         const struct address *a = members->addresses[i];
-        if (a->member != NULL || a->own)
+        if (a->member != nullptr || a->own)
             continue;
         address_text(a->host, a->port, text);
-        cluster_print_peer(call, "?", text, NULL, a, &out);
+        cluster_print_peer(call, "?", text, nullptr, a, &out);
     }
     command_reply_text(call, &out);
 }
@@ -141,7 +142,7 @@ static void cmd_waitaof(struct command_call *call)
     }
     if (!read_timeout(call, 3, people, &timeout_ms))
         return;
-    if (here == 1 && call->clients->storage == NULL) {
+    if (here == 1 && call->clients->storage == nullptr) {
         reply_known_error(
             call->reply,
             "ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled.",

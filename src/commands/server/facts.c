@@ -11,7 +11,7 @@ struct facts facts_of(const struct clients *clients, struct moment now, struct b
                       bool metrics)
 {
     struct facts f = {.clients = clients, .now = now, .out = out, .metrics = metrics};
-    if (clients->host.process != NULL)
+    if (clients->host.process != nullptr)
         clients->host.process(clients->host.owner, &f.process);
     return f;
 }
@@ -29,10 +29,10 @@ void metric_begin(struct buffer *out, const char *field, const char *metric, con
                   const char *type)
 {
     buffer_printf(out, "# HELP simplekv_%s %s.", metric, help);
-    if (field != NULL)
+    if (field != nullptr)
         buffer_printf(out, " In INFO: %s.", field);
     buffer_printf(out, "\n# TYPE simplekv_%s %s\n", metric,
-                  type != NULL         ? type
+                  type != nullptr      ? type
                   : is_counter(metric) ? "counter"
                                        : "gauge");
 }
@@ -48,14 +48,14 @@ static void facts_print_label(struct buffer *out, const char *name, const char *
 void metric_labels(struct buffer *out, const char *name, const char *text, const char *second,
                    const char *second_text)
 {
-    if (name == NULL && second == NULL)
+    if (name == nullptr && second == nullptr)
         return;
     buffer_append_text(out, "{");
-    if (name != NULL)
+    if (name != nullptr)
         facts_print_label(out, name, text);
-    if (name != NULL && second != NULL)
+    if (name != nullptr && second != nullptr)
         buffer_append_text(out, ",");
-    if (second != NULL)
+    if (second != nullptr)
         facts_print_label(out, second, second_text);
     buffer_append_text(out, "}");
 }
@@ -77,9 +77,9 @@ void metric_histogram(struct buffer *out, const char *metric, const char *label,
         buffer_printf(out, " %" PRIu64 "\n", count);
     }
     buffer_printf(out, "simplekv_%s_sum", metric);
-    metric_labels(out, label, text, NULL, NULL);
+    metric_labels(out, label, text, nullptr, nullptr);
     buffer_printf(out, " %.6f\nsimplekv_%s_count", (double)h->sum_us / 1e6, metric);
-    metric_labels(out, label, text, NULL, NULL);
+    metric_labels(out, label, text, nullptr, nullptr);
     buffer_printf(out, " %" PRIu64 "\n", count);
 }
 
@@ -91,7 +91,7 @@ static void facts_print_field(struct buffer *out, const char *field, struct byte
     const struct bytes name = bytes_text(field);
     const size_t size = name.size + value.size + 2;
     uint8_t *at = buffer_reserve(out, size);
-    if (at == NULL)
+    if (at == nullptr)
         return;
     bytes_copy(name, at);
     at[name.size] = ':';
@@ -111,7 +111,7 @@ void fact_info(const struct facts *f, const char *field, uint64_t value)
  * both ',' and '=' into pairs. */
 static void facts_clean(char *text)
 {
-    bool has_comma = strchr(text, ',') != NULL;
+    bool has_comma = strchr(text, ',') != nullptr;
     for (char *c = text; *c != '\0'; c++) {
         if ((unsigned char)*c < ' ' || (has_comma && *c == '='))
             *c = '?';
@@ -121,7 +121,7 @@ static void facts_clean(char *text)
 static void facts_copy(const char *from, char *to, size_t size)
 {
     size_t used = 0;
-    for (; from != NULL && from[used] != '\0' && used + 1 < size; used++)
+    for (; from != nullptr && from[used] != '\0' && used + 1 < size; used++)
         to[used] = from[used];
     to[used] = '\0';
 }
@@ -146,11 +146,11 @@ void fact_number(const struct facts *f, const char *field, uint64_t value, const
                  const char *help)
 {
     if (!f->metrics) {
-        if (field != NULL)
+        if (field != nullptr)
             fact_info(f, field, value);
         return;
     }
-    metric_begin(f->out, field, metric, help, NULL);
+    metric_begin(f->out, field, metric, help, nullptr);
     buffer_printf(f->out, "simplekv_%s %" PRIu64 "\n", metric, value);
 }
 
@@ -158,10 +158,10 @@ void fact_time(const struct facts *f, const char *field, uint64_t ms, const char
                const char *help)
 {
     if (!f->metrics) {
-        if (field != NULL)
+        if (field != nullptr)
             fact_info(f, field, ms);
         return;
     }
-    metric_begin(f->out, field, metric, help, NULL);
+    metric_begin(f->out, field, metric, help, nullptr);
     buffer_printf(f->out, "simplekv_%s %" PRIu64 ".%03" PRIu64 "\n", metric, ms / 1000, ms % 1000);
 }

@@ -42,8 +42,8 @@ static void reply_sample(void *context, const struct call_sample *s, struct call
 static void reply_waits(struct command_call *call)
 {
     const struct waits *waits = call->clients->host.waits;
-    reply_list(call->reply, waits == NULL ? 0 : WAIT_CAUSES);
-    for (enum wait_cause cause = WAIT_CPU; waits != NULL && cause < WAIT_CAUSES; cause++) {
+    reply_list(call->reply, waits == nullptr ? 0 : WAIT_CAUSES);
+    for (enum wait_cause cause = WAIT_CPU; waits != nullptr && cause < WAIT_CAUSES; cause++) {
         const struct wait_sum sum = waits_of_minute(waits, call->now.mono_ms, cause);
         reply_list(call->reply, 4);
         reply_value_text(call->reply, wait_cause_name(cause));

@@ -27,7 +27,7 @@ static bool is_of_group(const struct command *c, const char *group)
 static const struct command *find_offered(const struct command_call *call, struct bytes name)
 {
     const struct command *c = command_find(&call->clients->commands, name);
-    return command_is_offered(call, c) ? c : NULL;
+    return command_is_offered(call, c) ? c : nullptr;
 }
 
 static uint64_t count_offered(const struct command_call *call)
@@ -64,10 +64,10 @@ static size_t split_words(const char *text, struct bytes words[ARGUMENTS_MAX])
 static void reply_labels(struct reply *r, const struct command *c, const struct label *labels)
 {
     uint64_t count = 0;
-    for (const struct label *label = labels; label->name != NULL; label++)
+    for (const struct label *label = labels; label->name != nullptr; label++)
         count += label_applies(label, c);
     reply_set(r, count);
-    for (const struct label *label = labels; label->name != NULL; label++) {
+    for (const struct label *label = labels; label->name != nullptr; label++) {
         if (label_applies(label, c))
             reply_status(r, label->name);
     }
@@ -83,8 +83,8 @@ static void reply_search(struct reply *r, const char *type, const char *keyword,
     reply_value_text(r, "type");
     reply_value_text(r, type);
     reply_value_text(r, "spec");
-    reply_map(r, count + (keyword != NULL));
-    if (keyword != NULL) {
+    reply_map(r, count + (keyword != nullptr));
+    if (keyword != nullptr) {
         reply_value_text(r, "keyword");
         reply_value_text(r, keyword);
     }
@@ -116,18 +116,18 @@ static void reply_key_spec(struct reply *r, const struct key_spec *spec, bool un
     reply_uses(r, spec->use);
     reply_value_text(r, "begin_search");
     if (unknown)
-        reply_search(r, "unknown", NULL, "", &first);
-    else if (spec->option != NULL)
+        reply_search(r, "unknown", nullptr, "", &first);
+    else if (spec->option != nullptr)
         reply_search(r, "keyword", spec->option, "startfrom", &first);
     else
-        reply_search(r, "index", NULL, "index", &first);
+        reply_search(r, "index", nullptr, "index", &first);
     reply_value_text(r, "find_keys");
     if (unknown)
-        reply_search(r, "unknown", NULL, "", &first);
+        reply_search(r, "unknown", nullptr, "", &first);
     else if (spec->search == KEYS_COUNTED)
-        reply_search(r, "keynum", NULL, "keynumidx firstkey keystep", (int[]){0, 1, spec->step});
+        reply_search(r, "keynum", nullptr, "keynumidx firstkey keystep", (int[]){0, 1, spec->step});
     else
-        reply_search(r, "range", NULL, "lastkey keystep limit",
+        reply_search(r, "range", nullptr, "lastkey keystep limit",
                      (int[]){last, spec->step, spec->search == KEYS_BEFORE_IDS ? 2 : 0});
 }
 
@@ -161,7 +161,7 @@ static void reply_row(struct reply *r, const struct command *c)
 static void reply_command(struct reply *r, const struct command *c)
 {
     size_t count = 0;
-    while (c->subcommands != NULL && c->subcommands[count].name != NULL)
+    while (c->subcommands != nullptr && c->subcommands[count].name != nullptr)
         count++;
     reply_row(r, c);
     (count > 0 ? reply_list : reply_set)(r, count); /* as Redis does */
@@ -184,14 +184,14 @@ static void reply_all(struct command_call *call)
 /* Also finds a subcommand, by a name such as "config|get". */
 static const struct command *find_by_full_name(const struct command_call *call, struct bytes name)
 {
-    const uint8_t *bar = name.size == 0 ? NULL : memchr(name.data, '|', name.size);
-    if (bar == NULL)
+    const uint8_t *bar = name.size == 0 ? nullptr : memchr(name.data, '|', name.size);
+    if (bar == nullptr)
         return find_offered(call, name);
     size_t size = (size_t)(bar - name.data);
     const struct bytes words[] = {bytes_of(name.data, size), bytes_after(name, size + 1)};
     const struct command *c = find_offered(call, words[0]);
-    const struct command *row = c == NULL ? NULL : command_row(c, words, 2);
-    return row != c && command_is_offered(call, row) ? row : NULL;
+    const struct command *row = c == nullptr ? nullptr : command_row(c, words, 2);
+    return row != c && command_is_offered(call, row) ? row : nullptr;
 }
 
 static void cmd_command_info(struct command_call *call)
@@ -203,7 +203,7 @@ static void cmd_command_info(struct command_call *call)
     reply_list(call->reply, call->word_count - 2);
     for (size_t i = 2; i < call->word_count; i++) {
         const struct command *c = find_by_full_name(call, call->words[i]);
-        if (c != NULL)
+        if (c != nullptr)
             reply_command(call->reply, c);
         else
             reply_missing(call->reply);
@@ -265,7 +265,7 @@ static void cmd_command_docs(struct command_call *call)
     size_t named = call->word_count - 2;
     uint64_t count = 0;
     for (size_t i = 0; i < named; i++)
-        count += find_offered(call, call->words[2 + i]) != NULL;
+        count += find_offered(call, call->words[2 + i]) != nullptr;
     reply_map(call->reply, named == 0 ? count_offered(call) : count);
     for (size_t i = 0; i < (named == 0 ? index->count : named); i++) {
         const struct command *c =
@@ -285,7 +285,7 @@ static void cmd_command_count(struct command_call *call)
 static bool is_of_category(const struct command *c, struct bytes category)
 {
     const struct label *label = label_find_category(category);
-    return label != NULL && label_applies(label, c);
+    return label != nullptr && label_applies(label, c);
 }
 
 static bool matches(const struct command *c, const struct glob *glob)
@@ -305,7 +305,7 @@ struct filter {
 static bool is_listed(const struct filter *f, const struct command *c)
 {
     return !f->none && command_is_offered(f->call, c) &&
-           (f->category == NULL || is_of_category(c, *f->category)) && matches(c, f->glob);
+           (f->category == nullptr || is_of_category(c, *f->category)) && matches(c, f->glob);
 }
 
 /* Unlike COUNT, LIST includes the subcommands. */
@@ -318,7 +318,7 @@ static void introspection_list_all(struct command_call *call, const struct filte
         const struct command *c = index->sorted[i];
         if (is_listed(filter, c))
             listed[count++] = c;
-        for (c = c->subcommands; c != NULL && c->name != NULL; c++) {
+        for (c = c->subcommands; c != nullptr && c->name != nullptr; c++) {
             if (is_listed(filter, c))
                 listed[count++] = c;
         }
@@ -356,8 +356,8 @@ static void cmd_command_list(struct command_call *call)
 /* Returns why the keys of a call cannot be listed, or NULL. */
 static const char *keys_refusal(const struct command *c, const struct bytes *words, size_t count)
 {
-    const struct command *row = c == NULL ? NULL : command_row(c, words, count);
-    if (row == NULL)
+    const struct command *row = c == nullptr ? nullptr : command_row(c, words, count);
+    if (row == nullptr)
         return "Invalid command specified";
     if (row->keys[0].search == KEYS_NONE || is_of_group(row, "pubsub"))
         return "The command has no key arguments";
@@ -368,7 +368,7 @@ static const char *keys_refusal(const struct command *c, const struct bytes *wor
         if (needs_keys && !command_runs_script(row) && keys_search(spec, words, count).end == 0)
             return "Invalid arguments specified for command";
     }
-    return NULL;
+    return nullptr;
 }
 
 static void introspection_reply_keys(struct command_call *call, bool with_uses)
@@ -377,7 +377,7 @@ static void introspection_reply_keys(struct command_call *call, bool with_uses)
     size_t word_count = call->word_count - 2;
     const struct command *c = find_offered(call, words[0]);
     const char *refusal = keys_refusal(c, words, word_count);
-    if (refusal != NULL) {
+    if (refusal != nullptr) {
         reply_error(call->reply, "%s", refusal);
         return;
     }

@@ -39,7 +39,7 @@ static void cmd_memory_usage(struct command_call *call)
 
 static struct memory_figures memory_of_node(const struct command_call *call)
 {
-    struct facts f = facts_of(call->clients, call->now, NULL, false);
+    struct facts f = facts_of(call->clients, call->now, nullptr, false);
     return info_memory(&f);
 }
 
@@ -102,7 +102,7 @@ static void cmd_memory_malloc_stats(struct command_call *call)
 static void cmd_memory_purge(struct command_call *call)
 {
     const struct node_host *host = &call->clients->host;
-    if (host->purge != NULL)
+    if (host->purge != nullptr)
         host->purge(host->owner);
     reply_ok(call->reply);
 }

@@ -21,12 +21,12 @@
 static void print_node(const struct facts *f)
 {
     const struct node_config *config = &f->clients->replica->config;
-    metric_begin(f->out, "version", "build_info", "The version of the program", NULL);
+    metric_begin(f->out, "version", "build_info", "The version of the program", nullptr);
     buffer_append_text(f->out, "simplekv_build_info");
-    metric_labels(f->out, "version", config->version, NULL, NULL);
+    metric_labels(f->out, "version", config->version, nullptr, nullptr);
     buffer_append_text(f->out, " 1\n");
     metric_begin(f->out, "name, cluster", "node_info", "The names of the node and its cluster",
-                 NULL);
+                 nullptr);
     buffer_append_text(f->out, "simplekv_node_info");
     metric_labels(f->out, "name", config->name, "cluster", config->cluster);
     buffer_append_text(f->out, " 1\n");
@@ -36,13 +36,13 @@ static void print_region(const struct facts *f)
 {
     const struct mesh *mesh = f->clients->mesh;
     struct short_timeout timeouts[REGIONS_TIMEOUTS];
-    metric_begin(f->out, "region", "region_info", "The region of the node", NULL);
+    metric_begin(f->out, "region", "region_info", "The region of the node", nullptr);
     buffer_append_text(f->out, "simplekv_region_info");
-    metric_labels(f->out, "region", mesh->election.self.region, NULL, NULL);
+    metric_labels(f->out, "region", mesh->election.self.region, nullptr, nullptr);
     buffer_append_text(f->out, " 1\n");
-    fact_number(f, NULL, regions_vital(mesh).name != NULL, "depends_on_region",
+    fact_number(f, nullptr, regions_vital(mesh).name != nullptr, "depends_on_region",
                 "1 if the loss of one region would stop the leader port");
-    fact_number(f, NULL, slow_nodes_short_timeouts(mesh, f->now, timeouts), "short_timeouts",
+    fact_number(f, nullptr, slow_nodes_short_timeouts(mesh, f->now, timeouts), "short_timeouts",
                 "Timeouts that are too short for the round trip to a peer");
 }
 
@@ -52,17 +52,17 @@ static void print_state(const struct facts *f)
     bool stopping = f->process.stopping;
     fact_number(f, "ready", clients_are_welcome(f->clients) && !stopping, "ready",
                 "1 if /readyz answers 200");
-    fact_number(f, NULL, !f->process.credentials_invalid, "credentials_valid",
+    fact_number(f, nullptr, !f->process.credentials_invalid, "credentials_valid",
                 "0 if a changed password, user, certificate or shard file is unusable");
-    fact_number(f, NULL, f->clients->mesh->clock_disagrees, "clock_disagrees",
+    fact_number(f, nullptr, f->clients->mesh->clock_disagrees, "clock_disagrees",
                 "1 if a wrong clock stops writes");
-    fact_time(f, NULL, clock_skew_ms(&f->clients->replica->clock), "clock_skew_seconds",
+    fact_time(f, nullptr, clock_skew_ms(&f->clients->replica->clock), "clock_skew_seconds",
               "How far the timestamps of writes are ahead of a clock that was set back");
     metric_begin(f->out, "state", "state",
-                 "1 for the current state: joining, readonly, up or stopping", NULL);
+                 "1 for the current state: joining, readonly, up or stopping", nullptr);
     for (enum node_state one = NODE_JOINING; one <= NODE_UP; one++) {
         buffer_append_text(f->out, "simplekv_state");
-        metric_labels(f->out, "state", clients_state_name(one), NULL, NULL);
+        metric_labels(f->out, "state", clients_state_name(one), nullptr, nullptr);
         buffer_printf(f->out, " %d\n", one == state && !stopping);
     }
     buffer_printf(f->out, "simplekv_state{state=\"stopping\"} %d\n", stopping);
@@ -89,21 +89,21 @@ static void print_durations(void *context, const char *name, const struct call_s
 static void metrics_print_commands(const struct facts *f)
 {
     metric_begin(f->out, "commands", "commands_total", "Commands by outcome: ok, error or refused",
-                 NULL);
+                 nullptr);
     statistics_visit(f->clients, print_calls, f->out);
-    metric_begin(f->out, NULL, "command_duration_seconds",
+    metric_begin(f->out, nullptr, "command_duration_seconds",
                  "Time to run a command, estimated from samples", "histogram");
     statistics_visit(f->clients, print_durations, f->out);
     metric_begin(f->out, "request_p50_us, request_p99_us", "request_duration_seconds",
                  "Latency inside the node, without waits for disk or peers", "histogram");
-    metric_histogram(f->out, "request_duration_seconds", NULL, NULL, &f->process.requests, 1);
+    metric_histogram(f->out, "request_duration_seconds", nullptr, nullptr, &f->process.requests, 1);
     metric_begin(f->out, "loop_turn_max_us", "turn_duration_seconds",
                  "Duration of one turn of the event loop", "histogram");
-    metric_histogram(f->out, "turn_duration_seconds", NULL, NULL, &f->process.turns, 1);
-    metric_begin(f->out, NULL, "wait_duration_seconds",
+    metric_histogram(f->out, "turn_duration_seconds", nullptr, nullptr, &f->process.turns, 1);
+    metric_begin(f->out, nullptr, "wait_duration_seconds",
                  "Waits that delay replies: for a sync of the disk, or for peers", "histogram");
     const struct waits *waits = f->clients->host.waits;
-    for (enum wait_cause cause = WAIT_DISK; waits != NULL && cause < WAIT_CAUSES; cause++)
+    for (enum wait_cause cause = WAIT_DISK; waits != nullptr && cause < WAIT_CAUSES; cause++)
         metric_histogram(f->out, "wait_duration_seconds", "cause", wait_cause_name(cause),
                          &waits->durations[cause], 1);
 }
@@ -130,7 +130,7 @@ static double lag_records(const struct facts *f, const struct member *m)
 static double queued_bytes(const struct facts *f, const struct member *m)
 {
     (void)f;
-    return m->sender == NULL ? 0 : (double)link_queued_bytes(m->sender);
+    return m->sender == nullptr ? 0 : (double)link_queued_bytes(m->sender);
 }
 
 static double clock_offset_s(const struct facts *f, const struct member *m)
@@ -148,7 +148,7 @@ static double round_trip_s(const struct facts *f, const struct member *m)
 static double is_compressed(const struct facts *f, const struct member *m)
 {
     (void)f;
-    return m->sender != NULL && compression_is_on(m->sender);
+    return m->sender != nullptr && compression_is_on(m->sender);
 }
 
 static double sent_bytes(const struct facts *f, const struct member *m)
@@ -183,7 +183,7 @@ static void metrics_print_peer(struct buffer *out, const char *metric, const cha
                                double value)
 {
     buffer_printf(out, "simplekv_%s", metric);
-    metric_labels(out, "peer", peer, NULL, NULL);
+    metric_labels(out, "peer", peer, nullptr, nullptr);
     buffer_printf(out, " %.15g\n", value);
 }
 
@@ -206,7 +206,7 @@ static void print_peers(const struct facts *f)
     const struct members *members = &f->clients->mesh->members;
     for (size_t i = 0; i < sizeof PEER_METRICS / sizeof PEER_METRICS[0]; i++) {
         const struct peer_metric *metric = &PEER_METRICS[i];
-        metric_begin(f->out, NULL, metric->name, metric->help, NULL);
+        metric_begin(f->out, nullptr, metric->name, metric->help, nullptr);
         for (uint32_t j = 0; j < members->count; j++) {
             const struct member *m = members->list[j];
             if (member_is_active(m) && (mesh_hears(m) || !metric->needs_link))
@@ -244,7 +244,7 @@ static void print_process(const struct facts *f)
                   "# TYPE process_open_fds gauge\nprocess_open_fds %" PRIu32 "\n"
                   "# HELP process_max_fds Maximum of process_open_fds.\n"
                   "# TYPE process_max_fds gauge\nprocess_max_fds %" PRIu32 "\n",
-                  host->open_files != NULL ? host->open_files() : 0, p->max_files);
+                  host->open_files != nullptr ? host->open_files() : 0, p->max_files);
 }
 
 void metrics_print(const struct clients *clients, struct moment now, struct buffer *out)

@@ -21,8 +21,8 @@ static bool is_loopback(const char *host)
 static const char *host_nearby(const struct session *s, const struct member *m, const char *used)
 {
     const char *known = m->host;
-    const struct link *l = s->is_guest ? carrier_link_of(s->route->tunnel) : NULL;
-    if (l != NULL && known[0] == 0)
+    const struct link *l = s->is_guest ? carrier_link_of(s->route->tunnel) : nullptr;
+    if (l != nullptr && known[0] == 0)
         known = l->own_host;
     return known[0] == 0 || (is_loopback(known) && !is_loopback(used)) ? used : known;
 }
@@ -37,7 +37,7 @@ struct place place_of(const struct session *s, const struct member *m)
     bool published =
         m->published_port != 0 &&
         (config->publishes_to_all ||
-         (host->is_neighbour != NULL && !host->is_neighbour(address_cut_to_host(theirs))));
+         (host->is_neighbour != nullptr && !host->is_neighbour(address_cut_to_host(theirs))));
     snprintf(p.host, sizeof p.host, "%s",
              published && m->published_host[0] != 0 ? m->published_host
                                                     : host_nearby(s, m, address_cut_to_host(ours)));
@@ -47,6 +47,6 @@ struct place place_of(const struct session *s, const struct member *m)
 
 const struct member *place_entrance(const struct session *s)
 {
-    const struct link *l = s->is_guest ? tunnel_link(s->route->tunnel) : NULL;
-    return l != NULL ? l->member : &s->clients->mesh->election.self;
+    const struct link *l = s->is_guest ? tunnel_link(s->route->tunnel) : nullptr;
+    return l != nullptr ? l->member : &s->clients->mesh->election.self;
 }

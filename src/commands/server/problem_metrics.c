@@ -23,7 +23,7 @@ static void note_found_problem(void *user, const struct problem *p, const struct
     struct found_problems *all = user;
     const ptrdiff_t id = p - PROBLEM_TABLE;
     all->has[id] = true;
-    if (all->shows_differences && d->setting != NULL && id != PROBLEM_POLICIES &&
+    if (all->shows_differences && d->setting != nullptr && id != PROBLEM_POLICIES &&
         id != PROBLEM_CERTIFICATE_HOST)
         print_difference(all, d->setting, d->node);
 }
@@ -38,9 +38,9 @@ static void print_problem_sample(struct buffer *out, const char *id, const char 
 static void print_found_problems(const struct found_problems *all)
 {
     char id[PROBLEM_ID_BYTES] = "";
-    metric_begin(all->out, NULL, "problem",
+    metric_begin(all->out, nullptr, "problem",
                  "1 for each problem that the status shows for this node; 0 if there is none",
-                 NULL);
+                 nullptr);
     for (size_t i = 0; i < PROBLEM_COUNT; i++) {
         if (all->has[i])
             print_problem_sample(all->out, problem_id_text(&PROBLEM_TABLE[i], id),
@@ -54,9 +54,9 @@ static void finish_differences(const struct facts *f, struct found_problems *all
 {
     if (!all->has_difference)
         print_difference(all, "", "");
-    fact_number(f, NULL, all->has[PROBLEM_POLICIES], "eviction_policy_differs",
+    fact_number(f, nullptr, all->has[PROBLEM_POLICIES], "eviction_policy_differs",
                 "1 if a peer with a leader port has another eviction policy");
-    fact_number(f, NULL, all->has[PROBLEM_CERTIFICATE_HOST], "certificate_lacks_host",
+    fact_number(f, nullptr, all->has[PROBLEM_CERTIFICATE_HOST], "certificate_lacks_host",
                 "1 if --tls-cert should name the host that this node announces, and does not");
 }
 
@@ -66,11 +66,11 @@ void problem_metrics_print(const struct facts *f)
     struct found_problems all = {.out = f->out,
                                  .shows_differences = mesh_has_leader_ports(f->clients->mesh)};
     if (all.shows_differences)
-        metric_begin(f->out, NULL, "setting_differs",
+        metric_begin(f->out, nullptr, "setting_differs",
                      "1 for each setting in which peers differ, except the eviction policy; 0 if "
                      "there is none",
-                     NULL);
-    if (host->problems != NULL)
+                     nullptr);
+    if (host->problems != nullptr)
         host->problems(host->owner, note_found_problem, &all);
     if (all.shows_differences)
         finish_differences(f, &all);

@@ -21,16 +21,16 @@ static int64_t scan_slot(const struct command_call *call, int64_t slot, int64_t 
     do {
         struct scan_keys step;
         scan_keys_init(&step, db_allocator(call));
-        cursor = db_scan(call, cursor, SCAN_LOOKS_MAX, NULL, &step);
+        cursor = db_scan(call, cursor, SCAN_LOOKS_MAX, nullptr, &step);
         for (uint64_t i = 0; i < scan_keys_count(&step) && count < most; i++) {
             struct bytes key = scan_keys_at(&step, i);
             if (shard_slot_of(key) != slot || !user_has_key(call->session->user, key, KEY_KNOW))
                 continue;
             count++;
-            if (found != NULL)
+            if (found != nullptr)
                 scan_keys_add(found, key);
         }
-        if (buffer_failed(&step.list) || (found != NULL && buffer_failed(&found->list)))
+        if (buffer_failed(&step.list) || (found != nullptr && buffer_failed(&found->list)))
             count = -1;
         scan_keys_close(&step);
     } while (cursor != 0 && count >= 0 && count < most);
@@ -57,7 +57,7 @@ void cmd_cluster_countkeysinslot(struct command_call *call)
         reply_error(call->reply, "Invalid slot");
         return;
     }
-    int64_t count = scan_slot(call, slot, INT64_MAX, NULL);
+    int64_t count = scan_slot(call, slot, INT64_MAX, nullptr);
     if (count < 0)
         reply_error(call->reply, "out of memory");
     else

@@ -12,7 +12,7 @@ static const struct member *slow_nodes_member(const struct mesh *mesh, uint32_t 
 {
     if (index == mesh->members.count)
         return &mesh->election.self;
-    return member_is_active(mesh->members.list[index]) ? mesh->members.list[index] : NULL;
+    return member_is_active(mesh->members.list[index]) ? mesh->members.list[index] : nullptr;
 }
 
 struct lateness_report slow_nodes_report(const struct mesh *mesh, const struct member *m,
@@ -29,7 +29,7 @@ bool slow_nodes_blame_load(const struct mesh *mesh, struct moment now)
     bool follower_rests = false, leader_is_late = false;
     for (uint32_t i = 0; i <= mesh->members.count; i++) {
         const struct member *m = slow_nodes_member(mesh, i);
-        if (m == NULL)
+        if (m == nullptr)
             continue;
         const struct lateness_report r = slow_nodes_report(mesh, m, now);
         all++;
@@ -85,13 +85,13 @@ static void slow_nodes_print_metric(const struct facts *f)
     static const char *const causes[] = {"disk", "network", "cpu", "load", "unknown"};
     const struct mesh *mesh = f->clients->mesh;
     const bool blames_load = slow_nodes_blame_load(mesh, f->now);
-    metric_begin(f->out, NULL, "member_slow",
+    metric_begin(f->out, nullptr, "member_slow",
                  "1 if the member is slow, has handed over the lead for that reason, or holds back "
                  "writers. The likely cause is disk, network, cpu, load or unknown",
-                 NULL);
+                 nullptr);
     for (uint32_t i = 0; i <= mesh->members.count; i++) {
         const struct member *m = slow_nodes_member(mesh, i);
-        if (m == NULL)
+        if (m == nullptr)
             continue;
         const char *cause = slow_nodes_label(f, m, blames_load);
         for (size_t j = 0; j < sizeof causes / sizeof causes[0]; j++) {

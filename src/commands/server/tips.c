@@ -61,7 +61,7 @@ static bool tips_list_has(const char *commands, struct bytes name)
 /* Returns TIPS_MAX tips, of which the last ones may be NULL. */
 static const char *const *tips_of(struct bytes name)
 {
-    static const char *const NONE[TIPS_MAX] = {NULL};
+    static const char *const NONE[TIPS_MAX] = {nullptr};
     for (size_t row = 0; row < sizeof TIPS / sizeof TIPS[0]; row++) {
         if (tips_list_has(TIPS[row].commands, name))
             return TIPS[row].tips;
@@ -72,7 +72,7 @@ static const char *const *tips_of(struct bytes name)
 const char *tips_value(struct bytes name, const char *tip)
 {
     const char *const *tips = tips_of(name);
-    for (size_t i = 0; i < TIPS_MAX && tips[i] != NULL; i++) {
+    for (size_t i = 0; i < TIPS_MAX && tips[i] != nullptr; i++) {
         if (strncmp(tips[i], tip, strlen(tip)) == 0)
             return tips[i] + strlen(tip);
     }
@@ -84,7 +84,7 @@ void tips_reply(struct reply *r, const struct command *c)
     char text[COMMAND_FULL_NAME_BYTES];
     const char *const *tips = tips_of(bytes_text(command_name(c, text)));
     size_t count = 0;
-    while (count < TIPS_MAX && tips[count] != NULL)
+    while (count < TIPS_MAX && tips[count] != nullptr)
         count++;
     reply_set(r, count);
     for (size_t i = 0; i < count; i++)

@@ -57,7 +57,7 @@ static void cmd_srandmember(struct command_call *call)
     if (call->word_count > 3)
         reply_error_syntax(call->reply);
     else
-        command_random(call, DB_SET, &(struct random_forms){.option = NULL});
+        command_random(call, DB_SET, &(struct random_forms){.option = nullptr});
 }
 
 /* --- writing ------------------------------------------------------------------------------- */

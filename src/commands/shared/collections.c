@@ -68,10 +68,10 @@ bool command_reply_drawn(struct db_elements *e, uint64_t count, const struct ele
     struct listing room;
     bool fits = db_drawing_begin(&d, e, count, &room);
     if (fits)
-        (copies != NULL ? reply_set : reply_list)(e->call->reply, d.left * form->width);
+        (copies != nullptr ? reply_set : reply_list)(e->call->reply, d.left * form->width);
     while (fits && db_drawing_next(&d, &element)) {
         form->reply(e->call->reply, &element);
-        if (copies != NULL)
+        if (copies != nullptr)
             db_copies_add(copies, element.name, 0);
         fits = !command_refuse_long_reply(e->call, &e->begin);
     }
@@ -83,7 +83,7 @@ bool command_reply_drawn(struct db_elements *e, uint64_t count, const struct ele
 static bool read_count(struct command_call *call, const char *option, int64_t *count,
                        bool *with_values)
 {
-    *with_values = call->word_count == 4 && option != NULL && command_word_is(call, 3, option);
+    *with_values = call->word_count == 4 && option != nullptr && command_word_is(call, 3, option);
     if (!command_signed_count(call, 2, count))
         return false;
     if (call->word_count > 3 && !*with_values)
@@ -113,7 +113,7 @@ void command_random(struct command_call *call, enum db_type type, const struct r
     else if (count < 0 && db_elements_count(&e) > 0)
         reply_repeated(&e, 0 - (uint64_t)count, &form);
     else
-        command_reply_drawn(&e, (uint64_t)count, &form, NULL);
+        command_reply_drawn(&e, (uint64_t)count, &form, nullptr);
 }
 
 /* --- scans --------------------------------------------------------------------------------- */
@@ -147,7 +147,7 @@ void command_scan_elements(struct command_call *call, enum db_type type,
         return;
     }
     struct db_elements_scan s = {o.cursor, (uint64_t)o.count,
-                                 .glob = bytes_equal(o.pattern, bytes_text("*")) ? NULL : &glob};
+                                 .glob = bytes_equal(o.pattern, bytes_text("*")) ? nullptr : &glob};
     if (glob_init(&glob, o.pattern, false, db_allocator(call)))
         reply_step(&e, s, o.only_names ? &(struct element_form){reply_element_name, 1} : form);
     else
@@ -191,7 +191,8 @@ void command_store(struct command_call *call, struct bytes key, enum db_type typ
                                               : EVENT_SORTED;
     int64_t count = db_elements_store(call, key, type, copies);
     if (count > 0)
-        command_notify(call, class, event != NULL ? event : command_name(call->command, name), key);
+        command_notify(call, class, event != nullptr ? event : command_name(call->command, name),
+                       key);
     if (count >= 0)
         reply_number(call->reply, count);
 }
@@ -203,5 +204,5 @@ void command_store_found(struct command_call *call, struct db_algebra *a)
     for (size_t i = 0; i < scored_count(&a->found); i++)
         db_copies_add(&copies, scored_list(&a->found)[i].name, scored_list(&a->found)[i].score);
     buffer_close(&a->found); /* makes room for the write */
-    command_store(call, call->words[1], a->takes_sorted ? DB_ZSET : DB_SET, &copies, NULL);
+    command_store(call, call->words[1], a->takes_sorted ? DB_ZSET : DB_SET, &copies, nullptr);
 }

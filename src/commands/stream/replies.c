@@ -30,7 +30,7 @@ bool reply_xentries(struct command_call *call, struct db_walk walk, const struct
     reply_list(call->reply, walk.left);
     while (db_elements_next(&walk, &entry)) {
         reply_xentry(call->reply, &entry);
-        if (begin != NULL && command_refuse_long_reply(call, begin))
+        if (begin != nullptr && command_refuse_long_reply(call, begin))
             return false;
     }
     return true;

@@ -48,7 +48,7 @@ static bool read_id(struct command_call *call, struct bytes word, struct options
     if (bytes_equal(word, bytes_text("*")))
         return true;
     bool open = word.size > 2 && memcmp(word.data + word.size - 2, "-*", 2) == 0 &&
-                memchr(word.data, '-', word.size - 2) == NULL;
+                memchr(word.data, '-', word.size - 2) == nullptr;
     o->given = open ? DB_ID_MS : DB_ID_ALL;
     return xid_of_word(call, bytes_of(word.data, word.size - (open ? 2 : 0)), &o->id);
 }

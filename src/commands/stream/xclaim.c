@@ -196,7 +196,7 @@ static bool admits_claims(struct claiming *c, struct xid id, uint64_t count)
     struct bulk reply = {0};
     if (count <= CLAIM_COUNT_DEFAULT)
         return true;
-    struct db_walk w = db_pending_walk(&c->group, NULL, id);
+    struct db_walk w = db_pending_walk(&c->group, nullptr, id);
     for (uint64_t attempts = count * ATTEMPTS_PER_CLAIM;
          attempts > 0 && reply.records < count && db_pending_next(&w, &id, &pending); attempts--)
         count_claim(c, id, &reply);
@@ -210,7 +210,7 @@ static bool claim_from(struct claiming *c, struct xid *cursor, int64_t count)
     struct xpending pending;
     for (int64_t attempts = count * ATTEMPTS_PER_CLAIM;; attempts--) {
         size_t found = (buffer_size(&c->claimed) + buffer_size(&c->deleted)) / XID_BYTES;
-        w = db_pending_walk(&c->group, NULL, *cursor);
+        w = db_pending_walk(&c->group, nullptr, *cursor);
         if (!db_pending_next(&w, cursor, &pending))
             break;
         if (attempts == 0 || found == (uint64_t)count)

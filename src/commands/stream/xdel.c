@@ -130,14 +130,14 @@ static bool deletion_fits(struct xdeletion *d, bool acknowledges)
 static void delete_entries(struct xdeletion *d, bool found, const struct db_group *g)
 {
     struct command_call *call = d->stream.call;
-    if (found && (!xids_are_valid(call, d->first, d->end) || !deletion_fits(d, g != NULL)))
+    if (found && (!xids_are_valid(call, d->first, d->end) || !deletion_fits(d, g != nullptr)))
         return;
     reply_list(call->reply, d->end - d->first);
     for (size_t i = d->first; i < d->end; i++) {
         struct xid id = XID_ZERO;
         enum xdel_outcome outcome = XDEL_MISSING;
         if (found && xid_parse(call->words[i], &id))
-            outcome = g != NULL ? acknowledge_and_delete(d, g, id) : delete_entry(d, id);
+            outcome = g != nullptr ? acknowledge_and_delete(d, g, id) : delete_entry(d, id);
         if (outcome == XDEL_FAILED)
             return;
         reply_number(call->reply, outcome);
@@ -150,7 +150,7 @@ static void cmd_xdelex(struct command_call *call)
 {
     struct xdeletion d;
     if (open_deletion(call, 2, &d))
-        delete_entries(&d, db_elements_exist(&d.stream), NULL);
+        delete_entries(&d, db_elements_exist(&d.stream), nullptr);
 }
 
 static void cmd_xackdel(struct command_call *call)

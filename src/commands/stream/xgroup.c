@@ -7,7 +7,7 @@ static bool read_group_options(struct command_call *call, int64_t *read, bool *m
 {
     *read = -1;
     for (size_t i = 5; i < call->word_count; i++) {
-        if (makes != NULL && command_word_is(call, i, "MKSTREAM")) {
+        if (makes != nullptr && command_word_is(call, i, "MKSTREAM")) {
             *makes = true;
         } else if (i + 1 == call->word_count || !command_word_is(call, i, "ENTRIESREAD")) {
             subcommand_refuse(call);
@@ -85,7 +85,7 @@ static void cmd_xgroup_setid(struct command_call *call)
     struct db_elements s;
     struct db_group g;
     int64_t read;
-    if (!read_group_options(call, &read, NULL) || !open_group(&g, &s, call))
+    if (!read_group_options(call, &read, nullptr) || !open_group(&g, &s, call))
         return;
     if (call->word_count > 7) {
         subcommand_refuse(call);

@@ -92,7 +92,7 @@ static void cmd_xinfo_groups(struct command_call *call)
             reply_map(call->reply, 6);
             field_name(call->reply, g.name);
             field_number(call->reply, "consumers", db_consumer_walk(&g).left);
-            field_number(call->reply, "pending", db_pending_walk(&g, NULL, XID_ZERO).left);
+            field_number(call->reply, "pending", db_pending_walk(&g, nullptr, XID_ZERO).left);
             fields_of_position(call->reply, &g);
         }
     }
@@ -150,9 +150,9 @@ static void fields_of_pending(const struct db_group *g, const struct bytes *cons
     reply_value_text(r, "pending");
     reply_list(r, left);
     for (; left > 0 && db_pending_next(&w, &id, &pending); left--) {
-        reply_list(r, consumer == NULL ? 4 : 3);
+        reply_list(r, consumer == nullptr ? 4 : 3);
         reply_xid(r, id);
-        if (consumer == NULL)
+        if (consumer == nullptr)
             reply_value(r, pending.consumer);
         reply_number(r, (int64_t)pending.delivered_ms);
         reply_number(r, (int64_t)pending.deliveries);
@@ -167,7 +167,7 @@ static void reply_full_group(struct reply *r, const struct db_group *g, uint64_t
     reply_map(r, 7);
     field_name(r, g->name);
     fields_of_position(r, g);
-    fields_of_pending(g, NULL, most);
+    fields_of_pending(g, nullptr, most);
     reply_value_text(r, "consumers");
     reply_list(r, w.left);
     while (db_consumer_next(&w, &name, &times)) {

@@ -64,7 +64,7 @@ static bool read_filter(struct command_call *call, struct filter *f)
         reply_error_syntax(call->reply);
         return false;
     }
-    f->consumer = at + 3 < count ? &call->words[at + 3] : NULL;
+    f->consumer = at + 3 < count ? &call->words[at + 3] : nullptr;
     return command_integer(call, at + 2, &f->count) &&
            xid_of_start(call, call->words[at], &f->start) &&
            xid_of_end(call, call->words[at + 1], &f->end);
@@ -107,7 +107,7 @@ static void reply_matches(struct command_call *call, const struct db_group *g,
 
 static void cmd_xpending(struct command_call *call)
 {
-    struct filter f = {.consumer = NULL};
+    struct filter f = {.consumer = nullptr};
     struct db_elements s;
     struct db_group g;
     struct db_owners owners;

@@ -71,7 +71,7 @@ static bool read_keys(struct reading *r, size_t first)
                                        "key an ID or '>' must be specified."
                                      : "Unbalanced 'xread' list of streams: for each stream key an "
                                        "ID or '$' must be specified.");
-    return !r->of_group || r->group != NULL ||
+    return !r->of_group || r->group != nullptr ||
            refuse_reading(r, "Missing GROUP option for XREADGROUP");
 }
 
@@ -220,7 +220,7 @@ static bool read_group(struct reading *r, size_t key, struct db_group *g)
     if (!b.again)
         b = batch_after(r, g->stream, key, g->position.delivered);
     if (!b.again && b.count == 0) /* a call that goes on waiting must not write */
-        return r->call->served != NULL || db_consumer_touch(g, r->group[1], false);
+        return r->call->served != nullptr || db_consumer_touch(g, r->group[1], false);
     buffer_append(&r->batches, bytes_of(&b, sizeof b));
     if (b.again)
         b.count = note_pending(r, g, id);
@@ -285,7 +285,7 @@ static bool read_all(struct reading *r)
 static bool was_woken_in_vain(const struct reading *r)
 {
     struct db_key key;
-    return r->call->served != NULL && !r->of_group &&
+    return r->call->served != nullptr && !r->of_group &&
            (!db_find(r->call, *r->call->served, DB_PEEK, &key) || key.type != DB_STREAM);
 }
 
@@ -332,7 +332,7 @@ static void reply_batches(const struct reading *r)
         if (b.again)
             reply_pending(&s, rest, b.count);
         else if (!reply_xentries(call, db_elements_walk(&s, range, DB_FORWARD),
-                                 r->of_group ? NULL : &begin))
+                                 r->of_group ? nullptr : &begin))
             return;
         rest = bytes_after(rest, r->of_group ? b.count * sizeof(struct item) : 0);
     }
@@ -347,7 +347,7 @@ static void wait_from_now(const struct reading *r)
     const struct bytes *given = call->words;
     struct bytes *words = allocator_alloc(db_allocator(call), call->word_count * sizeof *words +
                                                                   r->key_count * XID_TEXT_BYTES);
-    if (words == NULL) {
+    if (words == nullptr) {
         refuse_reading(r, "out of memory");
         return;
     }
@@ -380,7 +380,7 @@ static void reply_or_wait(const struct reading *r)
         reply_batches(r);
     } else if (!r->blocks || call->in_exec) {
         reply_missing_list(call->reply);
-    } else if (!r->of_group && call->served == NULL) {
+    } else if (!r->of_group && call->served == nullptr) {
         wait_from_now(r);
     } else {
         blocking_begin(call, (enum record_kind)DB_STREAM, r->keys, r->key_count,
@@ -404,7 +404,7 @@ static void read_from_then(struct reading *r, struct bytes ids)
     struct command_call *call = r->call;
     const struct bytes *given = call->words;
     struct bytes *words = allocator_alloc(db_allocator(call), call->word_count * sizeof *words);
-    if (words == NULL) {
+    if (words == nullptr) {
         refuse_reading(r, "out of memory");
         return;
     }

@@ -211,9 +211,9 @@ static void run_steps(struct db_patch *c, uint64_t count)
     struct command_call *call = c->call;
     struct step step = {.overflow = OVERFLOW_WRAP};
     struct reply_mark before = reply_mark(call->reply);
-    const char *event = NULL;
+    const char *event = nullptr;
     bool done = true;
-    call->reply->counts = NULL; /* the error of a step is taken back */
+    call->reply->counts = nullptr; /* the error of a step is taken back */
     reply_list(call->reply, count);
     for (size_t index = 2; done && next_step(call, &index, &step) == 1;)
         done = run_step(c, &step, &event);

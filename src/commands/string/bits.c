@@ -169,7 +169,7 @@ static int64_t count_in_string(struct db_string *s, const struct range *r)
     int64_t count = 0;
     uint8_t outside[2] = {0}; /* the bits of the first and last byte outside the range */
     for (walk_range(s, r, &w); db_string_next(&w, &span);) {
-        if (span.bytes.data == NULL)
+        if (span.bytes.data == nullptr)
             continue;
         count += count_ones(span.bytes);
         if (span.offset == (uint64_t)r->first / 8)
@@ -234,7 +234,7 @@ static int64_t find_in_string(struct db_string *s, const struct range *r, bool b
     for (walk_range(s, r, &w); db_string_next(&w, &span);) {
         struct range part = range_in(&span, r);
         int64_t in_zeros = bit ? -1 : part.first;
-        int64_t position = span.bytes.data == NULL ? in_zeros : find_bit(span.bytes, &part, bit);
+        int64_t position = span.bytes.data == nullptr ? in_zeros : find_bit(span.bytes, &part, bit);
         if (position >= 0)
             return (int64_t)span.offset * 8 + position;
     }
@@ -321,7 +321,7 @@ __attribute__((always_inline)) static inline void apply_all(enum operation opera
 /* Gives each operation a loop of its own. with: data NULL = zeros. */
 static void combine(enum operation operation, uint8_t *data, struct bytes with)
 {
-    if (with.data == NULL) {
+    if (with.data == nullptr) {
         if (operation == AND)
             memset(data, 0, with.size);
     } else if (operation == AND) {
@@ -403,7 +403,7 @@ static bool bits_read_operation(struct command_call *call, enum operation *opera
 /* result: data NULL = there was no memory for it. */
 static void write_result(struct command_call *call, struct bytes result)
 {
-    if (result.data == NULL || db_string_put(call, call->words[2], result, 0) != 0) {
+    if (result.data == nullptr || db_string_put(call, call->words[2], result, 0) != 0) {
         reply_error(call->reply, "out of memory; nothing was written");
         return;
     }
@@ -433,7 +433,7 @@ static void cmd_bitop(struct command_call *call)
         return;
     buffer_init(&result, db_allocator(call));
     uint8_t *data = buffer_reserve(&result, s.longest);
-    if (data == NULL || operate(call, operation, &s, data))
+    if (data == nullptr || operate(call, operation, &s, data))
         write_result(call, bytes_of(data, s.longest));
     buffer_close(&result);
 }

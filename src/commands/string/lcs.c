@@ -38,15 +38,15 @@ static bool lcs_find_matches(struct table *t, struct allocator *allocator,
         seen[t->a.data[i]] = true;
     }
     t->matches = allocator_zalloc(allocator, count * t->words * sizeof *t->matches);
-    if (t->matches == NULL)
+    if (t->matches == nullptr)
         return false;
     uint64_t *next = t->matches;
     for (size_t byte = 0; byte < BYTE_VALUES; byte++) {
-        first[byte] = seen[byte] ? next : NULL;
+        first[byte] = seen[byte] ? next : nullptr;
         next += seen[byte] ? t->words : 0;
     }
     for (size_t j = 0; j < t->b.size; j++) {
-        if (first[t->b.data[j]] != NULL)
+        if (first[t->b.data[j]] != nullptr)
             first[t->b.data[j]][j / 64] |= UINT64_C(1) << j % 64;
     }
     return true;
@@ -79,7 +79,8 @@ static bool fill(struct table *t, struct allocator *allocator, bool keeps_rows)
     t->row = allocator_alloc(allocator, t->words * sizeof *t->row);
     if (keeps_rows)
         t->rows = allocator_alloc(allocator, t->a.size * t->row_bytes);
-    if (t->row == NULL || (keeps_rows && t->rows == NULL) || !lcs_find_matches(t, allocator, first))
+    if (t->row == nullptr || (keeps_rows && t->rows == nullptr) ||
+        !lcs_find_matches(t, allocator, first))
         return false;
     memset(t->row, 0xff, t->words * sizeof *t->row);
     for (size_t i = 0; i < t->a.size; i++) {
@@ -172,11 +173,11 @@ static void reply_text_of(struct command_call *call, const struct table *t)
     size_t left = t->length;
     buffer_init(&text, db_allocator(call));
     uint8_t *data = buffer_reserve(&text, left);
-    while (data != NULL && left > 0 && previous_match(t, &at, &m)) {
+    while (data != nullptr && left > 0 && previous_match(t, &at, &m)) {
         left -= m.size;
         memcpy(data + left, t->a.data + m.a, m.size);
     }
-    if (data != NULL)
+    if (data != nullptr)
         reply_value(call->reply, bytes_of(data, t->length));
     else
         reply_error(call->reply, "out of memory");

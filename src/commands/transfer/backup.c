@@ -43,7 +43,7 @@ bool backup_begin_job(struct session *s, struct moment now)
     struct segment_header header = {
         .kind = SEGMENT_BACKUP, .created_ms = now.wall_ms, .origin = s->clients->replica->origin};
     struct backup *b = allocator_zalloc(s->clients->replica->allocator, sizeof *b);
-    if (b == NULL)
+    if (b == nullptr)
         return false;
     job_begin(s, &b->job, &KIND);
     dump_begin(&b->dump, s->clients->replica, &header);

@@ -51,7 +51,7 @@ static bool majority_has_straggler(const struct barrier *b)
 static bool majority_lacks_leader(const struct barrier *b)
 {
     const struct election *e = &b->mesh->election;
-    if (e->leader == NULL)
+    if (e->leader == nullptr)
         return e->hindrance == ELECTION_CUT_OFF;
     return e->leader != &e->self &&
            !vector_covers(&e->leader->confirmed, b->goal.record.origin, b->goal.record.stamp);
@@ -70,7 +70,7 @@ enum barrier_outcome majority_step(struct majority *m, struct moment now)
     if (outcome == BARRIER_WAITS && (may_come || !m->is_check || waited_ms < MAJORITY_CHECK_MS))
         return outcome;
     if (outcome == BARRIER_PASSED && majority_lacks_leader(b))
-        may_come = is_early || b->mesh->election.leader != NULL;
+        may_come = is_early || b->mesh->election.leader != nullptr;
     else if (outcome == BARRIER_PASSED && !(is_early && majority_has_straggler(b)))
         return outcome;
     if ((!may_come && !is_waived) || waited_ms >= MAJORITY_WAIT_MS)
@@ -165,7 +165,7 @@ void cmd_transfer_confirm(struct command_call *call)
     static const struct job_kind KIND = {
         .step = confirm_step, .answer = confirm_answer, .close = confirm_close};
     struct confirm_job *c = allocator_zalloc(call->replica->allocator, sizeof *c);
-    if (c == NULL) {
+    if (c == nullptr) {
         reply_error(call->reply, "out of memory");
         return;
     }

@@ -34,7 +34,7 @@ static bool has_taken_all_parts(const struct key_comparison *c, struct store *s,
     struct parts parts;
     for (enum record_kind kind = RECORD_KEY; kind <= RECORD_KIND_MAX; kind++) {
         const struct kind *k = &record_kinds[kind];
-        if (k->holds == key->holds && k->format != 0 && (k->is_element || k->apply != NULL) &&
+        if (k->holds == key->holds && k->format != 0 && (k->is_element || k->apply != nullptr) &&
             (!parts_of(s, key, kind, &parts) || parts_count(&parts) != c->taken[kind]))
             return false;
     }

@@ -21,7 +21,7 @@ static bool dumps_are_under_way(const struct session *s)
 
 static bool refuse_snapshot(struct command_call *call)
 {
-    if (call->clients->storage != NULL)
+    if (call->clients->storage != nullptr)
         return command_refuse_over_disk(call);
     reply_error(call->reply, "this node has no --data-dir: its data is in memory only");
     return true;
@@ -30,7 +30,7 @@ static bool refuse_snapshot(struct command_call *call)
 /* A node in memory only can have a directory for its dump. */
 static bool refuse_save(struct command_call *call)
 {
-    return (call->clients->storage != NULL || call->clients->rdb_saves.name == NULL) &&
+    return (call->clients->storage != nullptr || call->clients->rdb_saves.name == nullptr) &&
            refuse_snapshot(call);
 }
 
@@ -55,7 +55,7 @@ static void cmd_bgrewriteaof(struct command_call *call)
 {
     if (refuse_snapshot(call))
         return;
-    if (call->clients->rdb_saves.name != NULL)
+    if (call->clients->rdb_saves.name != nullptr)
         saving_ask_for_dumps(call->session, call->now, true);
     if (storage_snapshot(call->clients->storage) == 0)
         reply_known_status(call->reply, "Background append only file rewriting started", "OK");
@@ -69,9 +69,9 @@ static bool begin_bgsave(struct command_call *call)
 {
     struct storage *storage = call->clients->storage;
     if (dumps_are_under_way(call->session) ||
-        (call->clients->rdb_saves.name == NULL && storage_snapshot(storage) != 0))
+        (call->clients->rdb_saves.name == nullptr && storage_snapshot(storage) != 0))
         return false;
-    if (storage != NULL && call->clients->rdb_saves.name != NULL)
+    if (storage != nullptr && call->clients->rdb_saves.name != nullptr)
         storage_sync_soon(storage);
     saving_ask_for_dumps(call->session, call->now, false);
     return true;
@@ -99,7 +99,7 @@ struct save_job {
 /* Returns false if the snapshot has failed. */
 static bool await_snapshot(struct save_job *save, struct storage *s)
 {
-    if (s == NULL) {
+    if (s == nullptr) {
         save->has_snapshot = true; /* a node in memory only needs none */
         return true;
     }
@@ -142,7 +142,7 @@ static void save_step(struct job *j, struct session *session, struct moment now)
 static void save_answer(const struct job *j, struct reply *reply)
 {
     const struct save_job *save = container_of(j, struct save_job, job);
-    if (save->saved && save->warning != NULL)
+    if (save->saved && save->warning != nullptr)
         reply_error(reply, "the dump is saved, but %s", save->warning);
     else if (save->saved)
         reply_status(reply, "OK");
@@ -163,7 +163,7 @@ static void cmd_save(struct command_call *call)
     if (refuse_save(call))
         return;
     struct save_job *save = allocator_zalloc(call->replica->allocator, sizeof *save);
-    if (save == NULL)
+    if (save == nullptr)
         reply_error(call->reply, "out of memory");
     else
         job_begin(call->session, &save->job, &kind);

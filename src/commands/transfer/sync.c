@@ -52,7 +52,7 @@ static void feed_converter(struct sync_job *y, const struct clients *clients)
 static void pass_answer(struct sync_job *y, struct session *s, struct moment now)
 {
     uint8_t *at = buffer_reserve(&s->out, ANSWER_TURN_BYTES);
-    int64_t size = at == NULL ? -ENOMEM : y->host->read(y->converter, at, ANSWER_TURN_BYTES);
+    int64_t size = at == nullptr ? -ENOMEM : y->host->read(y->converter, at, ANSWER_TURN_BYTES);
     y->job.reads = size == -EAGAIN;
     if (size > 0) {
         buffer_added(&s->out, (size_t)size);
@@ -98,16 +98,17 @@ static void cmd_sync(struct command_call *call)
     struct segment_header header = {
         .kind = SEGMENT_BACKUP, .created_ms = call->now.wall_ms, .origin = call->replica->origin};
     const char *loss = migration_loss(call->clients);
-    if (loss != NULL) {
+    if (loss != nullptr) {
         reply_error(call->reply, "%s", loss);
         return;
     }
-    const char *why = host->converter == NULL ? "this node has no converter" : "out of memory";
-    struct sync_job *y =
-        host->converter == NULL ? NULL : allocator_zalloc(call->replica->allocator, sizeof *y);
-    if (y != NULL)
+    const char *why = host->converter == nullptr ? "this node has no converter" : "out of memory";
+    struct sync_job *y = host->converter == nullptr
+                             ? nullptr
+                             : allocator_zalloc(call->replica->allocator, sizeof *y);
+    if (y != nullptr)
         y->converter = host->converter->open(host->owner, call->session, &why);
-    if (y == NULL || y->converter == NULL) {
+    if (y == nullptr || y->converter == nullptr) {
         allocator_free(call->replica->allocator, y);
         reply_error(call->reply, "cannot make a dump: %s", why);
         return;

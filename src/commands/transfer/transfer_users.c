@@ -21,13 +21,13 @@ void cmd_transfer_leader(struct command_call *call)
     struct session *s = call->session;
     if (call->replica->config.leader_port == 0) {
         reply_error(call->reply, "this node has no --leader-port");
-    } else if (s->route != NULL || s->subscriber != NULL || s->transaction != NULL ||
+    } else if (s->route != nullptr || s->subscriber != nullptr || s->transaction != nullptr ||
                s->last_write != 0) {
         reply_error(call->reply, "TRANSFER LEADER needs a new connection to the local port");
     } else if (!route_begin(s)) {
         reply_error(call->reply, "out of memory");
     } else {
-        (void)route_read(s, call->now, bytes_of(NULL, 0));
+        (void)route_read(s, call->now, bytes_of(nullptr, 0));
         access_log_out(s); /* another node that leads would not know the login */
         reply_ok(call->reply);
     }
@@ -39,11 +39,11 @@ static void reply_all_users(struct command_call *call, struct bytes table)
     struct record rec = acl_record_get(call->replica->store);
     struct buffer text;
     buffer_init(&text, call->replica->allocator);
-    for (const struct user *u = users->of_files.oldest; u != NULL; u = u->newer) {
+    for (const struct user *u = users->of_files.oldest; u != nullptr; u = u->newer) {
         const struct user *in_force = users_find(users, u->name);
         buffer_append(&text, u->name);
         buffer_append_text(&text, " ");
-        user_describe(in_force != NULL ? in_force : u, &text);
+        user_describe(in_force != nullptr ? in_force : u, &text);
         buffer_append_text(&text, "\n");
     }
     size_t of_files = buffer_size(&text);
@@ -71,7 +71,7 @@ static bool append_checked_rules(struct command_call *call, struct bytes name, s
     struct rule_error error = {.is_out_of_memory = true};
     char text[USER_ERROR_BYTES];
     struct user *u = user_new(call->replica->allocator, name, USER_STORED);
-    bool is_valid = u != NULL && user_apply_line(u, &call->clients->commands, rules, &error);
+    bool is_valid = u != nullptr && user_apply_line(u, &call->clients->commands, rules, &error);
     if (is_valid)
         user_describe(u, out);
     else
@@ -122,7 +122,7 @@ static bool build_table(struct command_call *call, struct bytes list, struct byt
     for (struct bytes last = {0}; list.size > 0;) {
         struct bytes rules = bytes_take_until(&list, '\n'), name = bytes_take_until(&rules, ' ');
         if (name.size == 0 || rules.size == 0 || !user_name_is_valid(name) ||
-            (last.data != NULL && bytes_compare(last, name) >= 0)) {
+            (last.data != nullptr && bytes_compare(last, name) >= 0)) {
             reply_error(call->reply, "expected a line NAME RULES for each user, sorted by name");
             return false;
         }
@@ -134,7 +134,7 @@ static bool build_table(struct command_call *call, struct bytes list, struct byt
                                 version, table))
             return false;
     }
-    keep_replacing_lines(&old, NULL, table);
+    keep_replacing_lines(&old, nullptr, table);
     return true;
 }
 

@@ -60,7 +60,7 @@ static uint64_t rank_of(struct db_elements *set, enum range_kind kind, const str
     bool after = (bound->mark == '(') != is_end; /* the members at the bound count, too */
     if (kind == RANGE_SCORE)
         return after ? db_zset_up_to(set, bound->score)
-                     : db_zset_before(set, bound->score, bytes_of(NULL, 0));
+                     : db_zset_before(set, bound->score, bytes_of(nullptr, 0));
     if (bound->mark == '-' || db_elements_count(set) == 0)
         return 0;
     if (bound->mark == '+')
@@ -244,7 +244,7 @@ static void cmd_zrangestore(struct command_call *call)
     buffer_init(&copies, db_allocator(call));
     while (db_elements_next(&w, &member))
         db_copies_add(&copies, member.name, member.score);
-    command_store(call, call->words[1], DB_ZSET, &copies, NULL);
+    command_store(call, call->words[1], DB_ZSET, &copies, nullptr);
 }
 
 /* --- counting ------------------------------------------------------------------------------ */

@@ -155,7 +155,7 @@ unsigned sorted_set_options(const struct command_call *call, unsigned known, siz
 /* old: NULL = the member is new. */
 static bool options_allow(unsigned options, const struct db_element *old, double score)
 {
-    if (old == NULL)
+    if (old == nullptr)
         return (options & ADDING_OLD) == 0;
     score += (options & ADDING_INCREMENTS) != 0 ? old->score : 0;
     return (options & ADDING_NEW) == 0 &&
@@ -173,11 +173,11 @@ static void add_all(struct db_elements *set, unsigned options, const struct buff
     for (size_t i = 0; i < scored_count(list); i++) {
         struct scored m = scored_list(list)[i];
         bool found = db_elements_get(set, m.name, &old);
-        allowed = options_allow(options, found ? &old : NULL, m.score);
+        allowed = options_allow(options, found ? &old : nullptr, m.score);
         if (!allowed)
             continue;
-        if (increments ? !db_zset_add(set, m.name, m.score, found ? &old : NULL, &sum)
-                       : !db_zset_put(set, m.name, m.score, found ? &old : NULL))
+        if (increments ? !db_zset_add(set, m.name, m.score, found ? &old : nullptr, &sum)
+                       : !db_zset_put(set, m.name, m.score, found ? &old : nullptr))
             return;
         added += !found;
         changed += found && m.score + (increments ? old.score : 0) != old.score;

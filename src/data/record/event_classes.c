@@ -9,12 +9,12 @@ static const char LETTERS[] = "g$lshzxetdKE";
 
 const char *event_classes_parse(struct bytes letters, unsigned *classes)
 {
-    const char *missing = NULL;
+    const char *missing = nullptr;
     *classes = 0;
     for (size_t i = 0; i < letters.size; i++) {
         uint8_t letter = letters.data[i];
         const char *known = memchr(LETTERS, letter, sizeof LETTERS - 1);
-        if (known != NULL)
+        if (known != nullptr)
             *classes |= 1u << (known - LETTERS);
         else if (letter == 'A')
             *classes |= ALL_CLASSES;

@@ -94,7 +94,8 @@ static bool take_part(struct record *rec)
         (get_u64(rec->value.data) == 0 || get_u64(rec->value.data) > RECORD_EXPIRES_MAX))
         return false;
     const struct kind *kind = &record_kinds[rec->kind];
-    if (kind->is_valid != NULL && !kind->is_valid(rec->part, rec->tombstone ? NULL : &rec->value))
+    if (kind->is_valid != nullptr &&
+        !kind->is_valid(rec->part, rec->tombstone ? nullptr : &rec->value))
         return false;
     if (rec->kind == RECORD_CLUSTER)
         return rec->key.size == 0 && rec->database == 0 && !rec->tombstone && !rec->first;

@@ -89,7 +89,7 @@ bool registers_are_valid(struct bytes name, const struct bytes *value)
 {
     if (name.size != REGISTERS_NAME_BYTES || registers_page(name) >= REGISTERS_PAGES)
         return false;
-    if (value == NULL || value->size == REGISTERS_DENSE_BYTES)
+    if (value == nullptr || value->size == REGISTERS_DENSE_BYTES)
         return true;
     if (value->size > REGISTERS_DENSE_BYTES || value->size % PAIR_BYTES != 0)
         return false;

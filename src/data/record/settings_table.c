@@ -17,7 +17,7 @@ enum setting_id setting_find(struct bytes name)
     for (enum setting_id id = 0; id < SETTING_IDS; id++) {
         const struct setting_row *row = &SETTING_ROWS[id];
         if (bytes_equal_ignoring_case(name, bytes_text(row->name)) ||
-            (row->alias != NULL && bytes_equal_ignoring_case(name, bytes_text(row->alias))))
+            (row->alias != nullptr && bytes_equal_ignoring_case(name, bytes_text(row->alias))))
             return id;
     }
     return SETTING_IDS;

@@ -57,12 +57,12 @@ const struct type TYPE_TABLE[] = {
      .json_fields = {"stream"},
      .json_example = "[{\"id\":\"1-0\",\"fields\":[\"field\",\"value\"]}]",
      .rdb_type = 15},
-    {.name = NULL},
+    {.name = nullptr},
 };
 
 const struct type *type_of_kind(uint8_t kind)
 {
-    for (const struct type *type = TYPE_TABLE; type->name != NULL; type++) {
+    for (const struct type *type = TYPE_TABLE; type->name != nullptr; type++) {
         if (type->kind == record_kinds[kind].holds)
             return type;
     }

@@ -51,7 +51,7 @@ static int reserve(struct vector *v, uint32_t count)
         capacity = count;
     struct vector_entry *entries =
         allocator_resize(v->allocator, v->entries, capacity * sizeof(struct vector_entry));
-    if (entries == NULL)
+    if (entries == nullptr)
         return -ENOMEM;
     v->entries = entries;
     v->capacity = capacity;
@@ -212,7 +212,7 @@ void vector_encode(const struct vector *v, struct buffer *out)
     CHECK(v->count <= VECTOR_ORIGINS_MAX); /* other nodes refuse more */
     size_t size = 4 + (size_t)v->count * ENTRY_BYTES;
     uint8_t *at = buffer_reserve(out, size);
-    if (at == NULL)
+    if (at == nullptr)
         return;
     put_u32(at, v->count);
     if (v->count > 0)

@@ -104,7 +104,7 @@ void xentry_append(struct buffer *value, struct bytes text)
 {
     uint8_t *at = buffer_reserve(value, SIZE_BYTES_MAX + text.size);
     size_t used = 0, size = text.size;
-    if (at == NULL)
+    if (at == nullptr)
         return;
     for (; size >= XENTRY_SIZE_GOES_ON; size /= XENTRY_SIZE_GOES_ON)
         at[used++] = (uint8_t)(size % XENTRY_SIZE_GOES_ON + XENTRY_SIZE_GOES_ON);
@@ -146,34 +146,34 @@ struct bytes xentry_without_mark(struct bytes value)
 
 bool xstate_is_valid(struct bytes name, const struct bytes *value)
 {
-    return name.size == 0 && (value == NULL || value->size == XSTATE_BYTES);
+    return name.size == 0 && (value == nullptr || value->size == XSTATE_BYTES);
 }
 
 bool xgroup_is_valid(struct bytes name, const struct bytes *value)
 {
     (void)name;
-    return value == NULL || value->size == XGROUP_BYTES;
+    return value == nullptr || value->size == XGROUP_BYTES;
 }
 
 bool xconsumer_is_valid(struct bytes name, const struct bytes *value)
 {
-    return name.size >= XGROUP_KEY_BYTES &&
-           (value == NULL || value->size == XCONSUMER_BYTES || value->size == XCONSUMER_BYTES_MAX);
+    return name.size >= XGROUP_KEY_BYTES && (value == nullptr || value->size == XCONSUMER_BYTES ||
+                                             value->size == XCONSUMER_BYTES_MAX);
 }
 
 bool xpending_is_valid(struct bytes name, const struct bytes *value)
 {
     return name.size == XPENDING_NAME_BYTES &&
-           (value == NULL || value->size >= XPENDING_HEAD_BYTES);
+           (value == nullptr || value->size >= XPENDING_HEAD_BYTES);
 }
 
 bool xentry_is_valid(struct bytes name, const struct bytes *value)
 {
-    struct bytes rest = value == NULL ? bytes_of(NULL, 0) : *value, text;
+    struct bytes rest = value == nullptr ? bytes_of(nullptr, 0) : *value, text;
     size_t count = 0;
     while (xentry_next(&rest, &text))
         count++;
     return name.size == XID_BYTES &&
-           (value == NULL ||
+           (value == nullptr ||
             ((rest.size == 0 || xentry_is_movable(rest)) && count > 0 && count % 2 == 0));
 }

@@ -18,7 +18,7 @@ int backlog_init(struct backlog *j, struct allocator *allocator, uint64_t capaci
     buffer_init(&j->overflow.records, allocator);
     j->ring = allocator_alloc(allocator, capacity_bytes);
     j->marks = allocator_alloc(allocator, j->mark_capacity * sizeof *j->marks);
-    if (j->ring == NULL || j->marks == NULL) {
+    if (j->ring == nullptr || j->marks == nullptr) {
         backlog_close(j);
         return -ENOMEM;
     }
@@ -94,7 +94,7 @@ struct bytes backlog_take_unused(struct backlog *j, size_t most_bytes)
     uint64_t offset = j->unused_from % j->capacity, oldest = oldest_position(j);
     uint64_t size = oldest > j->unused_from ? oldest - j->unused_from : 0;
     if (size < BACKLOG_BLOCK_BYTES)
-        return bytes_of(NULL, 0);
+        return bytes_of(nullptr, 0);
     size = size < j->capacity - offset ? size : j->capacity - offset;
     size = size < most_bytes ? size : most_bytes;
     j->unused_from += size;
@@ -151,7 +151,7 @@ static uint8_t *place_in_overflow(struct backlog *j, size_t size, bool begins)
         j->overflow.position = j->head;
     }
     uint8_t *at = buffer_reserve(&j->overflow.records, size);
-    if (at != NULL)
+    if (at != nullptr)
         buffer_added(&j->overflow.records, size);
     return at;
 }
@@ -170,9 +170,9 @@ static uint8_t *place_next(struct backlog *j, uint64_t stamp, size_t size, uint6
         at = place_in_overflow(j, size,
                                request_bytes <= j->capacity / 2 || j->overflow.last != j->last);
         j->overflow.last = stamp;
-        if (at == NULL) {
+        if (at == nullptr) {
             backlog_skip(j, stamp);
-            return NULL;
+            return nullptr;
         }
     }
     j->records++;
@@ -183,7 +183,7 @@ static uint8_t *place_next(struct backlog *j, uint64_t stamp, size_t size, uint6
 void backlog_append(struct backlog *j, const struct record *rec, uint64_t request_bytes)
 {
     uint8_t *at = place_next(j, rec->stamp, record_bytes(rec), request_bytes);
-    if (at == NULL)
+    if (at == nullptr)
         return;
     record_encode(rec, at);
     if (request_bytes > 0)
@@ -194,7 +194,7 @@ void backlog_append_encoded(struct backlog *j, uint64_t stamp, struct bytes enco
                             uint64_t request_bytes)
 {
     uint8_t *at = place_next(j, stamp, encoded.size, request_bytes);
-    if (at == NULL)
+    if (at == nullptr)
         return;
     memcpy(at, encoded.data, encoded.size);
     if (request_bytes > 0)
@@ -324,8 +324,8 @@ enum backlog_stop backlog_read(const struct backlog *j, struct backlog_reader *r
         if (record_stamp_at(at) > until)
             break;
         bool enough = copied >= bytes_wanted && (!same || copied >= BACKLOG_BLOCK_BYTES);
-        uint8_t *into = enough ? NULL : buffer_reserve(out, size);
-        if (into == NULL)
+        uint8_t *into = enough ? nullptr : buffer_reserve(out, size);
+        if (into == nullptr)
             return same ? BACKLOG_IN_REQUEST : BACKLOG_AFTER_REQUEST;
         memcpy(into, at, size);
         into[RECORD_AT_FLAGS] &= (uint8_t)~SAME_REQUEST;

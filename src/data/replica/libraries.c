@@ -45,12 +45,12 @@ static bool library_read_name(struct library *l, struct bytes options, struct by
             !bytes_equal_ignoring_case(bytes_of(word.data, label.size), label))
             return library_refuse(l, "Invalid metadata value given: %.*s", (int)word.size,
                                   (const char *)word.data);
-        if (name->data != NULL)
+        if (name->data != nullptr)
             return library_refuse(l,
                                   "Invalid metadata value, name argument was given multiple times");
         *name = library_unquote(bytes_after(word, label.size));
     }
-    if (name->data == NULL)
+    if (name->data == nullptr)
         return library_refuse(l, "Library name was not given");
     if (name->size > LIBRARY_NAME_BYTES_MAX)
         return library_refuse(l, "the name of a library takes at most %u bytes",
@@ -65,7 +65,7 @@ bool library_read(struct library *l, struct bytes code)
     if (code.size > RECORD_VALUE_BYTES_MAX - RECORD_PART_HEAD - sizeof l->part)
         return library_refuse(l, "a library must be smaller than 512 MiB");
     struct bytes rest = code, name = {0}, line = bytes_take_until(&rest, '\n');
-    if (memchr(code.data, '\n', code.size) == NULL)
+    if (memchr(code.data, '\n', code.size) == nullptr)
         return library_refuse(l, "Invalid library metadata");
     line.size -= line.data[line.size - 1] == '\r';
     struct bytes engine = bytes_after(bytes_take_word(&line), 2);

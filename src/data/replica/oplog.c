@@ -32,8 +32,8 @@ uint64_t oplog_next_term(uint64_t term, uint64_t random)
 /* A vector is sorted by origin, and terms are the greatest origins. */
 struct oplog_position oplog_position_of(const struct vector *v)
 {
-    const struct vector_entry *last = v->count == 0 ? NULL : &v->entries[v->count - 1];
-    if (last == NULL || !oplog_is_term(last->origin))
+    const struct vector_entry *last = v->count == 0 ? nullptr : &v->entries[v->count - 1];
+    if (last == nullptr || !oplog_is_term(last->origin))
         return (struct oplog_position){0, 0};
     return (struct oplog_position){last->origin, last->stamp};
 }
@@ -229,8 +229,8 @@ uint8_t *oplog_reserve(struct oplog *log, size_t bytes)
 {
     size_t head = buffer_size(&log->entries) == log->sealed_bytes ? OPLOG_HEAD_BYTES : 0;
     uint8_t *at = reserve_in_log(log, head + bytes);
-    if (at == NULL)
-        return NULL;
+    if (at == nullptr)
+        return nullptr;
     buffer_added(&log->entries, head);
     return at + head;
 }
@@ -259,7 +259,7 @@ static uint64_t append_memos(struct oplog *log)
     if (memos.size == 0 && !log->has_guests)
         return COMPLETE_MARK;
     uint8_t *at = reserve_in_log(log, memos.size + MEMOS_SIZE_BYTES);
-    if (at == NULL)
+    if (at == nullptr)
         return 0;
     if (memos.size > 0)
         memcpy(at, memos.data, memos.size);
@@ -298,8 +298,8 @@ void oplog_discard_unsealed(struct oplog *log)
 struct bytes oplog_add_voters(struct oplog *log, struct bytes roster)
 {
     CHECK(log->sealed_bytes == buffer_size(&log->entries));
-    if (oplog_reserve(log, roster.size) == NULL)
-        return bytes_of(NULL, 0);
+    if (oplog_reserve(log, roster.size) == nullptr)
+        return bytes_of(nullptr, 0);
     buffer_append(&log->entries, roster);
     struct bytes whole = seal_with_marks(log, (roster.size == 0 ? 0 : VOTERS_MARK) |
                                                   (log->lacks_memos ? 0 : COMPLETE_MARK));
@@ -321,7 +321,7 @@ static void cut(struct oplog *log, size_t at)
 int oplog_append(struct oplog *log, const struct oplog_entry *e, struct buffer *from)
 {
     CHECK(log->term == 0 && log->sealed_bytes == buffer_size(&log->entries));
-    if (reserve_in_log(log, e->whole.size) == NULL)
+    if (reserve_in_log(log, e->whole.size) == nullptr)
         return -ENOMEM;
     if (!oplog_is_same(e->after, log->now.end)) {
         struct oplog_position last = log->merged;
@@ -331,7 +331,7 @@ int oplog_append(struct oplog *log, const struct oplog_entry *e, struct buffer *
     log->now.end = e->at;
     if (take_voters(log, &log->voters, e))
         log->now.voters = e->at;
-    if (from != NULL)
+    if (from != nullptr)
         buffer_transfer(&log->entries, from, e->whole.size);
     else
         buffer_append(&log->entries, e->whole);

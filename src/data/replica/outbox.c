@@ -22,7 +22,7 @@ void outbox_close(struct outbox *o)
 
 static int grow_batch(struct outbox *o, size_t bytes)
 {
-    if (buffer_reserve(&o->batch, bytes + MARK_ROOM_BYTES) != NULL)
+    if (buffer_reserve(&o->batch, bytes + MARK_ROOM_BYTES) != nullptr)
         return 0;
     o->batch.failed = false; /* the records in it are intact */
     return -ENOMEM;
@@ -47,7 +47,7 @@ struct bytes outbox_append(struct outbox *o, const struct record *rec)
     CHECK(o->open); /* otherwise, nothing would empty the batch */
     size_t size = record_bytes(rec);
     uint8_t *at = buffer_reserve(&o->batch, size);
-    CHECK(at != NULL); /* outbox_reserve() made room */
+    CHECK(at != nullptr); /* outbox_reserve() made room */
     record_encode(rec, at);
     buffer_added(&o->batch, size);
     o->records++;
@@ -59,12 +59,12 @@ struct bytes outbox_append(struct outbox *o, const struct record *rec)
 bool outbox_write(struct outbox *o)
 {
     CHECK(o->withheld_records == 0);
-    return o->write != NULL && !o->blocked && o->write(o->owner);
+    return o->write != nullptr && !o->blocked && o->write(o->owner);
 }
 
 void outbox_mark(struct outbox *o)
 {
-    if (o->records > 0 && o->write != NULL && !o->blocked)
+    if (o->records > 0 && o->write != nullptr && !o->blocked)
         (void)o->write(o->owner);
 }
 

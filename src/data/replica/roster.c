@@ -24,7 +24,7 @@ const struct roster_row *roster_find(const struct roster *roster, const char *na
         if (strcmp(roster->rows[i].name, name) == 0)
             return &roster->rows[i];
     }
-    return NULL;
+    return nullptr;
 }
 
 const struct roster_row *roster_seat_of(const struct roster *roster, enum roster_set set,
@@ -32,16 +32,16 @@ const struct roster_row *roster_seat_of(const struct roster *roster, enum roster
 {
     for (uint32_t i = 0; i < who->name_count; i++) {
         const struct roster_row *row = roster_find(roster, who->names[i]);
-        if (row != NULL && row->votes[set])
+        if (row != nullptr && row->votes[set])
             return row;
     }
-    return NULL;
+    return nullptr;
 }
 
 bool roster_has_voter(const struct roster *roster, const struct identity *who)
 {
     const struct roster_row *row = roster_find(roster, who->names[0]);
-    return row != NULL && row->ids[ROSTER_OLD] == who->id && row->ids[ROSTER_NEW] == who->id;
+    return row != nullptr && row->ids[ROSTER_OLD] == who->id && row->ids[ROSTER_NEW] == who->id;
 }
 
 uint32_t roster_size(const struct roster *roster, enum roster_set set)
@@ -91,11 +91,11 @@ static void delete_row(struct roster *roster, uint32_t at)
 static struct roster_row *find_or_add_row(struct roster *roster, const char *name)
 {
     const struct roster_row *found = roster_find(roster, name);
-    if (found != NULL)
+    if (found != nullptr)
         return &roster->rows[found - roster->rows];
     for (uint32_t i = 0; roster->count == ROSTER_ROWS_MAX; i++) {
         if (i == ROSTER_ROWS_MAX)
-            return NULL;
+            return nullptr;
         if (!roster->rows[i].votes[ROSTER_OLD] && !roster->rows[i].votes[ROSTER_NEW])
             delete_row(roster, i);
     }
@@ -108,7 +108,7 @@ static struct roster_row *find_or_add_row(struct roster *roster, const char *nam
 void roster_admit(struct roster *roster, const char *name, uint64_t id)
 {
     struct roster_row *row = find_or_add_row(roster, name);
-    if (row == NULL)
+    if (row == nullptr)
         return;
     row->votes[ROSTER_NEW] = true;
     row->ids[ROSTER_NEW] = id;
@@ -119,7 +119,7 @@ void roster_admit(struct roster *roster, const char *name, uint64_t id)
 void roster_remove(struct roster *roster, const char *name, enum roster_exit exit, uint64_t run)
 {
     struct roster_row *row = find_or_add_row(roster, name);
-    if (row == NULL)
+    if (row == nullptr)
         return;
     row->votes[ROSTER_NEW] = false;
     row->ids[ROSTER_NEW] = 0;

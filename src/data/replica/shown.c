@@ -124,7 +124,7 @@ static bool shown_add_share(struct shown *s, const struct record *rec)
     size_t share_bytes = tally_share_bytes(TALLY_FORM_MAX);
     if (buffer_size(&s->tally) == 0)
         buffer_append(&s->tally, bytes_of(no_shares, sizeof no_shares));
-    if (buffer_reserve(&s->tally, share_bytes) == NULL)
+    if (buffer_reserve(&s->tally, share_bytes) == nullptr)
         return false;
     uint8_t *tally = s->tally.data + s->tally.start;
     unsigned count = tally_count(buffer_bytes(&s->tally));
@@ -180,7 +180,7 @@ int shown_next(struct shown *s, const struct record *rec, uint64_t wall_ms, stru
 
 bool shown_take_counter(struct shown *s, const struct record *next, struct record *field)
 {
-    if (!s->waits || (next != NULL && is_same_value(s, next)))
+    if (!s->waits || (next != nullptr && is_same_value(s, next)))
         return false;
     s->waits = false;
     bool is_left = false;

@@ -86,7 +86,7 @@ static bool walk_has_memory(const struct walk *w, const struct replica *r, size_
 {
     size_t size = buffer_size(&w->changes);
     return size % WALK_MEMORY_STEP_BYTES + bytes < WALK_MEMORY_STEP_BYTES ||
-           size <= 2 * headroom_waiting_bytes(&r->config) || r->has_memory == NULL ||
+           size <= 2 * headroom_waiting_bytes(&r->config) || r->has_memory == nullptr ||
            r->has_memory(r->memory_owner, bytes + WALK_MEMORY_STEP_BYTES);
 }
 
@@ -96,8 +96,9 @@ static void walk_note(struct walk *w, struct replica *r, const struct record *re
     if (w->change_count == 0)
         w->stamp_changed = rec->stamp > r->clock.stamps.last ? rec->stamp : r->clock.stamps.last;
     bool full = walk_is_full(w, r);
-    uint8_t *at = full || !walk_has_memory(w, r, size) ? NULL : buffer_reserve(&w->changes, size);
-    if (at == NULL) {
+    uint8_t *at =
+        full || !walk_has_memory(w, r, size) ? nullptr : buffer_reserve(&w->changes, size);
+    if (at == nullptr) {
         walk_fail(w, r, full ? -ENOBUFS : -ENOMEM);
         return;
     }

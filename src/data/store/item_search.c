@@ -56,6 +56,6 @@ uint64_t item_search(struct parts_walk *w, struct bytes value, uint64_t most)
     skipped = skipped < most ? skipped : most; /* the pages can also have parts of other kinds */
     items->store->steps += skipped;
     w->rank = w->back ? w->rank - skipped : w->rank + skipped;
-    w->page = NULL;
+    w->page = nullptr;
     return skipped;
 }

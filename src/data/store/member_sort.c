@@ -113,7 +113,7 @@ void member_sort_init(struct member_sort *sort, const struct tree *t, struct all
     if (sort->page_count > 0)
         sort->members = allocator_alloc(allocator, sort->room * sizeof *sort->members +
                                                        sort->page_count * sizeof(void *));
-    if (sort->members == NULL)
+    if (sort->members == nullptr)
         return;
     sort->pages = (void *)(sort->members + sort->room);
     for (uint32_t page = 0; page < sort->page_count; page++, tree_next_page(&at)) {

@@ -12,8 +12,8 @@ bool store_ensure_ranks(struct store *s, struct entry *e)
 {
     struct merge m;
     struct tree t = entry_tree(s, e);
-    if (t.root == NULL || !may_lack_ranks(t.root, tree_greatest_kind(t.root)) ||
-        entry_trim(e) != NULL ||
+    if (t.root == nullptr || !may_lack_ranks(t.root, tree_greatest_kind(t.root)) ||
+        entry_trim(e) != nullptr ||
         tree_count_kind(&t, RECORD_SCORE, SCORE_SORT_MAX + 1) <= SCORE_SORT_MAX)
         return true;
     merge_begin_entry(&m, s, e);
@@ -43,8 +43,8 @@ __attribute__((noinline)) bool store_bulk_defers(struct store *s, const struct r
     struct bulk_merge *b = &s->bulk;
     struct entry *e = store_find_entry(s, member->database, member->key);
     struct tree_node *root = entry_tree(s, e).root;
-    if (!outgrows_sort(root) || tree_greatest_kind(root) != RECORD_SCORE || entry_trim(e) != NULL ||
-        member->key.size > sizeof b->key)
+    if (!outgrows_sort(root) || tree_greatest_kind(root) != RECORD_SCORE ||
+        entry_trim(e) != nullptr || member->key.size > sizeof b->key)
         return false;
     if (!is_of_waiting_set(b, member)) {
         rank_waiting_set(s);

@@ -34,8 +34,8 @@ struct cluster_table {
 
 static struct cluster_name *cluster_find_name(const struct store *s, struct bytes text)
 {
-    struct cluster_name *found = NULL;
-    if (s->cluster != NULL)
+    struct cluster_name *found = nullptr;
+    if (s->cluster != nullptr)
         HASH_FIND_BYHASHVALUE(hh, s->cluster->names, text.size == 0 ? (const void *)"" : text.data,
                               (unsigned)text.size, (unsigned)hash_seeded(text, s->hash_seed),
                               found);
@@ -45,8 +45,8 @@ static struct cluster_name *cluster_find_name(const struct store *s, struct byte
 /* Returns NULL after the last name with a record. */
 static struct cluster_name *cluster_name_at(const struct store *s, size_t index)
 {
-    struct cluster_name *name = NULL;
-    if (s->cluster != NULL && index < buffer_size(&s->cluster->existing) / sizeof(void *))
+    struct cluster_name *name = nullptr;
+    if (s->cluster != nullptr && index < buffer_size(&s->cluster->existing) / sizeof(void *))
         memcpy(&name, buffer_bytes(&s->cluster->existing).data + index * sizeof(void *),
                sizeof(void *));
     return name;
@@ -54,7 +54,7 @@ static struct cluster_name *cluster_name_at(const struct store *s, size_t index)
 
 static bool cluster_view(const struct cluster_name *name, struct record *rec)
 {
-    if (name == NULL || !name->version->exists)
+    if (name == nullptr || !name->version->exists)
         return false;
     *rec = name->version->record;
     return true;
@@ -95,7 +95,7 @@ static int cluster_compare_ages(const struct cluster_name *one, const struct clu
 bool cluster_records_next(const struct store *s, struct record *rec)
 {
     struct cluster_table *t = s->cluster;
-    if (t == NULL)
+    if (t == nullptr)
         return false;
     /* Records arrive in any order. One sort for each walk is cheaper than a search for each merge. */
     if (!t->is_sorted)
@@ -103,14 +103,14 @@ bool cluster_records_next(const struct store *s, struct record *rec)
     t->is_sorted = true;
     const struct cluster_name *name =
         rec->kind == RECORD_CLUSTER ? cluster_find_name(s, rec->part)->hh.next : t->names;
-    while (name != NULL && !name->version->exists)
+    while (name != nullptr && !name->version->exists)
         name = name->hh.next;
     return cluster_view(name, rec);
 }
 
 bool cluster_records_next_changed(const struct store *s, uint64_t changes, struct record *rec)
 {
-    if (s->cluster == NULL)
+    if (s->cluster == nullptr)
         return false;
     struct list *head = &s->cluster->by_change;
     struct list *item =
@@ -143,8 +143,8 @@ static struct cluster_version *cluster_new_version(struct store *s, struct clust
                                                    const struct record *rec, bool exists)
 {
     struct cluster_version *v = allocator_alloc(s->allocator, sizeof *v + rec->value.size);
-    if (v == NULL)
-        return NULL;
+    if (v == nullptr)
+        return nullptr;
     v->name = name;
     v->exists = exists;
     v->record = *rec;
@@ -159,7 +159,7 @@ static struct cluster_version *cluster_new_version(struct store *s, struct clust
 static bool cluster_open(struct store *s)
 {
     s->cluster = allocator_zalloc(s->allocator, sizeof *s->cluster);
-    if (s->cluster == NULL)
+    if (s->cluster == nullptr)
         return false;
     list_init(&s->cluster->by_change);
     buffer_init(&s->cluster->existing, s->allocator);
@@ -169,17 +169,17 @@ static bool cluster_open(struct store *s)
 /* Adds a name that has no record yet. Returns NULL if out of memory. */
 static struct cluster_name *cluster_add_name(struct store *s, struct bytes text)
 {
-    if (s->cluster == NULL && !cluster_open(s))
-        return NULL;
+    if (s->cluster == nullptr && !cluster_open(s))
+        return nullptr;
     struct cluster_name *name = allocator_zalloc(s->allocator, sizeof *name + text.size);
-    if (name == NULL)
-        return NULL;
+    if (name == nullptr)
+        return nullptr;
     if (text.size > 0)
         memcpy(name->text, text.data, text.size);
     list_init(&name->by_change);
     name->version =
         cluster_new_version(s, name, &(struct record){.kind = RECORD_CLUSTER, .part = text}, false);
-    bool oom = name->version == NULL;
+    bool oom = name->version == nullptr;
     if (!oom)
         HASH_ADD_KEYPTR_BYHASHVALUE(hh, s->cluster->names, name->text, (unsigned)text.size,
                                     (unsigned)hash_seeded(text, s->hash_seed), name);
@@ -187,7 +187,7 @@ static struct cluster_name *cluster_add_name(struct store *s, struct bytes text)
         return name;
     allocator_free(s->allocator, name->version);
     allocator_free(s->allocator, name);
-    return NULL;
+    return nullptr;
 }
 
 /* Returns false if out of memory. */
@@ -202,20 +202,20 @@ static bool cluster_list_name(struct cluster_table *t, struct cluster_name *name
 int store_merge_cluster(struct store *s, const struct record *rec)
 {
     struct cluster_name *name = cluster_find_name(s, rec->part);
-    if (name == NULL && (name = cluster_add_name(s, rec->part)) == NULL)
+    if (name == nullptr && (name = cluster_add_name(s, rec->part)) == nullptr)
         return -ENOMEM;
     struct cluster_version *old = name->version;
     if (old->exists && record_compare(rec, &old->record) <= 0)
         return STORE_STALE;
     struct cluster_version *fresh = cluster_new_version(s, name, rec, true);
-    if (fresh == NULL || (!old->exists && !cluster_list_name(s->cluster, name))) {
+    if (fresh == nullptr || (!old->exists && !cluster_list_name(s->cluster, name))) {
         allocator_free(s->allocator, fresh);
         return -ENOMEM;
     }
     struct partition *p = &s->partitions[STORE_FLUSH_PARTITION];
     store_undo_counts(s, p, 0);
     p->digest += cluster_digest(fresh) - cluster_digest(old);
-    if (!undo_pointer(&s->undo, UNDO_CLUSTER, old, NULL))
+    if (!undo_pointer(&s->undo, UNDO_CLUSTER, old, nullptr))
         allocator_free(s->allocator, old);
     name->version = fresh;
     cluster_changed(s, name);
@@ -236,7 +236,7 @@ void store_roll_back_cluster(struct store *s, struct cluster_version *old)
 void store_shift_cluster(struct store *s, const struct stamp_shift *shift)
 {
     struct cluster_name *name;
-    for (size_t i = 0; (name = cluster_name_at(s, i)) != NULL; i++) {
+    for (size_t i = 0; (name = cluster_name_at(s, i)) != nullptr; i++) {
         struct cluster_version *v = name->version;
         if (v->record.stamp <= shift->after)
             continue;
@@ -250,11 +250,11 @@ void store_shift_cluster(struct store *s, const struct stamp_shift *shift)
 
 void store_free_cluster(struct store *s)
 {
-    if (s->cluster == NULL)
+    if (s->cluster == nullptr)
         return;
     struct cluster_name *next = s->cluster->names;
     HASH_CLEAR(hh, s->cluster->names);
-    for (struct cluster_name *name; (name = next) != NULL;) {
+    for (struct cluster_name *name; (name = next) != nullptr;) {
         next = name->hh.next;
         allocator_free(s->allocator, name->version);
         allocator_free(s->allocator, name);

@@ -28,7 +28,7 @@ static struct entry **next_slot(struct store_cursor *c, const struct partition *
 {
     for (; c->number < p->numbers; c->number++, c->left = UINT32_MAX) {
         struct chunk *chunk = chunk_at(p, c->number);
-        if (chunk == NULL)
+        if (chunk == nullptr)
             continue;
         if (c->left == UINT32_MAX)
             store_prefetch_entries(chunk);
@@ -39,7 +39,7 @@ static struct entry **next_slot(struct store_cursor *c, const struct partition *
             return &chunk_entries(chunk)[--c->left];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* It is much faster to pass the keys that a flush has ended than to free them. Only a purge shows what is left of a key
@@ -49,7 +49,7 @@ struct entry *store_cursor_next_entry(struct store_cursor *c)
     struct store *s = c->store;
     struct partition *p = &s->partitions[c->partition];
     struct entry **slot;
-    while (!c->past_keys && (slot = next_slot(c, p)) != NULL) {
+    while (!c->past_keys && (slot = next_slot(c, p)) != nullptr) {
         if (!store_is_unpurged(s, c->partition) || !store_is_flushed(s, *slot))
             return *slot;
         uint32_t keys = p->keys;
@@ -59,7 +59,7 @@ struct entry *store_cursor_next_entry(struct store_cursor *c)
         if (p->keys == keys)
             return *slot;
     }
-    return NULL;
+    return nullptr;
 }
 
 bool store_cursor_next_dead(struct store_cursor *c, struct record *rec)
@@ -70,10 +70,10 @@ bool store_cursor_next_dead(struct store_cursor *c, struct record *rec)
         c->number = 0;
         c->left = UINT32_MAX;
     }
-    struct entry **slot = s->dead == NULL ? NULL : next_slot(c, &s->dead[c->partition]);
-    if (slot != NULL)
+    struct entry **slot = s->dead == nullptr ? nullptr : next_slot(c, &s->dead[c->partition]);
+    if (slot != nullptr)
         store_read_dead(s, *slot, rec);
-    return slot != NULL;
+    return slot != nullptr;
 }
 
 /* --- the parts of a key -------------------------------------------------------------------- */
@@ -86,13 +86,13 @@ static struct entry *same_entry(struct store_cursor *c)
     struct chunk *chunk = chunk_at(p, chunk_number(p, c->key_hash));
     if (c->changes == s->changes)
         return c->entry;
-    for (uint32_t i = 0; chunk != NULL && i < chunk->count; i++) {
+    for (uint32_t i = 0; chunk != nullptr && i < chunk->count; i++) {
         struct entry *e = chunk_entries(chunk)[i];
         if (chunk->tags[i] == chunk_tag(c->key_hash) && entry_database(e) == c->database &&
             hash_seeded(bytes_of(entry_key(e), entry_key_bytes(e)), s->hash_seed) == c->key_hash)
             return e;
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Makes the next record of a cell: its shares in the order of their indexes, and then its own record. So none is
@@ -133,7 +133,7 @@ static struct bytes name_in_order(const struct store_cursor *c, struct packed ce
 {
     const struct kind *kind = &record_kinds[cell_kind(cell.data)];
     if (!kind->name_order || kind->is_sorted)
-        return bytes_of(NULL, 0);
+        return bytes_of(nullptr, 0);
     struct bytes name = cell_full_name(cell, c->store->forest.origins, made);
     name.size = name.size < sizeof c->name ? name.size : sizeof c->name;
     return name;
@@ -213,14 +213,14 @@ static bool next_part(struct store_cursor *c, struct record *rec)
     struct cell cell;
     struct entry *e = same_entry(c);
     uint64_t ended = entry_trim_since(e);
-    bool known = c->page != NULL && c->changes == c->store->changes;
-    while (e != NULL && (known || find_part_again(c, e))) {
+    bool known = c->page != nullptr && c->changes == c->store->changes;
+    while (e != nullptr && (known || find_part_again(c, e))) {
         struct tree_page *p = c->page;
         cell_read(page_cell(p, c->offset), &cell);
         if (!cell_is_record(cell.kind)) {
             c->order = part_order_after(cell.kind);
             c->cells = c->share = c->name_bytes = 0;
-            c->page = NULL;
+            c->page = nullptr;
             known = false;
             continue;
         }
@@ -236,7 +236,7 @@ static bool next_part(struct store_cursor *c, struct record *rec)
         known = pass_part(c);
         if (!known && ended != 0) { /* see store_cursor_pauses() */
             *rec = (struct record){.tombstone = true};
-            c->page = NULL;
+            c->page = nullptr;
             return true;
         }
     }
@@ -266,7 +266,7 @@ void store_cursor_open_parts(struct store_cursor *c, struct store *s, uint8_t da
     struct entry *e = store_find_entry(s, database, key);
     store_cursor_open(c, s, store_partition_in(database, key));
     c->view = STORE_PARTS;
-    if (e != NULL)
+    if (e != nullptr)
         enter_parts(c, e);
     store_cursor_seek(c, order);
 }
@@ -300,7 +300,7 @@ bool store_cursor_next(struct store_cursor *c, struct record *rec)
             return true;
         c->in_parts = false;
         struct entry *e = store_cursor_next_entry(c);
-        if (e == NULL)
+        if (e == nullptr)
             break;
         if ((e->size_and_flags & ENTRY_PARTS) != 0 && !enter_parts(c, e))
             continue;
@@ -318,7 +318,7 @@ bool store_cursor_next(struct store_cursor *c, struct record *rec)
 bool store_cursor_next_key(struct store_cursor *c, struct record *rec)
 {
     struct entry *e = store_cursor_next_entry(c);
-    if (e == NULL)
+    if (e == nullptr)
         return false;
     c->entry = e;
     entry_record(e, c->store->forest.origins, rec);

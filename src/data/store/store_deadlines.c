@@ -129,13 +129,13 @@ static struct scanned_deadlines scan_deadlines(const struct tree *t, uint64_t wa
 
 static uint64_t cells_before_index(const struct tree *t)
 {
-    return t->root != NULL && tree_least_kind(t->root) == RECORD_EXPIRY;
+    return t->root != nullptr && tree_least_kind(t->root) == RECORD_EXPIRY;
 }
 
 bool deadlines_exist(const struct tree *t)
 {
     struct tree_place at;
-    if (t->root == NULL)
+    if (t->root == nullptr)
         return false;
     /* A look at both ends mostly saves the search and the scan. */
     if (tree_least_kind(t->root) == CELL_INDEX ||
@@ -239,7 +239,7 @@ static bool is_marked_rank(const struct tree *t, uint64_t rank)
 /* Like is_marked_rank() for rank 0. Each merge asks this twice, so it mostly needs no search. */
 static bool has_marks(const struct tree *t)
 {
-    if (t->root == NULL)
+    if (t->root == nullptr)
         return false;
     struct packed first = tree_first_cell(t->root);
     if (cell_kind(first.data) == RECORD_EXPIRY)
@@ -310,7 +310,7 @@ struct due_deadline deadline_last_due(const struct tree *t, uint64_t wall_ms)
 
 bool deadlines_have_emptied(const struct merge *m)
 {
-    return m->trim == NULL && deadlines_hide_all(&m->tree, m->store->due.marked_ms) &&
+    return m->trim == nullptr && deadlines_hide_all(&m->tree, m->store->due.marked_ms) &&
            deadline_last_due(&m->tree, UINT64_MAX).is_marked;
 }
 
@@ -319,7 +319,7 @@ bool deadlines_have_emptied(const struct merge *m)
 /* Changes a cell of DEADLINES_ALL in place. */
 static void rewrite_deadline(struct merge *m, struct tree_place *at, bool marked, uint32_t bytes)
 {
-    struct sum before = cell_sum(tree_cell(at), NULL);
+    struct sum before = cell_sum(tree_cell(at), nullptr);
     uint8_t *cell = at->page->cells + at->offset;
     undo_cell_at(&m->store->undo, at);
     cell[CELL_AT_MARK] = marked;
@@ -374,7 +374,7 @@ static int add_to_list(struct merge *m, const struct deadline_cells *d, unsigned
     if (lazy && !marked)
         return 1;
     uint8_t *cell = tree_put(&m->tree, &target, &at, cell_bytes(&c));
-    if (cell == NULL)
+    if (cell == nullptr)
         return -ENOMEM;
     cell_write(&c, cell);
     undo_new_cell_at(&m->store->undo, &at);
@@ -430,7 +430,7 @@ int deadlines_prepare(struct merge *m)
     if (count_fields(t) != DEADLINES_SCANNED_MAX)
         return 0;
     /* During a trim, the index can have cells of fields that are gone. */
-    bool is_complete = m->trim == NULL &&
+    bool is_complete = m->trim == nullptr &&
                        cells_due(t, DEADLINES_ALL, UINT64_MAX) == scan_deadlines(t, UINT64_MAX).due;
     return is_complete ? 0 : index_fields(m, UINT64_MAX);
 }
@@ -479,7 +479,7 @@ static int add_shifted(struct merge *m, struct packed cell, const struct stamp_s
     struct cell field;
     buffer_truncate(room, 0);
     uint8_t *copy = buffer_reserve(room, cell.size);
-    if (copy == NULL) {
+    if (copy == nullptr) {
         buffer_close(room);
         return -ENOMEM;
     }
@@ -516,7 +516,7 @@ void deadlines_prune(struct merge *m, uint64_t sure_ms)
             continue;
         }
         struct cell_deadline deadline = cell_deadline(&field);
-        struct sum before = cell_sum(tree_cell(&at), NULL);
+        struct sum before = cell_sum(tree_cell(&at), nullptr);
         uint8_t *cell = at.page->cells + at.offset;
         put_u64(cell + cell_stamp_at(cell[0]), deadline.since);
         if (deadline.ms > sure_ms)

@@ -5,15 +5,15 @@
 static struct tree indexed_tree(struct store *s, const struct record *key)
 {
     struct entry *e = store_find_entry(s, key->database, key->key);
-    bool is_indexed =
-        e != NULL && entry_has_deadlines(e) && (entry_trim(e) == NULL || store_trim_end(s, e));
-    return entry_tree(s, is_indexed && entry_trim(e) == NULL ? e : NULL);
+    bool is_indexed = e != nullptr && entry_has_deadlines(e) &&
+                      (entry_trim(e) == nullptr || store_trim_end(s, e));
+    return entry_tree(s, is_indexed && entry_trim(e) == nullptr ? e : nullptr);
 }
 
 bool store_entry_is_due(struct store *s, struct entry *e, uint64_t wall_ms)
 {
     struct tree t = entry_tree(s, e);
-    return entry_trim(e) == NULL && deadlines_hide_all(&t, wall_ms);
+    return entry_trim(e) == nullptr && deadlines_hide_all(&t, wall_ms);
 }
 
 bool store_cursor_is_due(const struct store_cursor *c, uint64_t wall_ms)
@@ -24,7 +24,7 @@ bool store_cursor_is_due(const struct store_cursor *c, uint64_t wall_ms)
 bool store_has_deadlines(struct store *s, const struct record *key)
 {
     struct entry *e = store_find_entry(s, key->database, key->key);
-    return e != NULL && entry_has_deadlines(e);
+    return e != nullptr && entry_has_deadlines(e);
 }
 
 uint64_t store_all_due(struct store *s, const struct record *key, uint64_t wall_ms)
@@ -110,7 +110,7 @@ static struct unreported unreported_of(const struct merge *m, uint64_t deadline_
 
 void due_report(struct store *s, const struct record *key, const struct unreported *u)
 {
-    if (s->report_to != NULL && u->deadline_ms != 0)
+    if (s->report_to != nullptr && u->deadline_ms != 0)
         changes_report(s->report_to, CHANGE_FIELDS_EXPIRED,
                        &(struct record){.key = key->key,
                                         .expires_ms = u->deadline_ms,
@@ -137,7 +137,7 @@ struct unreported due_before_key(struct store *s, const struct record *rec, uint
 {
     struct merge m;
     struct entry *e = store_find_entry(s, rec->database, rec->key);
-    if (e == NULL || !entry_has_deadlines(e) || entry_trim(e) != NULL)
+    if (e == nullptr || !entry_has_deadlines(e) || entry_trim(e) != nullptr)
         return (struct unreported){0};
     merge_look(&m, s, e);
     struct due_deadline last = deadline_last_due(&m.tree, wall_ms);
@@ -181,7 +181,7 @@ uint64_t due_sweep(struct store *s, struct entry *e, uint64_t wall_ms, uint64_t 
 {
     struct merge m;
     struct tree t = entry_tree(s, e);
-    if (entry_trim(e) != NULL)
+    if (entry_trim(e) != nullptr)
         return wall_ms + 1;
     uint64_t next_ms = deadline_after(&t, 0);
     if (next_ms > wall_ms)
@@ -249,7 +249,7 @@ static bool due_in_key(struct store *s, struct entry *e, uint64_t until_ms, stru
     struct tree t = entry_tree(s, e);
     struct tree_place at;
     struct cell field;
-    if (entry_trim(e) != NULL || deadline_at(&t, s->due.spared, &at) > until_ms ||
+    if (entry_trim(e) != nullptr || deadline_at(&t, s->due.spared, &at) > until_ms ||
         !deadline_is_marked(&at)) {
         store_note_deadline(s, s->due.cursor.partition, deadline_after(&t, 0));
         return false;
@@ -269,7 +269,7 @@ bool store_next_due(struct store *s, uint64_t until_ms, uint64_t *budget, struct
     while (*budget > 0 && (d->cursor.open || due_open_partition(s, until_ms))) {
         struct entry *e = store_cursor_next_entry(&d->cursor);
         --*budget;
-        if (e == NULL) {
+        if (e == nullptr) {
             store_cursor_close(&d->cursor);
         } else if (entry_has_deadlines(e) && due_in_key(s, e, until_ms, due)) {
             d->cursor.left++; /* the key comes again */

@@ -15,7 +15,7 @@ static int lengthen(struct merge *m, struct tree_place *at)
         return 0;
     buffer_truncate(copy, 0);
     uint8_t *longer = buffer_reserve(copy, cell_bytes(&c));
-    if (longer == NULL) {
+    if (longer == nullptr) {
         buffer_close(copy);
         return -ENOMEM;
     }
@@ -23,7 +23,7 @@ static int lengthen(struct merge *m, struct tree_place *at)
     struct target target = target_of(c.kind, cell_name_at(longer));
     at->found = true;
     uint8_t *to = tree_put(&m->tree, &target, at, cell_bytes(&c));
-    if (to == NULL)
+    if (to == nullptr)
         return -ENOMEM;
     memcpy(to, longer, cell_bytes(&c)); /* the sums above it stay the same */
     return 0;

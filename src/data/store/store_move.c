@@ -6,7 +6,7 @@ static bool store_move_tree(struct store *s, struct entry *e, uint64_t *work, ui
 {
     bool hidden, more = true;
     struct tree t = {&s->forest, entry_root(e, &hidden)};
-    if (t.root == NULL)
+    if (t.root == nullptr)
         return true;
     for (; more && *work < budget; ++*work)
         more = tree_move_page(&t, &s->move.rank);
@@ -24,12 +24,12 @@ static bool store_move_keys(struct store *s, struct chunk *c, uint64_t *work, ui
     }
     for (; m->left > 0; m->left--, ++*work) {
         struct entry **slot = &chunk_entries(c)[m->left - 1];
-        if (entry_trim(*slot) != NULL)
+        if (entry_trim(*slot) != nullptr)
             continue;
         if (*work >= budget || !store_move_tree(s, *slot, work, budget))
             return false;
         m->rank = 0;
-        if (store_pin_of(s, *slot) == NULL)
+        if (store_pin_of(s, *slot) == nullptr)
             *slot = memory_move(&s->forest.memory, *slot);
     }
     return true;
@@ -39,16 +39,16 @@ bool store_move_some(struct store *s, uint64_t *work, uint64_t budget)
 {
     struct store_move *m = &s->move;
     CHECK(s->undo.spans == 0);
-    s->recent.entry = NULL;
+    s->recent.entry = nullptr;
     s->changes++;
-    for (; m->table < (s->dead == NULL ? 1 : 2) * STORE_PARTITIONS; m->table++, m->number = 0) {
+    for (; m->table < (s->dead == nullptr ? 1 : 2) * STORE_PARTITIONS; m->table++, m->number = 0) {
         struct partition *p =
             (m->table < STORE_PARTITIONS ? s->partitions : s->dead) + m->table % STORE_PARTITIONS;
         for (; m->number < p->numbers; m->number++, ++*work) {
             struct chunk *c = chunk_at(p, m->number);
-            if (*work >= budget || (c != NULL && !store_move_keys(s, c, work, budget)))
+            if (*work >= budget || (c != nullptr && !store_move_keys(s, c, work, budget)))
                 return true;
-            if (c != NULL)
+            if (c != nullptr)
                 store_chunks_move(s, p, c);
             m->rank = m->left = 0;
         }

@@ -19,8 +19,8 @@ static bool pass_read(struct store_cursor *c, struct record *rec)
 
 static bool pass_may_skip(const struct store *s, uint32_t partition)
 {
-    return s->partitions[partition].chunks == NULL && partition != STORE_FLUSH_PARTITION &&
-           (s->dead == NULL || s->dead[partition].chunks == NULL);
+    return s->partitions[partition].chunks == nullptr && partition != STORE_FLUSH_PARTITION &&
+           (s->dead == nullptr || s->dead[partition].chunks == nullptr);
 }
 
 /* In a small store, it would take most of the time to open a cursor on each empty partition. */
@@ -64,7 +64,7 @@ bool store_partition_may_have(struct store *s, uint32_t partition, uint8_t datab
         return p->databases == bit;
     for (uint32_t number = 0; number < p->numbers; number++) {
         struct chunk *c = chunk_at(p, number);
-        for (uint32_t i = 0; c != NULL && i < c->count; i++) {
+        for (uint32_t i = 0; c != nullptr && i < c->count; i++) {
             s->steps++;
             if (database_bit(entry_database(chunk_entries(c)[i])) == bit)
                 return true;

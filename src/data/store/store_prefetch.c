@@ -28,14 +28,14 @@ static void prefetch_tags(const struct chunk *c)
 /* Returns NULL if no key has the tag. c: or NULL. */
 static struct entry **first_slot_with(struct chunk *c, uint8_t tag)
 {
-    for (uint32_t first = 0; c != NULL && first < c->count; first += CHUNK_STEP) {
+    for (uint32_t first = 0; c != nullptr && first < c->count; first += CHUNK_STEP) {
         uint64_t matches = chunk_match(c->tags + first, tag);
         if (matches == 0)
             continue;
         uint32_t match = first + chunk_first_match(matches);
-        return match < c->count ? &chunk_entries(c)[match] : NULL;
+        return match < c->count ? &chunk_entries(c)[match] : nullptr;
     }
-    return NULL;
+    return nullptr;
 }
 
 /* entries: NULL = none; perhaps of another key, which does no harm. */
@@ -44,7 +44,7 @@ static void prefetch_parts(struct entry *const *entries, const struct bytes *par
     struct tree_node *roots[STORE_PREFETCH_MAX];
     bool hidden;
     for (size_t i = 0; i < count; i++)
-        roots[i] = entries[i] == NULL ? NULL : entry_root(entries[i], &hidden);
+        roots[i] = entries[i] == nullptr ? nullptr : entry_root(entries[i], &hidden);
     tree_prefetch(roots, parts, count);
 }
 
@@ -71,21 +71,21 @@ void store_prefetch(const struct store *s, uint8_t database, const struct bytes 
     }
     for (size_t i = 0; i < count; i++) {
         struct UT_hash_handle *hh = buckets[i]->hh_head;
-        chunks[i] = hh == NULL ? NULL : container_of(hh, struct chunk, hh);
-        if (hh != NULL)
+        chunks[i] = hh == nullptr ? nullptr : container_of(hh, struct chunk, hh);
+        if (hh != nullptr)
             prefetch_tags(chunks[i]);
     }
     for (size_t i = 0; i < count; i++) {
         slots[i] = first_slot_with(chunks[i], chunk_tag(hashes[i]));
-        if (slots[i] != NULL)
+        if (slots[i] != nullptr)
             __builtin_prefetch(slots[i]);
     }
     for (size_t i = 0; i < count; i++) {
-        entries[i] = slots[i] == NULL ? NULL : *slots[i];
-        if (entries[i] != NULL)
+        entries[i] = slots[i] == nullptr ? nullptr : *slots[i];
+        if (entries[i] != nullptr)
             prefetch_entry(entries[i]);
     }
-    if (parts != NULL)
+    if (parts != nullptr)
         prefetch_parts(entries, parts, count);
 }
 
@@ -104,11 +104,11 @@ void store_prefetch_partition(const struct store *s, uint32_t partition)
     if (p->keys > PREFETCH_PARTITION_KEYS)
         return;
     for (uint32_t i = 0; i < p->numbers; i++) {
-        if (chunk_at(p, i) != NULL)
+        if (chunk_at(p, i) != nullptr)
             prefetch_chunk(chunk_at(p, i));
     }
     for (uint32_t i = 0; i < p->numbers; i++) {
-        if (chunk_at(p, i) != NULL)
+        if (chunk_at(p, i) != nullptr)
             store_prefetch_entries(chunk_at(p, i));
     }
 }
@@ -123,9 +123,9 @@ void store_prefetch_small(const struct store *s, uint32_t group, uint64_t chosen
     for (; chosen != 0; chosen &= chosen - 1) {
         uint32_t p = group * STORE_GROUP_PARTITIONS + (uint32_t)__builtin_ctzll(chosen);
         const struct partition *tables[] = {&s->partitions[p],
-                                            s->dead == NULL ? NULL : &s->dead[p]};
+                                            s->dead == nullptr ? nullptr : &s->dead[p]};
         for (size_t i = 0; i < 2; i++) {
-            if (tables[i] == NULL || tables[i]->chunks == NULL)
+            if (tables[i] == nullptr || tables[i]->chunks == nullptr)
                 continue;
             chunks[count++] = tables[i]->chunks;
             __builtin_prefetch(tables[i]->buckets);

@@ -48,7 +48,7 @@ struct undo {
 __attribute__((always_inline)) static inline bool undo_note(struct undo *u, struct undo_step step)
 {
     struct undo_step *at = (void *)buffer_reserve(&u->steps, sizeof step);
-    if (at == NULL) {
+    if (at == nullptr) {
         u->lost = true;
         return false;
     }
@@ -61,7 +61,7 @@ __attribute__((always_inline)) static inline void undo_copy(struct undo *u, enum
                                                             const void *from, size_t size)
 {
     uint8_t *to = buffer_reserve(&u->bytes, size);
-    if (to == NULL) {
+    if (to == nullptr) {
         u->lost = true;
     } else if (undo_note(u, (struct undo_step){kind, (uint32_t)size, (void *)from})) {
         memcpy(to, from, size);
@@ -89,7 +89,7 @@ static inline void undo_copy_cell(struct undo *u, enum undo_kind kind, const str
 {
     size_t all = sizeof(struct anchor) + size;
     uint8_t *to = buffer_reserve(&u->bytes, all);
-    if (to == NULL) {
+    if (to == nullptr) {
         u->lost = true;
     } else if (undo_note(u, (struct undo_step){.kind = kind, .size = (uint32_t)all})) {
         memcpy(to, page_anchor(at->page), sizeof(struct anchor));

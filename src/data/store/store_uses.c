@@ -42,7 +42,7 @@ void store_set_use_offset(struct store *s, uint64_t offset_ms)
 uint64_t store_idle_s(struct store *s, const struct record *rec, uint64_t wall_ms)
 {
     struct entry *e = store_find_entry(s, rec->database, rec->key);
-    CHECK(e != NULL);
+    CHECK(e != nullptr);
     return idle_s(e, newest_write(s, e), (wall_ms + s->use_offset_ms) / 1000);
 }
 
@@ -71,7 +71,7 @@ unsigned store_entry_frequency(struct store *s, struct entry *e, uint64_t wall_m
 unsigned store_frequency(struct store *s, const struct record *rec, uint64_t wall_ms)
 {
     struct entry *e = store_find_entry(s, rec->database, rec->key);
-    CHECK(e != NULL);
+    CHECK(e != nullptr);
     return store_entry_frequency(s, e, wall_ms);
 }
 
@@ -96,7 +96,7 @@ void store_note_risen(struct store *s, const struct entry *e, unsigned frequency
         return;
     uint8_t *at = buffer_reserve(&s->risen, RISEN_HEAD_BYTES + size);
     s->risen.failed = false;
-    if (at == NULL)
+    if (at == nullptr)
         return;
     at[0] = entry_database(e);
     at[1] = (uint8_t)frequency;
@@ -114,7 +114,7 @@ struct buffer *store_risen(struct store *s)
 static bool has_counter(struct store *s, struct entry *e)
 {
     struct record rec;
-    if (e == NULL || entry_trim(e) != NULL)
+    if (e == nullptr || entry_trim(e) != nullptr)
         return false;
     entry_record(e, s->forest.origins, &rec);
     if ((e->size_and_flags & ENTRY_PARTS) != 0)
@@ -134,7 +134,7 @@ bool store_recall_some(struct store *s, uint64_t wall_ms, uint32_t budget)
         if (!s->recall.open)
             store_cursor_open(&s->recall, s, (s->recall.partition + 1) % STORE_PARTITIONS);
         struct entry *e = store_cursor_next_entry(&s->recall);
-        if (e == NULL) {
+        if (e == nullptr) {
             store_cursor_close(&s->recall);
             s->recall_left--;
         } else if ((e->used & ENTRY_TIME_MASK) != 0 && has_counter(s, e)) {

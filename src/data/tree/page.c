@@ -29,15 +29,15 @@ size_t page_total(const struct tree_page *p)
 
 struct tree_page *page_new(struct memory *m, size_t bytes, const struct anchor *anchor)
 {
-    uint8_t anchor_bytes = anchor == NULL ? 0 : sizeof *anchor;
+    uint8_t anchor_bytes = anchor == nullptr ? 0 : sizeof *anchor;
     size_t size = memory_usable(PAGE_HEAD_BYTES + bytes + anchor_bytes);
     CHECK(size <= INT32_MAX);
     struct tree_page *p = memory_alloc_as(m, size, memory_counted(size));
-    if (p == NULL)
-        return NULL;
+    if (p == nullptr)
+        return nullptr;
     *p = (struct tree_page){.size = (uint32_t)(size - PAGE_HEAD_BYTES - anchor_bytes),
                             .anchor_bytes = anchor_bytes};
-    if (anchor != NULL)
+    if (anchor != nullptr)
         page_set_anchor(p, anchor);
     return p;
 }
@@ -67,14 +67,14 @@ struct tree_page *page_join(struct memory *m, const struct tree_page *p,
                             const struct tree_page *next)
 {
     struct tree_page *both =
-        page_new(m, p->used + (next == NULL ? 0 : page_bytes_in(p, next)), page_anchor(p));
-    if (both == NULL)
-        return NULL;
+        page_new(m, p->used + (next == nullptr ? 0 : page_bytes_in(p, next)), page_anchor(p));
+    if (both == nullptr)
+        return nullptr;
     memcpy(both->cells, p->cells, p->used);
     both->node = p->node;
     both->last = p->last;
     both->used = p->used;
-    for (uint32_t at = 0; next != NULL && at < next->used; at += page_cell(next, at).size) {
+    for (uint32_t at = 0; next != nullptr && at < next->used; at += page_cell(next, at).size) {
         struct cell c;
         unsigned form = form_in(p, page_cell(next, at), &c);
         page_splice(both, both->used, false, cell_bytes_as(&c, form));
@@ -120,8 +120,8 @@ struct tree_page *page_part(struct memory *m, const struct tree_page *p, uint32_
                             uint32_t end, unsigned count)
 {
     struct tree_page *part = page_new(m, with_room(p, end - first), page_anchor(p));
-    if (part == NULL)
-        return NULL;
+    if (part == nullptr)
+        return nullptr;
     memcpy(part->cells, p->cells + first, end - first);
     part->node.count = (uint8_t)count;
     part->used = end - first;
@@ -134,9 +134,9 @@ struct tree_page *page_copy(struct memory *m, const struct tree_page *p, uint32_
 {
     size_t before = old ? cell_size(p->cells + offset) : 0;
     struct tree_page *copy = page_new(m, with_room(p, p->used + bytes - before),
-                                      old && p->anchor_bytes == 0 ? NULL : page_anchor(p));
-    if (copy == NULL)
-        return NULL;
+                                      old && p->anchor_bytes == 0 ? nullptr : page_anchor(p));
+    if (copy == nullptr)
+        return nullptr;
     memcpy(copy->cells, p->cells, offset);
     memcpy(copy->cells + offset + bytes, p->cells + offset + before, p->used - offset - before);
     copy->used = (uint32_t)(p->used + bytes - before);

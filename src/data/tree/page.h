@@ -50,7 +50,7 @@ static inline size_t memory_usable(size_t size)
 static inline void *memory_alloc_as(struct memory *m, size_t size, size_t counted)
 {
     void *pointer = allocator_alloc(m->allocator, size);
-    if (pointer != NULL)
+    if (pointer != nullptr)
         m->bytes += counted;
     return pointer;
 }

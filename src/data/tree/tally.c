@@ -99,7 +99,7 @@ void tally_sum(uint8_t *tally, uint8_t kind, struct bytes base)
 struct bytes tally_shown_since(struct bytes tally, uint8_t kind, uint64_t since, uint8_t *text)
 {
     if (record_kinds[kind].merge == KIND_DOUBLES_ADD)
-        return score_write(tally_score(tally, bytes_of(NULL, 0), since), text);
+        return score_write(tally_score(tally, bytes_of(nullptr, 0), since), text);
     return bytes_of(text, print_sum(tally, 0, since, text));
 }
 
@@ -158,14 +158,15 @@ static unsigned text_room(const struct needs *n, const struct tally_plan *plan)
 
 static inline bool stays(const struct tally_plan *plan, const struct share *share)
 {
-    return share->since >= plan->since && (plan->changed == NULL || share->id != plan->changed->id);
+    return share->since >= plan->since &&
+           (plan->changed == nullptr || share->id != plan->changed->id);
 }
 
 void tally_make(const struct tally_plan *plan, struct buffer *to)
 {
     struct needs needs = {.count = 0};
     unsigned count = plan->old.size == 0 ? 0 : tally_count(plan->old), kept = 0;
-    bool adds = plan->changed != NULL && plan->changed->stamp != 0;
+    bool adds = plan->changed != nullptr && plan->changed->stamp != 0;
     for (unsigned i = 0; i < count; i++) {
         struct share share = tally_share(plan->old, i);
         if (stays(plan, &share))
@@ -177,7 +178,7 @@ void tally_make(const struct tally_plan *plan, struct buffer *to)
     size_t base_at = tally_bytes(form, needs.count);
     size_t base_bytes = plan->kind == RECORD_COUNT ? 0 : plan->base.size;
     uint8_t *tally = buffer_reserve(to, base_at + base_bytes);
-    if (tally == NULL)
+    if (tally == nullptr)
         return;
     put_u16(tally, (uint16_t)needs.count);
     tally[TALLY_AT_FORM] = (uint8_t)form;

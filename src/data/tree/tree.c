@@ -20,13 +20,13 @@ struct sum tree_node_sum(const struct forest *f, struct tree_node *n)
 
 struct sum tree_sum(const struct tree *t)
 {
-    return t->root == NULL ? SUM_EMPTY : tree_node_sum(t->forest, t->root);
+    return t->root == nullptr ? SUM_EMPTY : tree_node_sum(t->forest, t->root);
 }
 
 uint64_t tree_oldest(const struct tree *t)
 {
     uint64_t oldest = UINT64_MAX;
-    if (t->root == NULL || t->root->level > 0)
+    if (t->root == nullptr || t->root->level > 0)
         return tree_sum(t).oldest;
     struct tree_page *p = as_page(t->root);
     for (uint32_t at = 0; at < p->used;) {
@@ -323,8 +323,8 @@ __attribute__((flatten)) static void find(const struct tree *t, const struct tar
     struct tree_node *n = t->root;
     at->height = at->slot = at->offset = 0;
     at->found = false;
-    at->page = NULL;
-    if (n == NULL)
+    at->page = nullptr;
+    if (n == nullptr)
         return;
     while (n->level > 0)
         n = descend(at, n, child_for(t->forest, as_inner(n), target));
@@ -356,7 +356,7 @@ __attribute__((flatten)) bool tree_find_end(const struct tree *t, const struct t
                                             struct tree_place *at)
 {
     struct tree_node *n = t->root;
-    if (n == NULL)
+    if (n == nullptr)
         return false;
     for (at->height = 0; n->level > 0;)
         n = descend(at, n, n->count - 1u);
@@ -425,18 +425,18 @@ void tree_prefetch(struct tree_node **nodes, const struct bytes *names, size_t c
     unsigned level = 0;
     CHECK(count <= TREE_PREFETCH_MAX);
     for (size_t i = 0; i < count; i++) {
-        if (nodes[i] != NULL)
+        if (nodes[i] != nullptr)
             __builtin_prefetch(nodes[i]);
     }
     for (size_t i = 0; i < count; i++) {
-        if (nodes[i] == NULL)
+        if (nodes[i] == nullptr)
             continue;
         if (nodes[i]->level == 0) {
             prefetch_page(as_page(nodes[i]));
             continue;
         }
         if (!guess_order(as_inner(nodes[i]), names[i], &orders[i])) {
-            nodes[i] = NULL;
+            nodes[i] = nullptr;
             continue;
         }
         level = nodes[i]->level > level ? nodes[i]->level : level;
@@ -444,7 +444,7 @@ void tree_prefetch(struct tree_node **nodes, const struct bytes *names, size_t c
     /* All trees go down one level before any node there is read. */
     for (; level > 0; level--) {
         for (size_t i = 0; i < count; i++) {
-            if (nodes[i] == NULL || nodes[i]->level != level)
+            if (nodes[i] == nullptr || nodes[i]->level != level)
                 continue;
             struct inner *n = as_inner(nodes[i]);
             unsigned k = child_at(n, orders[i]);
@@ -481,7 +481,7 @@ uint64_t tree_rank(const struct tree *t, const struct target *target)
 uint64_t tree_count_kind(const struct tree *t, uint8_t kind, uint64_t enough)
 {
     uint64_t first = part_order_of(kind, 0), count = 0;
-    if (t->root != NULL && t->root->level > 0 && tree_greatest_kind(t->root) == kind) {
+    if (t->root != nullptr && t->root->level > 0 && tree_greatest_kind(t->root) == kind) {
         struct inner *n = as_inner(t->root);
         for (unsigned i = n->node.count - 1u; i > 0 && n->children[i].order >= first; i--) {
             count += sums(n)[i].count;
@@ -501,7 +501,7 @@ uint64_t tree_bytes_before(const struct tree *t, uint64_t order)
         for (unsigned k = 0; k < at.above[i].index; k++)
             bytes += sums(at.above[i].node)[k].bytes;
     }
-    for (uint32_t offset = 0; at.page != NULL && offset < at.offset;) {
+    for (uint32_t offset = 0; at.page != nullptr && offset < at.offset;) {
         struct packed cell = page_cell(at.page, offset);
         bytes += cell_sum_at(cell, 0, t->forest->origins).bytes;
         offset += cell.size;
@@ -575,8 +575,8 @@ bool tree_at(const struct tree *t, uint64_t rank, struct tree_place *at)
     struct tree_node *n = t->root;
     at->height = 0;
     at->found = true;
-    at->page = NULL;
-    if (n == NULL)
+    at->page = nullptr;
+    if (n == nullptr)
         return false;
     while (n->level > 0) {
         const struct sum *sum = sums(as_inner(n));
@@ -596,8 +596,8 @@ bool tree_at(const struct tree *t, uint64_t rank, struct tree_place *at)
 
 uint64_t tree_bytes(struct tree_node *root)
 {
-    if (root == NULL || root->level == 0)
-        return root == NULL ? 0 : page_total(as_page(root));
+    if (root == nullptr || root->level == 0)
+        return root == nullptr ? 0 : page_total(as_page(root));
     const struct inner *n = as_inner(root);
     unsigned seen = 0, step = n->node.level == 1 ? 1 : (n->node.count + SAMPLES - 1) / SAMPLES;
     uint64_t bytes = 0;

@@ -17,8 +17,8 @@ static struct inner *inner_copy(struct forest *f, struct inner *from, unsigned f
                                 unsigned room)
 {
     struct inner *n = inner_new(f, from->node.level, room);
-    if (n == NULL)
-        return NULL;
+    if (n == nullptr)
+        return nullptr;
     n->node.count = (uint8_t)(end - first);
     memcpy(n->children, from->children + first, (end - first) * sizeof(struct child));
     memcpy(sums(n), sums(from) + first, (end - first) * sizeof(struct sum));
@@ -47,7 +47,7 @@ struct sum tree_written(const struct tree *t, struct tree_place *at, uint64_t or
 static int add_root(struct tree *t)
 {
     struct inner *n = inner_new(t->forest, t->root->level + 1u, 2);
-    if (n == NULL)
+    if (n == nullptr)
         return -ENOMEM;
     inner_insert(n, 0, (struct child){0, t->root}, tree_node_sum(t->forest, t->root));
     t->root = &n->node;
@@ -79,10 +79,10 @@ static int split_inner(struct tree *t, struct tree_place *at, unsigned depth)
     unsigned count = n->node.count, half = count / 2u;
     struct inner *left = inner_copy(t->forest, n, 0, half, room_for(half));
     struct inner *right = inner_copy(t->forest, n, half, count, room_for(count - half));
-    if (left == NULL || right == NULL) {
-        if (left != NULL)
+    if (left == nullptr || right == nullptr) {
+        if (left != nullptr)
             inner_free(t->forest, left);
-        if (right != NULL)
+        if (right != nullptr)
             inner_free(t->forest, right);
         return -ENOMEM;
     }
@@ -102,7 +102,7 @@ static int tree_make_room(struct tree *t, struct tree_place *at)
     struct inner *n = at->above[depth - 1].node;
     if (n->node.count == n->room) {
         struct inner *larger = inner_copy(t->forest, n, 0, n->node.count, room_for(n->node.count));
-        if (larger == NULL)
+        if (larger == nullptr)
             return -ENOMEM;
         link_node(t, at, depth - 1, &larger->node);
         at->above[depth - 1].node = larger;
@@ -120,10 +120,10 @@ static __attribute__((noinline)) int split_page(struct tree *t, struct tree_plac
     uint32_t middle = page_offset(at->page, i);
     struct tree_page *old = at->page, *left = page_part(m, old, 0, middle, i);
     struct tree_page *right = page_part(m, old, middle, old->used, old->node.count - i);
-    if (left == NULL || right == NULL) {
-        if (left != NULL)
+    if (left == nullptr || right == nullptr) {
+        if (left != nullptr)
             page_free(m, left);
-        if (right != NULL)
+        if (right != nullptr)
             page_free(m, right);
         return -ENOMEM;
     }
@@ -141,8 +141,8 @@ static struct tree_page *page_with(struct tree *t, const struct target *target, 
 {
     struct anchor unset = {{0}, 0};
     bool counter = target->order >> PART_ORDER_BITS == record_kinds[RECORD_COUNT].place;
-    struct tree_page *p = page_new(&t->forest->memory, size + more, counter ? NULL : &unset);
-    if (p != NULL)
+    struct tree_page *p = page_new(&t->forest->memory, size + more, counter ? nullptr : &unset);
+    if (p != nullptr)
         page_splice(p, 0, false, size);
     return p;
 }
@@ -155,9 +155,9 @@ static int put_here(struct tree *t, struct tree_place *at, size_t size)
     bool fits = used <= p->size && (at->found || p->anchor_bytes != 0);
     if (!fits || (at->found && page_wastes(p, used))) {
         struct tree_page *copy = page_copy(&t->forest->memory, p, at->offset, at->found, size);
-        if (copy == NULL && !fits)
+        if (copy == nullptr && !fits)
             return -ENOMEM;
-        if (copy != NULL) {
+        if (copy != nullptr) {
             link_node(t, at, at->height, &copy->node);
             at->page = copy;
             page_free(&t->forest->memory, p);
@@ -171,8 +171,8 @@ static int put_here(struct tree *t, struct tree_place *at, size_t size)
 /* Replaces the page of the place by one without room, unless out of memory. */
 static void fit_page(struct tree *t, struct tree_place *at)
 {
-    struct tree_page *fitted = page_join(&t->forest->memory, at->page, NULL);
-    if (fitted == NULL)
+    struct tree_page *fitted = page_join(&t->forest->memory, at->page, nullptr);
+    if (fitted == nullptr)
         return;
     link_node(t, at, at->height, &fitted->node);
     page_free(&t->forest->memory, at->page);
@@ -199,7 +199,7 @@ static __attribute__((noinline)) int put_beside(struct tree *t, struct tree_plac
     bool gets_room = appends && at->slot > ROOMY_CELLS && size <= PAGE_BYTES / 4;
     struct tree_page *p =
         page_with(t, target, size, gets_room ? page_bytes_max(at->page) - size : 0);
-    if (p == NULL)
+    if (p == nullptr)
         return -ENOMEM;
     struct inner *parent = at->above[at->height - 1].node;
     unsigned i = at->above[at->height - 1].index;
@@ -230,12 +230,12 @@ static bool is_outermost(const struct tree_place *at)
 static int put_step(struct tree *t, const struct target *target, struct tree_place *at, size_t size)
 {
     struct tree_page *p = at->page;
-    if (p == NULL) {
+    if (p == nullptr) {
         /* Cells that nearly fill a page may end in several, and would leave the room unused. */
         uint64_t more = t->forest->expected_bytes;
         at->page =
             page_with(t, target, size, size + more <= PAGE_BYTES - PAGE_BYTES / 8 ? more : 0);
-        if (at->page == NULL)
+        if (at->page == nullptr)
             return -ENOMEM;
         t->root = &at->page->node;
         return 0;
@@ -260,7 +260,7 @@ uint8_t *tree_put(struct tree *t, const struct target *target, struct tree_place
     while ((outcome = put_step(t, target, at, size)) == AGAIN)
         tree_find(t, target, at);
     if (outcome < 0)
-        return NULL;
+        return nullptr;
     at->found = true;
     return at->page->cells + at->offset;
 }
@@ -272,7 +272,7 @@ __attribute__((flatten)) int tree_write(struct tree *t, const struct target *tar
 {
     struct anchor own = {.origin = (uint8_t)c->origin};
     put_u64(own.stamp, c->stamp);
-    bool anchored = at->page != NULL && get_u64(page_anchor(at->page)->stamp) != 0;
+    bool anchored = at->page != nullptr && get_u64(page_anchor(at->page)->stamp) != 0;
     if (c->born != 0 && !c->counted && at->found &&
         at->page->node.count == 1) { /* others were born near it */
         put_u64(own.stamp, c->born);
@@ -282,7 +282,7 @@ __attribute__((flatten)) int tree_write(struct tree *t, const struct target *tar
     uint64_t from = get_u64(anchor->stamp);
     unsigned form = c->kind == RECORD_COUNT ? cell_flags(c) : cell_shortest(c, anchor);
     uint8_t *to = tree_put(t, target, at, cell_bytes_as(c, form));
-    if (to == NULL)
+    if (to == nullptr)
         return -ENOMEM;
     if (!anchored || at->page->node.count == 1) {
         if (form == CELL_REWRITTEN)
@@ -297,7 +297,7 @@ __attribute__((flatten)) int tree_write(struct tree *t, const struct target *tar
 
 void tree_drop_useless_roots(struct tree *t)
 {
-    while (t->root != NULL && t->root->level > 0 && t->root->count == 1) {
+    while (t->root != nullptr && t->root->level > 0 && t->root->count == 1) {
         struct inner *n = as_inner(t->root);
         t->root = n->children[0].node;
         inner_free(t->forest, n);
@@ -310,7 +310,7 @@ static void unlink_page(struct tree *t, struct tree_place *at)
     while (depth > 0 && at->above[depth - 1].node->node.count == 1)
         inner_free(t->forest, at->above[--depth].node);
     if (depth == 0)
-        t->root = NULL;
+        t->root = nullptr;
     else
         inner_remove(at->above[depth - 1].node, at->above[depth - 1].index);
 }
@@ -318,15 +318,15 @@ static void unlink_page(struct tree *t, struct tree_place *at)
 /* Returns the page after that of the place if the two can be joined, or NULL. */
 static struct tree_page *page_to_join(struct tree_place *at)
 {
-    struct inner *parent = at->height == 0 ? NULL : at->above[at->height - 1].node;
-    if (parent == NULL || at->above[at->height - 1].index + 1u == parent->node.count)
-        return NULL;
+    struct inner *parent = at->height == 0 ? nullptr : at->above[at->height - 1].node;
+    if (parent == nullptr || at->above[at->height - 1].index + 1u == parent->node.count)
+        return nullptr;
     struct tree_page *next = as_page(parent->children[at->above[at->height - 1].index + 1].node);
     const struct tree_page *p = at->page;
     bool fits = p->used + next->used <= page_bytes_max(next) / 2 &&
                 (size_t)p->node.count + next->node.count <= page_cells_max(next) &&
                 p->used + page_bytes_in(p, next) <= page_bytes_max(next);
-    return fits ? next : NULL;
+    return fits ? next : nullptr;
 }
 
 void tree_shrink_page(struct tree *t, struct tree_place *at)
@@ -337,11 +337,11 @@ void tree_shrink_page(struct tree *t, struct tree_place *at)
         return;
     struct tree_page *next = page_to_join(at);
     struct tree_page *joined = page_join(m, p, next);
-    if (joined == NULL)
+    if (joined == nullptr)
         return;
     link_node(t, at, at->height, &joined->node);
     page_free(m, p);
-    if (next == NULL)
+    if (next == nullptr)
         return;
     struct inner *parent = at->above[at->height - 1].node;
     unsigned i = at->above[at->height - 1].index;
@@ -396,7 +396,7 @@ int tree_put_page(struct tree *t, const struct target *first, struct tree_page *
 {
     struct tree_place at;
     int outcome = AGAIN;
-    if (t->root == NULL) {
+    if (t->root == nullptr) {
         t->root = &page->node;
         return 0;
     }

@@ -29,8 +29,8 @@ static inline size_t inner_bytes(unsigned room)
 static inline struct inner *inner_new(struct forest *f, unsigned level, unsigned room)
 {
     struct inner *n = memory_alloc(&f->memory, inner_bytes(room));
-    if (n == NULL)
-        return NULL;
+    if (n == nullptr)
+        return nullptr;
     n->node = (struct tree_node){.level = (uint8_t)level};
     n->room = (uint8_t)room;
     return n;

@@ -17,13 +17,13 @@ static struct topic *absent_topic(struct absent_subscribers *a, const struct top
 static void absent_at_least(struct absent_subscribers *a, const struct topic *theirs)
 {
     struct topic *topic = absent_topic(a, theirs);
-    if (topic != NULL && topic->clients < theirs->clients)
+    if (topic != nullptr && topic->clients < theirs->clients)
         topic->clients = theirs->clients;
 }
 
 void absent_subscribers_take(const struct link *l)
 {
-    if (l == NULL || l->role != LINK_RECEIVER || l->member == NULL)
+    if (l == nullptr || l->role != LINK_RECEIVER || l->member == nullptr)
         return;
     const struct election *e = &l->mesh->election;
     struct absent_subscribers *a = &l->mesh->absent;
@@ -33,7 +33,7 @@ void absent_subscribers_take(const struct link *l)
     a->change = e->changes;
     a->until_mono_ms = 0;
     for (uint32_t kind = 0; kind < TOPIC_KINDS; kind++) {
-        for (const struct topic *t = l->topics.all[kind]; t != NULL; t = t->hh.next)
+        for (const struct topic *t = l->topics.all[kind]; t != nullptr; t = t->hh.next)
             absent_at_least(a, t);
     }
 }
@@ -48,14 +48,14 @@ void absent_subscribers_add(struct mesh *mesh, const struct topic *topic)
 {
     struct topic *absent = absent_topic(&mesh->absent, topic);
     mesh->absent.until_mono_ms = 0;
-    if (absent != NULL)
+    if (absent != nullptr)
         absent->clients++;
 }
 
 void absent_subscribers_subtract(struct mesh *mesh, const struct topic *topic)
 {
     struct topic *absent = topics_find(&mesh->absent.topics, topic->kind, topic_name(topic));
-    if (absent == NULL)
+    if (absent == nullptr)
         return;
     if (absent->clients > 1)
         absent->clients--;
@@ -66,11 +66,11 @@ void absent_subscribers_subtract(struct mesh *mesh, const struct topic *topic)
 void absent_subscribers_tick(struct mesh *mesh, struct moment now)
 {
     struct absent_subscribers *a = &mesh->absent;
-    if (mesh->election.leader == NULL || a->until_mono_ms == 0)
+    if (mesh->election.leader == nullptr || a->until_mono_ms == 0)
         a->until_mono_ms = now.mono_ms + replica_resume_ms(mesh->replica);
     if (now.mono_ms < a->until_mono_ms)
         return;
     topics_close(&a->topics);
-    a->member = NULL;
+    a->member = nullptr;
     a->change = 0;
 }

@@ -29,10 +29,10 @@ bool compression_is_on(const struct link *l)
 
 static bool ensure_encoder(struct compression *c)
 {
-    if (c->encoder != NULL)
+    if (c->encoder != nullptr)
         return true;
     c->encoder = ZSTD_createCCtx();
-    if (c->encoder == NULL)
+    if (c->encoder == nullptr)
         return false;
     ZSTD_CCtx_setParameter(c->encoder, ZSTD_c_compressionLevel, COMPRESSION_LEVEL);
     ZSTD_CCtx_setParameter(c->encoder, ZSTD_c_windowLog, COMPRESSION_WINDOW_LOG);
@@ -47,7 +47,7 @@ static bool compress_piece(struct compression *c, struct buffer *plain, struct b
         from.size = COMPRESSION_PIECE_BYTES;
     size_t begun = frame_begin(out), room = ZSTD_COMPRESSBOUND(from.size);
     ZSTD_outBuffer to = {buffer_reserve(out, room), room, 0};
-    if (to.dst == NULL || ZSTD_compressStream2(c->encoder, &to, &from, ZSTD_e_flush) != 0)
+    if (to.dst == nullptr || ZSTD_compressStream2(c->encoder, &to, &from, ZSTD_e_flush) != 0)
         return false;
     buffer_added(out, to.pos);
     frame_end(out, begun, FRAME_COMPRESSED);
@@ -75,10 +75,10 @@ void compression_apply(struct link *l)
 
 static bool ensure_decoder(struct compression *c)
 {
-    if (c->decoder != NULL)
+    if (c->decoder != nullptr)
         return true;
     c->decoder = ZSTD_createDCtx();
-    if (c->decoder == NULL)
+    if (c->decoder == nullptr)
         return false;
     ZSTD_DCtx_setParameter(c->decoder, ZSTD_d_windowLogMax, COMPRESSION_WINDOW_LOG);
     return true;
@@ -91,12 +91,12 @@ void link_on_compressed(struct link *l, struct moment now, struct frame_reader *
     ZSTD_inBuffer from = {payload->rest.data, payload->rest.size, 0};
     (void)now;
     /* The decoders for the formats before zstd 1.0 ignore the limit of the window. */
-    if (c->decoder == NULL && frame_read_u32(payload) != ZSTD_MAGICNUMBER) {
+    if (c->decoder == nullptr && frame_read_u32(payload) != ZSTD_MAGICNUMBER) {
         payload->failed = true;
         return;
     }
     ZSTD_outBuffer to = {buffer_reserve(&c->expanded, room), room, 0};
-    if (to.dst == NULL || !ensure_decoder(c)) {
+    if (to.dst == nullptr || !ensure_decoder(c)) {
         link_fail(l, "out of memory");
         return;
     }

@@ -12,7 +12,7 @@ _Static_assert(AT_ZERO + 3 == FRAME_HEADER_BYTES, "the header ends with three ze
 size_t frame_begin(struct buffer *out)
 {
     size_t begun = buffer_size(out);
-    if (buffer_reserve(out, FRAME_HEADER_BYTES) != NULL)
+    if (buffer_reserve(out, FRAME_HEADER_BYTES) != nullptr)
         buffer_added(out, FRAME_HEADER_BYTES);
     return begun;
 }
@@ -79,7 +79,7 @@ static const uint8_t *frame_take(struct frame_reader *r, size_t size)
 {
     if (r->failed || r->rest.size < size) {
         r->failed = true;
-        return NULL;
+        return nullptr;
     }
     const uint8_t *at = r->rest.data;
     r->rest = bytes_of(at + size, r->rest.size - size);
@@ -89,26 +89,26 @@ static const uint8_t *frame_take(struct frame_reader *r, size_t size)
 uint16_t frame_read_u16(struct frame_reader *r)
 {
     const uint8_t *at = frame_take(r, 2);
-    return at == NULL ? 0 : get_u16(at);
+    return at == nullptr ? 0 : get_u16(at);
 }
 
 uint32_t frame_read_u32(struct frame_reader *r)
 {
     const uint8_t *at = frame_take(r, 4);
-    return at == NULL ? 0 : get_u32(at);
+    return at == nullptr ? 0 : get_u32(at);
 }
 
 uint64_t frame_read_u64(struct frame_reader *r)
 {
     const uint8_t *at = frame_take(r, 8);
-    return at == NULL ? 0 : get_u64(at);
+    return at == nullptr ? 0 : get_u64(at);
 }
 
 struct bytes frame_read_text(struct frame_reader *r)
 {
     size_t size = frame_read_u16(r);
     const uint8_t *at = frame_take(r, size);
-    return at == NULL ? bytes_of(NULL, 0) : bytes_of(at, size);
+    return at == nullptr ? bytes_of(nullptr, 0) : bytes_of(at, size);
 }
 
 void frame_put_u16(struct buffer *out, uint16_t value)

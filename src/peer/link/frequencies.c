@@ -9,7 +9,7 @@
 /* As a message, the frame follows the writes that have created its keys. */
 static void send_to(struct link *l, struct bytes risen)
 {
-    if (l == NULL || l->state != LINK_LIVE ||
+    if (l == nullptr || l->state != LINK_LIVE ||
         buffer_size(&l->messages) >= FREQUENCIES_WAITING_BYTES)
         return;
     size_t begun = frame_begin(&l->messages);
@@ -22,7 +22,7 @@ static void send_to(struct link *l, struct bytes risen)
 /* A peer that has restarted or was cut off would take the popular keys for old ones, and evict them first. */
 static void notice_catching_up(struct link *l)
 {
-    if (l == NULL || l->state != LINK_LIVE)
+    if (l == nullptr || l->state != LINK_LIVE)
         return;
     bool has_keys = !l->delta_out.active || l->delta_out.scrub;
     if (has_keys && !l->has_frequencies)

@@ -15,8 +15,8 @@
 static struct link *messages_link(const struct member *m)
 {
     struct link *l = m->sender;
-    bool open = l != NULL && (l->state == LINK_HOLD || l->state == LINK_LIVE);
-    return open ? l : NULL;
+    bool open = l != nullptr && (l->state == LINK_HOLD || l->state == LINK_LIVE);
+    return open ? l : nullptr;
 }
 
 static void put_clients(struct link *l, const struct topic *topic)
@@ -36,7 +36,7 @@ void messages_tell_clients(struct mesh *mesh, const struct topic *topic)
 {
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         struct link *l = messages_link(mesh->members.list[i]);
-        if (l != NULL)
+        if (l != nullptr)
             put_clients(l, topic);
     }
 }
@@ -45,7 +45,7 @@ void messages_begin(struct link *l)
 {
     for (uint32_t kind = 0; kind < TOPIC_KINDS; kind++) {
         const struct topic *topic = l->mesh->topics.all[kind];
-        for (; topic != NULL && l->state != LINK_CLOSED; topic = topic->hh.next)
+        for (; topic != nullptr && l->state != LINK_CLOSED; topic = topic->hh.next)
             put_clients(l, topic);
     }
 }
@@ -53,12 +53,12 @@ void messages_begin(struct link *l)
 bool messages_send_to(const struct member *member, struct moment now, const struct message *m)
 {
     struct link *l = messages_link(member);
-    if (l == NULL)
+    if (l == nullptr)
         return false;
     size_t waiting = buffer_size(&l->messages);
     if (waiting > 0 && waiting + m->text.size > MESSAGES_WAITING_BYTES) {
         notice_warn_once(
-            &l->replica->notices, now.mono_ms, NULL,
+            &l->replica->notices, now.mono_ms, nullptr,
             "%s misses messages of PUBLISH: the link to it is too slow, and %u MiB are queued; "
             "check that node, or publish in smaller bursts",
             l->member->name, MESSAGES_WAITING_BYTES >> 20);
@@ -79,8 +79,9 @@ uint64_t messages_send(struct mesh *mesh, struct moment now, const struct messag
     uint64_t clients = 0;
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct member *member = mesh->members.list[i];
-        const size_t before = member->sender != NULL ? buffer_size(&member->sender->messages) : 0;
-        if (!messages_send_to(member, now, m) || member->receiver == NULL)
+        const size_t before =
+            member->sender != nullptr ? buffer_size(&member->sender->messages) : 0;
+        if (!messages_send_to(member, now, m) || member->receiver == nullptr)
             continue;
         const uint64_t audience = topics_audience(&member->receiver->topics, m->kind, m->channel);
         /* The peer still gets it, because the news of a subscriber may be on its way. */
@@ -143,10 +144,10 @@ void link_on_subscribers(struct link *l, struct moment now, struct frame_reader 
         absent_subscribers_take(l);
     struct topic *topic = clients > 0 ? topics_add(&l->topics, (enum topic_kind)kind, name)
                                       : topics_find(&l->topics, (enum topic_kind)kind, name);
-    bool has_more = topic != NULL && clients > topic->clients;
-    if (topic != NULL && clients == 0)
+    bool has_more = topic != nullptr && clients > topic->clients;
+    if (topic != nullptr && clients == 0)
         topics_remove(&l->topics, topic);
-    else if (topic != NULL)
+    else if (topic != nullptr)
         topic->clients = clients;
     else if (clients > 0)
         link_fail(l, "out of memory");
@@ -204,7 +205,7 @@ size_t messages_read(struct bytes arrived, struct message *m)
 
 static bool was_heard_lately(const struct link *l)
 {
-    return l != NULL && l->now.mono_ms < l->heard_mono_ms + l->replica->config.leader_timeout_ms;
+    return l != nullptr && l->now.mono_ms < l->heard_mono_ms + l->replica->config.leader_timeout_ms;
 }
 
 /* index: of a member, or members.count for the absent subscribers, which count at the leader. NULL if none count. The subscribers of
@@ -213,13 +214,13 @@ static const struct topics *topics_elsewhere(const struct mesh *mesh, uint32_t i
 {
     bool leads = election_is_leader(&mesh->election);
     if (index == mesh->members.count)
-        return leads ? &mesh->absent.topics : NULL;
+        return leads ? &mesh->absent.topics : nullptr;
     const struct member *m = mesh->members.list[index];
     if (leads && m == mesh->absent.member)
-        return NULL;
+        return nullptr;
     bool is_frozen = mesh->election.self.leader_port != 0 && !was_heard_lately(m->receiver) &&
                      !was_heard_lately(m->sender);
-    return m->receiver == NULL || is_frozen ? NULL : &m->receiver->topics;
+    return m->receiver == nullptr || is_frozen ? nullptr : &m->receiver->topics;
 }
 
 uint64_t messages_clients(const struct mesh *mesh, enum topic_kind kind, struct bytes name)
@@ -227,8 +228,8 @@ uint64_t messages_clients(const struct mesh *mesh, enum topic_kind kind, struct 
     uint64_t clients = 0;
     for (uint32_t i = 0; i <= mesh->members.count; i++) {
         const struct topics *theirs = topics_elsewhere(mesh, i);
-        const struct topic *topic = theirs == NULL ? NULL : topics_find(theirs, kind, name);
-        clients += topic == NULL ? 0 : topic->clients;
+        const struct topic *topic = theirs == nullptr ? nullptr : topics_find(theirs, kind, name);
+        clients += topic == nullptr ? 0 : topic->clients;
     }
     return clients;
 }
@@ -238,7 +239,7 @@ uint64_t messages_audience(const struct mesh *mesh, const struct message *m)
     uint64_t clients = 0;
     for (uint32_t i = 0; i <= mesh->members.count; i++) {
         const struct topics *theirs = topics_elsewhere(mesh, i);
-        clients += theirs == NULL ? 0 : topics_audience(theirs, m->kind, m->channel);
+        clients += theirs == nullptr ? 0 : topics_audience(theirs, m->kind, m->channel);
     }
     return clients;
 }
@@ -246,10 +247,10 @@ uint64_t messages_audience(const struct mesh *mesh, const struct message *m)
 /* Returns true if the topic is one of this node, or of a member before `end`. */
 static bool is_named_before(const struct mesh *mesh, const struct topic *topic, uint32_t end)
 {
-    bool found = topics_find(&mesh->topics, topic->kind, topic_name(topic)) != NULL;
+    bool found = topics_find(&mesh->topics, topic->kind, topic_name(topic)) != nullptr;
     for (uint32_t i = 0; i < end && !found; i++) {
         const struct topics *theirs = topics_elsewhere(mesh, i);
-        found = theirs != NULL && topics_find(theirs, topic->kind, topic_name(topic)) != NULL;
+        found = theirs != nullptr && topics_find(theirs, topic->kind, topic_name(topic)) != nullptr;
     }
     return found;
 }
@@ -262,11 +263,11 @@ static void append_name(struct buffer *names, const struct topic *topic)
 
 void messages_topics(const struct mesh *mesh, enum topic_kind kind, struct buffer *names)
 {
-    for (const struct topic *t = mesh->topics.all[kind]; t != NULL; t = t->hh.next)
+    for (const struct topic *t = mesh->topics.all[kind]; t != nullptr; t = t->hh.next)
         append_name(names, t);
     for (uint32_t i = 0; i <= mesh->members.count; i++) {
         const struct topics *theirs = topics_elsewhere(mesh, i);
-        for (const struct topic *t = theirs == NULL ? NULL : theirs->all[kind]; t != NULL;
+        for (const struct topic *t = theirs == nullptr ? nullptr : theirs->all[kind]; t != nullptr;
              t = t->hh.next) {
             if (!is_named_before(mesh, t, i))
                 append_name(names, t);

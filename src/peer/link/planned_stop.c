@@ -40,5 +40,5 @@ void planned_stop_hear(struct link *l, unsigned flags)
 
 bool planned_stop_is_announced(const struct member *m)
 {
-    return m != NULL && m->stopped_run != 0 && m->stopped_run == m->run;
+    return m != nullptr && m->stopped_run != 0 && m->stopped_run == m->run;
 }

@@ -55,5 +55,5 @@ void link_on_report(struct link *l, struct moment now, struct frame_reader *payl
 
 struct bytes report_of(const struct member *m)
 {
-    return m->receiver != NULL ? buffer_bytes(&m->receiver->report.text) : bytes_text("");
+    return m->receiver != nullptr ? buffer_bytes(&m->receiver->report.text) : bytes_text("");
 }

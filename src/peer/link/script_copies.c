@@ -18,8 +18,8 @@ uint64_t script_copy_id(const char *sha)
 
 static struct script_copy *copy_of_id(const struct script_copies *copies, uint64_t id)
 {
-    struct script_copy *c = NULL;
-    for (size_t shelf = 0; c == NULL && shelf < SCRIPT_SHELVES; shelf++)
+    struct script_copy *c = nullptr;
+    for (size_t shelf = 0; c == nullptr && shelf < SCRIPT_SHELVES; shelf++)
         HASH_FIND(hh, copies->shelves[shelf], &id, sizeof id, c);
     return c;
 }
@@ -33,7 +33,7 @@ const struct script_copy *script_copies_find_sha(const struct script_copies *cop
                                                  const char *sha)
 {
     const struct script_copy *c = copy_of_id(copies, script_copy_id(sha));
-    return c != NULL && memcmp(c->sha, sha, sizeof c->sha) == 0 ? c : NULL;
+    return c != nullptr && memcmp(c->sha, sha, sizeof c->sha) == 0 ? c : nullptr;
 }
 
 static void remove_copy(struct script_copies *copies, struct script_copy **shelf,
@@ -47,7 +47,7 @@ static void remove_copy(struct script_copies *copies, struct script_copy **shelf
 void script_copies_close(struct script_copies *copies)
 {
     for (size_t shelf = 0; shelf < SCRIPT_SHELVES; shelf++) {
-        while (copies->shelves[shelf] != NULL)
+        while (copies->shelves[shelf] != nullptr)
             remove_copy(copies, &copies->shelves[shelf], copies->shelves[shelf]);
     }
 }
@@ -58,23 +58,23 @@ const struct script_copy *script_copies_keep(struct script_copies *copies, const
     struct script_copy *c = allocator_alloc(copies->allocator, sizeof *c + text.size);
     struct script_copy *older = copy_of_id(copies, script_copy_id(sha));
     bool oom = false;
-    if (c == NULL)
-        return NULL;
+    if (c == nullptr)
+        return nullptr;
     *c = (struct script_copy){.id = script_copy_id(sha), .shelf = shelf, .size = text.size};
     memcpy(c->sha, sha, sizeof c->sha);
     if (text.size > 0)
         memcpy(c->text, text.data, text.size);
-    if (older != NULL) {
+    if (older != nullptr) {
         c->shelf = older->shelf > shelf ? older->shelf : shelf;
         remove_copy(copies, &copies->shelves[older->shelf], older);
     }
     struct script_copy **all = &copies->shelves[c->shelf];
-    while (*all != NULL && copies->bytes[c->shelf] + sizeof *c + c->size > SCRIPT_SHELF_BYTES)
+    while (*all != nullptr && copies->bytes[c->shelf] + sizeof *c + c->size > SCRIPT_SHELF_BYTES)
         remove_copy(copies, all, *all);
     HASH_ADD(hh, *all, id, sizeof c->id, c);
     if (oom) {
         allocator_free(copies->allocator, c);
-        return NULL;
+        return nullptr;
     }
     copies->bytes[c->shelf] += sizeof *c + c->size;
     c->added_at = copies->added[c->shelf] += sizeof *c + c->size;

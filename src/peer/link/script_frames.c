@@ -8,12 +8,12 @@
 /* A peer that misses a copy only closes some connections when it leads. c: NULL = only the flushes. */
 static void put_copy(struct link *l, const struct script_copy *c)
 {
-    if (l == NULL || (l->state != LINK_HOLD && l->state != LINK_LIVE) ||
+    if (l == nullptr || (l->state != LINK_HOLD && l->state != LINK_LIVE) ||
         buffer_size(&l->messages) > MESSAGES_WAITING_BYTES / 2)
         return;
     size_t begun = frame_begin(&l->messages);
     frame_put_u64(&l->messages, l->mesh->scripts.flushes);
-    if (c != NULL) {
+    if (c != nullptr) {
         frame_put_u16(&l->messages, (uint16_t)c->shelf);
         buffer_append(&l->messages, bytes_of(c->sha, sizeof c->sha));
         buffer_append(&l->messages, bytes_of(c->text, c->size));
@@ -35,12 +35,12 @@ void script_copies_use(struct mesh *mesh, const char *sha, const struct bytes *t
 {
     struct script_copies *copies = &mesh->scripts;
     const struct script_copy *c = script_copies_find_sha(copies, sha);
-    if (c == NULL
-            ? text == NULL || text->size > SCRIPT_COPY_BYTES_MAX
+    if (c == nullptr
+            ? text == nullptr || text->size > SCRIPT_COPY_BYTES_MAX
             : c->shelf >= shelf && copies->added[c->shelf] - c->added_at < SCRIPT_SHELF_BYTES / 2)
         return;
-    c = script_copies_keep(copies, sha, c == NULL ? *text : bytes_of(c->text, c->size), shelf);
-    if (c != NULL)
+    c = script_copies_keep(copies, sha, c == nullptr ? *text : bytes_of(c->text, c->size), shelf);
+    if (c != nullptr)
         send_copy(mesh, c);
 }
 
@@ -48,16 +48,16 @@ void script_copies_flush(struct mesh *mesh)
 {
     script_copies_close(&mesh->scripts);
     mesh->scripts.flushes++;
-    send_copy(mesh, NULL);
+    send_copy(mesh, nullptr);
 }
 
 void script_copies_begin(struct link *l)
 {
     const struct script_copies *copies = &l->mesh->scripts;
     if (copies->flushes > 0)
-        put_copy(l, NULL);
+        put_copy(l, nullptr);
     for (size_t shelf = 0; shelf < SCRIPT_SHELVES; shelf++) {
-        for (const struct script_copy *c = copies->shelves[shelf]; c != NULL; c = c->hh.next)
+        for (const struct script_copy *c = copies->shelves[shelf]; c != nullptr; c = c->hh.next)
             put_copy(l, c);
     }
 }

@@ -83,7 +83,7 @@ const struct sync_request *sync_request_take_unsent(struct link *l)
             return &l->syncs[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 bool sync_request_take_synced(struct link *l)

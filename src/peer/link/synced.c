@@ -31,7 +31,7 @@ static struct synced_voter *synced_find(struct mesh *mesh, uint64_t id)
         if (mesh->election.peers_synced.voters[i].id == id)
             return &mesh->election.peers_synced.voters[i];
     }
-    return NULL;
+    return nullptr;
 }
 
 static bool synced_is_voter(const struct mesh *mesh, uint64_t id)
@@ -48,7 +48,7 @@ static bool synced_is_voter(const struct mesh *mesh, uint64_t id)
 static struct synced_voter *synced_row_for(struct mesh *mesh, uint64_t id)
 {
     struct synced_voter *v = synced_find(mesh, id);
-    for (uint32_t i = 0; i < ROSTER_ROWS_MAX && v == NULL; i++) {
+    for (uint32_t i = 0; i < ROSTER_ROWS_MAX && v == nullptr; i++) {
         if (!synced_is_voter(mesh, mesh->election.peers_synced.voters[i].id)) {
             v = &mesh->election.peers_synced.voters[i];
             *v = (struct synced_voter){.id = id};
@@ -61,8 +61,8 @@ static struct synced_voter *synced_row_for(struct mesh *mesh, uint64_t id)
 static struct synced_voter *synced_meet(const struct link *l)
 {
     uint64_t id = l->profile.identity.id;
-    struct synced_voter *v = synced_is_voter(l->mesh, id) ? synced_row_for(l->mesh, id) : NULL;
-    if (v != NULL)
+    struct synced_voter *v = synced_is_voter(l->mesh, id) ? synced_row_for(l->mesh, id) : nullptr;
+    if (v != nullptr)
         v->linked_run = l->origin;
     return v;
 }
@@ -115,8 +115,8 @@ void synced_restore(struct mesh *mesh, uint64_t stamp, struct bytes text)
 {
     struct synced_voter read;
     struct synced_voter *v =
-        synced_parse(stamp, text, &read) ? synced_row_for(mesh, read.id) : NULL;
-    if (v != NULL)
+        synced_parse(stamp, text, &read) ? synced_row_for(mesh, read.id) : nullptr;
+    if (v != nullptr)
         v->at = v->saved = read.at;
 }
 
@@ -127,14 +127,15 @@ void synced_judge_peer(struct link *l, uint64_t mono_ms)
 {
     char text[SYNCED_TEXT_BYTES];
     const struct synced_voter *v = synced_meet(l);
-    if (v == NULL || v->run == l->origin || !oplog_is_before(oplog_position_of(&l->vector), v->at))
+    if (v == nullptr || v->run == l->origin ||
+        !oplog_is_before(oplog_position_of(&l->vector), v->at))
         return;
     size_t begun = frame_begin(&l->out);
     frame_put_u64(&l->out, v->at.stamp);
     frame_put_text(&l->out, bytes_text(SYNCED_NAME));
     frame_put_text(&l->out, bytes_text(synced_text(v->id, v->at.term, text)));
     frame_end(&l->out, begun, FRAME_SETTING);
-    notice_warn_once(&l->replica->notices, mono_ms, NULL,
+    notice_warn_once(&l->replica->notices, mono_ms, nullptr,
                      "%s lacks writes that it had synced, as after a start from an old image of "
                      "its disk. Next time, give it an empty disk",
                      l->member->name);

@@ -19,7 +19,7 @@ void topics_init(struct topics *t, struct allocator *allocator, uint64_t seed)
 void topics_close(struct topics *t)
 {
     for (uint32_t kind = 0; kind < TOPIC_KINDS; kind++) {
-        while (t->all[kind] != NULL)
+        while (t->all[kind] != nullptr)
             topics_remove(t, t->all[kind]);
     }
 }
@@ -36,8 +36,8 @@ static unsigned topics_hash(const struct topics *t, struct bytes name)
 
 struct topic *topics_find(const struct topics *t, enum topic_kind kind, struct bytes name)
 {
-    struct topic *found = NULL;
-    if (t->all[kind] != NULL)
+    struct topic *found = nullptr;
+    if (t->all[kind] != nullptr)
         HASH_FIND_BYHASHVALUE(hh, t->all[kind], name.data, (unsigned)name.size,
                               topics_hash(t, name), found);
     return found;
@@ -58,34 +58,34 @@ static void topic_free(struct topics *t, struct topic *topic)
 static struct topic *topic_new(struct topics *t, enum topic_kind kind, struct bytes name)
 {
     struct topic *topic = allocator_zalloc(t->allocator, sizeof *topic + name.size);
-    if (topic == NULL)
-        return NULL;
+    if (topic == nullptr)
+        return nullptr;
     topic->kind = kind;
     list_init(&topic->subscriptions);
     if (name.size > 0)
         memcpy(topic->name, name.data, name.size);
-    bool made = glob_init(&topic->glob, kind == TOPIC_PATTERN ? name : bytes_of(NULL, 0), false,
+    bool made = glob_init(&topic->glob, kind == TOPIC_PATTERN ? name : bytes_of(nullptr, 0), false,
                           t->allocator);
     if (made)
         return topic;
     topic_free(t, topic);
-    return NULL;
+    return nullptr;
 }
 
 struct topic *topics_add(struct topics *t, enum topic_kind kind, struct bytes name)
 {
     bool oom = false;
     struct topic *topic = topics_find(t, kind, name);
-    if (topic != NULL)
+    if (topic != nullptr)
         return topic;
     topic = topic_new(t, kind, name);
-    if (topic == NULL)
-        return NULL;
+    if (topic == nullptr)
+        return nullptr;
     HASH_ADD_KEYPTR_BYHASHVALUE(hh, t->all[kind], topic->name, name.size, topics_hash(t, name),
                                 topic);
     if (oom) {
         topic_free(t, topic);
-        return NULL;
+        return nullptr;
     }
     t->bytes += topic_bytes(topic);
     return topic;
@@ -102,9 +102,9 @@ void topics_remove(struct topics *t, struct topic *topic)
 uint64_t topics_audience(const struct topics *t, enum topic_kind kind, struct bytes channel)
 {
     const struct topic *topic = topics_find(t, kind, channel);
-    uint64_t clients = topic == NULL ? 0 : topic->clients;
-    topic = kind == TOPIC_CHANNEL ? t->all[TOPIC_PATTERN] : NULL;
-    for (; topic != NULL; topic = topic->hh.next) {
+    uint64_t clients = topic == nullptr ? 0 : topic->clients;
+    topic = kind == TOPIC_CHANNEL ? t->all[TOPIC_PATTERN] : nullptr;
+    for (; topic != nullptr; topic = topic->hh.next) {
         if (glob_matches(&topic->glob, channel))
             clients += topic->clients;
     }

@@ -41,7 +41,7 @@ bool unfinished_restore_exists(const struct mesh *mesh)
 void unfinished_restore_tick(struct mesh *mesh, struct moment now)
 {
     if (unfinished_restore_exists(mesh))
-        notice_warn_once(&mesh->replica->notices, now.mono_ms, NULL,
+        notice_warn_once(&mesh->replica->notices, now.mono_ms, nullptr,
                          "a restore, import or rewind was interrupted, so keys may be missing or "
                          "outdated; run it again");
 }

@@ -69,7 +69,7 @@ static void versions_refuse(struct link *l, struct moment now)
     m->outdated_run = l->origin;
     versions_describe(bytes_text(m->name), reason);
     link_refuse(l, now, REFUSED_VERSION, bytes_text(m->name), reason);
-    if (other != NULL)
+    if (other != nullptr)
         link_fail(other, "%s", "");
 }
 

@@ -17,7 +17,7 @@ bool blank_is_this_node(const struct mesh *mesh)
 {
     for (uint32_t i = 0; i < mesh->members.count && mesh->began_new; i++) {
         const struct member *m = mesh->members.list[i];
-        if (m->receiver == NULL && member_counts(m) && blank_lacks_data_of(mesh->replica, m))
+        if (m->receiver == nullptr && member_counts(m) && blank_lacks_data_of(mesh->replica, m))
             return true;
     }
     return mesh->replica->refilling;

@@ -11,7 +11,7 @@ void expect_note_voters(struct mesh *mesh)
     const struct roster *roster = &r->log.committed.roster;
     const struct roster_row *own = roster_find(roster, r->config.name);
     uint32_t forgotten = 0;
-    if (!roster_has_voter(roster, &r->log.identity) && (own == NULL || own->run != r->origin))
+    if (!roster_has_voter(roster, &r->log.identity) && (own == nullptr || own->run != r->origin))
         return;
     for (uint32_t i = 0; i < roster->count; i++)
         forgotten += roster->rows[i].exit == ROSTER_FORGOTTEN;
@@ -25,12 +25,12 @@ static uint32_t expect_known_nodes(const struct mesh *mesh)
     const struct roster *roster = &mesh->replica->log.voters.roster;
     if (roster->count == 0)
         return 1 + members_known_nodes(&mesh->members);
-    uint32_t nodes = roster_find(roster, mesh->replica->config.name) == NULL;
+    uint32_t nodes = roster_find(roster, mesh->replica->config.name) == nullptr;
     for (uint32_t i = 0; i < roster->count; i++)
         nodes += roster->rows[i].votes[ROSTER_OLD] || roster->rows[i].votes[ROSTER_NEW];
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct member *m = mesh->members.list[i];
-        nodes += member_counts(m) && roster_find(roster, m->name) == NULL;
+        nodes += member_counts(m) && roster_find(roster, m->name) == nullptr;
     }
     return nodes;
 }

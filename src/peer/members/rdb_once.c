@@ -19,7 +19,7 @@ static const struct vector_entry *next_dump(const struct vector *v, uint32_t *at
         if (rdb_is_dump(e->origin, e->stamp))
             return e;
     }
-    return NULL;
+    return nullptr;
 }
 
 static enum rdb_state rdb_state_of(uint64_t stamp)
@@ -80,7 +80,7 @@ static const char *reason_to_leave_out(struct replica *r, const struct vector_en
 {
     const struct vector_entry *own;
     bool is_latest = true;
-    for (uint32_t at = r->vector.count; (own = next_dump(&r->vector, &at)) != NULL;) {
+    for (uint32_t at = r->vector.count; (own = next_dump(&r->vector, &at)) != nullptr;) {
         if (own->origin == dump->origin)
             continue;
         if (!was_read_before(own, dump))
@@ -90,7 +90,7 @@ static const char *reason_to_leave_out(struct replica *r, const struct vector_en
     }
     if (is_latest && rdb_state_of(dump->stamp) == RDB_FRESH && clients_have_changed_data(r))
         return "it could undo what clients have deleted or changed";
-    return NULL;
+    return nullptr;
 }
 
 static int leave_out(struct link *l, const struct vector_entry *dump, const char *reason)
@@ -121,14 +121,14 @@ static int judge_dump(struct link *l, const struct vector_entry *dump)
                    ? vector_advance(&r->vector, dump->origin, dump->stamp)
                    : 0;
     const char *reason = reason_to_leave_out(r, dump);
-    return reason == NULL ? 0 : leave_out(l, dump, reason);
+    return reason == nullptr ? 0 : leave_out(l, dump, reason);
 }
 
 int rdb_once_judge(struct link *l, const struct vector *theirs)
 {
     const struct vector_entry *dump;
     int error = 0;
-    for (uint32_t at = theirs->count; error == 0 && (dump = next_dump(theirs, &at)) != NULL;)
+    for (uint32_t at = theirs->count; error == 0 && (dump = next_dump(theirs, &at)) != nullptr;)
         error = judge_dump(l, dump);
     return error;
 }
@@ -136,7 +136,7 @@ int rdb_once_judge(struct link *l, const struct vector *theirs)
 static bool has_same_redis(const struct vector *v, const struct vector_entry *dump)
 {
     const struct vector_entry *other;
-    for (uint32_t at = v->count; (other = next_dump(v, &at)) != NULL;) {
+    for (uint32_t at = v->count; (other = next_dump(v, &at)) != nullptr;) {
         if (has_taken(other->stamp) && rdb_is_same_redis(other->origin, dump->origin))
             return true;
     }
@@ -158,7 +158,7 @@ int rdb_once_delta_begins(struct link *l, const struct vector *theirs)
 {
     struct replica *r = l->replica;
     const struct vector_entry *own;
-    for (uint32_t at = r->vector.count; (own = next_dump(&r->vector, &at)) != NULL;) {
+    for (uint32_t at = r->vector.count; (own = next_dump(&r->vector, &at)) != nullptr;) {
         uint64_t stamp = vector_get(theirs, own->origin);
         if (!has_taken(own->stamp) || stamp <= rdb_records_stamp(own->stamp) + RDB_IN_USE)
             continue;
@@ -188,7 +188,7 @@ int rdb_once_receive(struct replica *r, struct moment now, const struct record *
         return error;
     struct record gone = *rec;
     gone.tombstone = true;
-    gone.value = bytes_of(NULL, 0);
+    gone.value = bytes_of(nullptr, 0);
     gone.expires_ms = 0;
     gone.since = rec->stamp;
     return replica_write(r, now, &gone);
@@ -199,16 +199,16 @@ int rdb_once_receive(struct replica *r, struct moment now, const struct record *
 static const struct vector_entry *fresh_dump(const struct vector *v)
 {
     const struct vector_entry *dump;
-    for (uint32_t at = v->count; (dump = next_dump(v, &at)) != NULL;) {
+    for (uint32_t at = v->count; (dump = next_dump(v, &at)) != nullptr;) {
         if (rdb_state_of(dump->stamp) == RDB_FRESH)
             return dump;
     }
-    return NULL;
+    return nullptr;
 }
 
 bool rdb_once_has_fresh(const struct replica *r)
 {
-    return fresh_dump(&r->vector) != NULL;
+    return fresh_dump(&r->vector) != nullptr;
 }
 
 static bool has_met_all_peers(const struct members *members)
@@ -223,7 +223,7 @@ void rdb_once_serve(struct mesh *mesh)
 {
     struct replica *r = mesh->replica;
     const struct vector_entry *dump;
-    while ((dump = fresh_dump(&r->vector)) != NULL &&
+    while ((dump = fresh_dump(&r->vector)) != nullptr &&
            (r->last_write != 0 || r->log.last != 0 || has_met_all_peers(&mesh->members)))
         CHECK(vector_advance(&r->vector, dump->origin, dump->stamp + RDB_IN_USE) == 0);
 }

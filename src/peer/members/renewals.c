@@ -82,20 +82,20 @@ static bool may_adopt_absent_tail(const struct mesh *mesh)
     const struct oplog *log = &mesh->replica->log;
     if (!replica_has_log(mesh->replica) || !mesh_has_leader_ports(mesh))
         return false;
-    uint64_t term = e->leader_link != NULL ? e->leader_link->candidacy.request.term : log->term;
+    uint64_t term = e->leader_link != nullptr ? e->leader_link->candidacy.request.term : log->term;
     return term == 0 || log->merged.term != term;
 }
 
 /* Returns the run of the member that has restarted last, or 0. */
 static uint64_t newest_run(const struct members *members)
 {
-    const struct member *newest = NULL;
+    const struct member *newest = nullptr;
     for (uint32_t i = 0; i < members->count; i++) {
         const struct member *m = members->list[i];
-        if (member_is_active(m) && m->run_stamp > (newest != NULL ? newest->run_stamp : 0))
+        if (member_is_active(m) && m->run_stamp > (newest != nullptr ? newest->run_stamp : 0))
             newest = m;
     }
-    return newest != NULL ? newest->run : 0;
+    return newest != nullptr ? newest->run : 0;
 }
 
 enum renewal renewals_unheard(const struct mesh *mesh, struct moment now,
@@ -123,7 +123,7 @@ enum renewal renewals_unheard(const struct mesh *mesh, struct moment now,
         last_start = stamp_greater(last_start, m->run_stamp);
         if (!has_told_all)
             last_relay = stamp_greater(last_relay, contact);
-        if (m->receiver != NULL && !has_told_all)
+        if (m->receiver != nullptr && !has_told_all)
             awaits_third = true;
         /* A renewal of the run before a restart can have reached the member long after the expiry. */
         if (has_told_all && member_is_active(m) && restarted != 0 &&

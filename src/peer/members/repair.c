@@ -7,7 +7,7 @@
 static bool is_repair_source(const struct replica *r, const struct vector *theirs)
 {
     const struct vector *past = r->before_damage;
-    for (uint32_t i = 0; past != NULL && i < past->count; i++) {
+    for (uint32_t i = 0; past != nullptr && i < past->count; i++) {
         if (vector_covers(theirs, past->entries[i].origin, past->entries[i].stamp))
             return true;
     }

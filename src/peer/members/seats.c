@@ -18,7 +18,7 @@ bool mesh_is_own_voter(const struct mesh *mesh)
 enum roster_exit mesh_exit_of(const struct mesh *mesh, const char *name)
 {
     const struct roster_row *row = roster_find(&mesh->replica->log.committed.roster, name);
-    return row == NULL ? ROSTER_STAYS : row->exit;
+    return row == nullptr ? ROSTER_STAYS : row->exit;
 }
 
 bool mesh_awaits_seat(const struct mesh *mesh)

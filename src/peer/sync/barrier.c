@@ -57,7 +57,7 @@ static void barrier_add(struct barrier_group *g, const struct vote *v, bool is_b
 {
     g->nodes++;
     g->intact += !is_blank;
-    for (enum roster_set set = 0; set < ROSTER_SETS && v != NULL; set++)
+    for (enum roster_set set = 0; set < ROSTER_SETS && v != nullptr; set++)
         g->voters[set] += v->seats[set].is_own;
 }
 
@@ -70,7 +70,7 @@ static struct barrier_group barrier_group_of_one(const struct mesh *mesh)
 
 static void barrier_add_member(struct barrier_group *g, const struct member *m)
 {
-    barrier_add(g, m->sender != NULL ? &m->sender->vote : NULL,
+    barrier_add(g, m->sender != nullptr ? &m->sender->vote : nullptr,
                 (m->refusals & MEMBER_IS_BLANK) != 0);
 }
 

@@ -33,7 +33,7 @@ static bool is_silent(const struct link *l, struct moment now)
 static bool stream_would_repeat(const struct link *l, struct moment now)
 {
     const struct link *source = l->mesh->delta_source;
-    if (source == NULL || source->delta_in.scrub || is_silent(source, now))
+    if (source == nullptr || source->delta_in.scrub || is_silent(source, now))
         return false;
     const struct vector *brings =
         source->delta_in.begun ? &source->delta_in.vector : &source->vector;
@@ -66,7 +66,7 @@ static void consider(struct link *l, struct moment now)
     if (l->replica->refilling && !repair_may_fetch(l))
         return;
     /* The other end had nothing at its last delta, and has got data since. */
-    if (l->replica->refilling && mesh->delta_source == NULL && repair_is_complete(l, &l->vector))
+    if (l->replica->refilling && mesh->delta_source == nullptr && repair_is_complete(l, &l->vector))
         l->delta_wanted = true;
     if (l->state == LINK_HOLD && mesh->delta_source != l) {
         l->delta_wanted = !stream_suffices(l) || stream_would_repeat(l, now);
@@ -74,7 +74,7 @@ static void consider(struct link *l, struct moment now)
             ask_for_stream(l);
     }
     /* Request one delta at a time, with the latest vector, so that no record is sent twice. */
-    if (l->delta_wanted && mesh->delta_source == NULL && replica_take_store(l->replica))
+    if (l->delta_wanted && mesh->delta_source == nullptr && replica_take_store(l->replica))
         ask_for_delta(l, now);
 }
 
@@ -87,8 +87,8 @@ static bool still_ahead(const struct link *l)
         uint64_t now_here = vector_get(&l->replica->vector, e->origin);
         const struct link *stream = link_stream_of(mesh, e->origin);
         /* An incomplete frame counts, too: on a slow link, a large one takes long. */
-        bool arrives =
-            stream != NULL && link_unhandled_bytes(stream) + buffer_size(&stream->unfinished) > 0;
+        bool arrives = stream != nullptr &&
+                       link_unhandled_bytes(stream) + buffer_size(&stream->unfinished) > 0;
         bool moves = arrives || (link_origin_flows(mesh, e->origin) &&
                                  now_here > vector_get(&l->ahead_ours, e->origin));
         if (now_here < e->stamp && !moves)
@@ -100,19 +100,19 @@ static bool still_ahead(const struct link *l)
 void catch_up_hurry(struct link *from, const struct vector *wanted, struct moment now)
 {
     bool lacks = false;
-    if (from == NULL || from->state != LINK_LIVE)
+    if (from == nullptr || from->state != LINK_LIVE)
         return;
     for (uint32_t i = 0; i < wanted->count && !lacks; i++) {
         const struct vector_entry *e = &wanted->entries[i];
         const struct link *stream = link_stream_of(from->mesh, e->origin);
         lacks = !vector_covers(&from->replica->vector, e->origin, e->stamp) &&
-                (stream == NULL || is_silent(stream, now));
+                (stream == nullptr || is_silent(stream, now));
     }
     struct link *source = from->mesh->delta_source;
     if (!lacks || (source == from && !from->delta_in.scrub))
         return;
     from->delta_wanted = true;
-    if (source != NULL && is_silent(source, now))
+    if (source != nullptr && is_silent(source, now))
         link_fail(source, "it fell silent during a delta, and the election needs another one");
 }
 
@@ -120,7 +120,7 @@ bool catch_up_is_under_way(const struct mesh *mesh)
 {
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct link *l = mesh->members.list[i]->receiver;
-        if (l != NULL &&
+        if (l != nullptr &&
             (l->gap_open || l->delta_wanted || (mesh->delta_source == l && !l->delta_in.scrub)))
             return true;
     }
@@ -150,7 +150,7 @@ static bool awaits_stream(const struct link *l)
 static bool may_ask(const struct link *l)
 {
     return l->state == LINK_LIVE && !l->gap_open && !l->delta_wanted &&
-           l->mesh->delta_source == NULL && !awaits_stream(l);
+           l->mesh->delta_source == nullptr && !awaits_stream(l);
 }
 
 static void ask_for_scrub(struct link *l, uint64_t mono_ms, uint32_t group)
@@ -215,8 +215,8 @@ void catch_up(struct mesh *mesh, struct moment now)
 static bool awaits_election(const struct link *l, struct moment now)
 {
     const struct election *e = &l->mesh->election;
-    bool is_leader_silent =
-        e->leader_link != NULL && now.mono_ms - e->leader_link->heard_mono_ms >= LINK_HEARTBEAT_MS;
+    bool is_leader_silent = e->leader_link != nullptr &&
+                            now.mono_ms - e->leader_link->heard_mono_ms >= LINK_HEARTBEAT_MS;
     return (is_leader_silent || now.mono_ms - e->leaderless_mono_ms < LINK_AHEAD_MS) &&
            oplog_is_before(l->replica->log.now.end, oplog_position_of(&l->vector));
 }

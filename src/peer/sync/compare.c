@@ -33,7 +33,7 @@ static const struct list_entry *find_entry(const struct list_entry *entries, siz
         else
             high = middle;
     }
-    return low < count && entries[low].key_hash == key_hash ? &entries[low] : NULL;
+    return low < count && entries[low].key_hash == key_hash ? &entries[low] : nullptr;
 }
 
 /* Returns true if the record, or the key to which it belongs, may have expired by the clock of the sender. */
@@ -68,9 +68,9 @@ static void delete_expiry_later(struct link *l, const struct record *rec)
 {
     struct record gone = *rec;
     gone.tombstone = true;
-    gone.value = bytes_of(NULL, 0);
+    gone.value = bytes_of(nullptr, 0);
     uint8_t *at = buffer_reserve(&l->delta_in.expiries, record_bytes(&gone));
-    if (at == NULL) {
+    if (at == nullptr) {
         link_fail_merge(l, -ENOMEM);
         return;
     }
@@ -121,7 +121,7 @@ static int delete_now(struct link *l, const struct record *rec, bool expiring)
     /* With its expiry, the tombstone hides the parts. But it would not end the value before its time. */
     if (!expiring || !(record_expired(rec, l->now.wall_ms) || expires_parts(l, rec)))
         gone.expires_ms = 0;
-    gone.value = bytes_of(NULL, 0);
+    gone.value = bytes_of(nullptr, 0);
     /* Copy them: the merge frees the entry that contains them. */
     buffer_truncate(names, 0);
     buffer_append(names, rec->key);
@@ -223,7 +223,7 @@ static bool may_be_deleted(const struct link *l, uint64_t since)
 static bool has_expired_early(const struct link *l, const struct record *tombstone,
                               const struct list_entry *e)
 {
-    return e != NULL && e->origin == tombstone->origin && e->stamp == tombstone->stamp &&
+    return e != nullptr && e->origin == tombstone->origin && e->stamp == tombstone->stamp &&
            !record_expired(tombstone, l->now.wall_ms);
 }
 
@@ -236,13 +236,13 @@ static void compare_record(struct link *l, const struct record *rec, bool listed
         !vector_covers(&d->vector, rec->origin, rec->stamp))
         return;
     const struct list_entry *e = find_entry(entries, count, record_identity(rec));
-    if (e == NULL && expires_parts(l, rec) && (rec->tombstone || is_expiring(l, rec)))
+    if (e == nullptr && expires_parts(l, rec) && (rec->tombstone || is_expiring(l, rec)))
         delete_expiry_later(l, rec);
     if (rec->tombstone) {
         l->scrub.whole = l->scrub.whole || (d->scrub && has_expired_early(l, rec, e));
         return;
     }
-    if (e == NULL || (compare_listed(e, rec) < 0 && may_be_deleted(l, record_since(rec)))) {
+    if (e == nullptr || (compare_listed(e, rec) < 0 && may_be_deleted(l, record_since(rec)))) {
         if (!end_string(l, rec) && !end_counter(l, rec))
             compare_delete_record(l, rec);
     } else if (compare_listed(e, rec) > 0 && vector_covers(&d->asked, e->origin, e->stamp) &&

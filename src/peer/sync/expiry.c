@@ -34,8 +34,8 @@ static uint64_t goal_ms(struct mesh *mesh, struct moment now)
     uint64_t ms = clocks_expiry_ms(mesh, now, now.mono_ms < mesh->sweep.short_until_mono_ms);
     /* The tail of the log may renew a key. Without a leader that commits, this can take too long to wait for. */
     uint64_t tail_ms = clock_wall_ms(&mesh->replica->clock, mesh_unsettled_stamp(mesh));
-    return mesh->election.leader != NULL && !mesh->election.hides_tail && tail_ms < ms ? tail_ms
-                                                                                       : ms;
+    return mesh->election.leader != nullptr && !mesh->election.hides_tail && tail_ms < ms ? tail_ms
+                                                                                          : ms;
 }
 
 bool expiry_sweep(struct mesh *mesh, struct moment now)

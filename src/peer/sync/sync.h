@@ -27,7 +27,7 @@ static inline bool run_is_linked(const struct mesh *mesh, uint64_t origin)
 {
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct link *l = mesh->members.list[i]->receiver;
-        if (l != NULL && l->origin == origin)
+        if (l != nullptr && l->origin == origin)
             return true;
     }
     return false;

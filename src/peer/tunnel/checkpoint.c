@@ -38,7 +38,7 @@ const char *obstacle_name(enum obstacle obstacle)
 void checkpoint_put(struct buffer *out, const struct checkpoint *point)
 {
     uint8_t *at = buffer_reserve(out, CHECKPOINT_BYTES);
-    if (at == NULL)
+    if (at == nullptr)
         return;
     put_u64(at, point->input);
     put_u64(at + 8, point->output);
@@ -115,6 +115,6 @@ struct ticket ticket_read(struct frame_reader *from)
     ticket.repeated = frame_read_u64(from);
     ticket.waited_ms = frame_read_u32(from);
     ticket.state = from->rest;
-    from->rest = bytes_of(NULL, 0);
+    from->rest = bytes_of(nullptr, 0);
     return ticket;
 }

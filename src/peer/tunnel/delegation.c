@@ -96,7 +96,7 @@ void link_on_tunnel(struct link *l, struct moment now, struct frame_reader *payl
     struct bytes rest = payload->rest;
     struct tunnel_frame f = tunnel_read_frame(payload);
     (void)now;
-    if (t == NULL || payload->failed)
+    if (t == nullptr || payload->failed)
         return; /* this end has closed it meanwhile */
     if (f.condition.term != 0 && f.condition.term != l->replica->log.now.promised) {
         tunnel_abort(t);

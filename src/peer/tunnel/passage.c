@@ -19,11 +19,11 @@ void passage_init(struct passage *p, struct allocator *allocator, struct resume_
 
 void passage_close(struct passage *p, bool drops_input)
 {
-    if (p->tunnel != NULL && drops_input)
+    if (p->tunnel != nullptr && drops_input)
         buffer_close(&p->tunnel->out);
-    if (p->tunnel != NULL)
+    if (p->tunnel != nullptr)
         tunnel_release(p->tunnel);
-    p->tunnel = NULL;
+    p->tunnel = nullptr;
     p->state = PASSAGE_ENDED;
     buffer_close(&p->last.state);
     buffer_close(&p->kept);
@@ -114,7 +114,7 @@ void passage_end_input(struct passage *p)
 {
     p->input_ended = true;
     if (p->state == PASSAGE_OPEN)
-        (void)forward(p, bytes_of(NULL, 0));
+        (void)forward(p, bytes_of(nullptr, 0));
     else if (p->state == PASSAGE_CUT)
         passage_give_up(p, OBSTACLE_ENDED);
 }
@@ -193,7 +193,7 @@ static void part_from_tunnel(struct passage *p, struct moment now, struct buffer
     else
         p->repeated = p->forwarded;
     tunnel_release(t);
-    p->tunnel = NULL;
+    p->tunnel = nullptr;
     note_cut(p, now);
     enum obstacle obstacle = obstacle_at_cut(p);
     if (obstacle != OBSTACLE_NONE)
@@ -218,16 +218,16 @@ void passage_receive(struct passage *p, struct moment now, struct buffer *out, b
 {
     struct tunnel *t = p->tunnel;
     CHECK(p->state == PASSAGE_OPEN);
-    if (has_room || t->carrier == NULL) {
+    if (has_room || t->carrier == nullptr) {
         p->output += buffer_size(&t->in);
         take_output(t, out);
         if (t->owes_heartbeat && t->is_between_frames)
-            greeting_put_frame(out, FRAME_HEARTBEAT, bytes_of(NULL, 0));
+            greeting_put_frame(out, FRAME_HEARTBEAT, bytes_of(nullptr, 0));
         t->owes_heartbeat = false;
     }
     if (t->checkpoint.is_set && !keep_checkpoint(p, now, &t->checkpoint))
         passage_close(p, true);
-    else if (t->carrier == NULL)
+    else if (t->carrier == nullptr)
         part_from_tunnel(p, now, out);
 }
 
@@ -291,18 +291,18 @@ struct ticket passage_ticket(const struct passage *p, struct moment now, uint64_
 bool passage_open(struct passage *p, struct moment now, struct tunnels *carrier, uint64_t term,
                   struct oplog_position committed)
 {
-    CHECK(p->tunnel == NULL && (p->state == PASSAGE_NEW || p->state == PASSAGE_CUT));
+    CHECK(p->tunnel == nullptr && (p->state == PASSAGE_NEW || p->state == PASSAGE_CUT));
     CHECK(buffer_size(&p->kept) == unanswered_bytes(p));
     struct ticket ticket = passage_ticket(p, now, term);
     CHECK(ticket.doubt_term <= term && (ticket.doubt_term != 0) == is_in_doubt(p));
     struct tunnel *t = p->tunnel = tunnel_open(carrier);
-    if (t != NULL)
+    if (t != nullptr)
         ticket_put(&t->ticket, &ticket);
     if (p->state == PASSAGE_NEW)
         p->last.point.position = committed;
-    if (t == NULL || buffer_failed(&t->ticket) || !forward(p, buffer_bytes(&p->kept))) {
+    if (t == nullptr || buffer_failed(&t->ticket) || !forward(p, buffer_bytes(&p->kept))) {
         p->counts->closed[OBSTACLE_NO_ROOM] += p->is_resuming;
-        if (t != NULL)
+        if (t != nullptr)
             buffer_close(&t->ticket);
         passage_close(p, true);
         return false;

@@ -53,13 +53,13 @@ static struct tunnel *tunnel_add(struct tunnels *carrier, uint64_t number)
     struct allocator *allocator = carrier->allocator;
     struct tunnel *t = allocator_zalloc(allocator, sizeof *t);
     bool oom = false;
-    if (t == NULL)
-        return NULL;
+    if (t == nullptr)
+        return nullptr;
     t->number = carrier->last_number = number;
     HASH_ADD(hh, carrier->all, number, sizeof t->number, t);
     if (oom) {
         allocator_free(allocator, t);
-        return NULL;
+        return nullptr;
     }
     t->carrier = carrier;
     t->room = TUNNEL_WINDOW_BYTES;
@@ -86,7 +86,7 @@ static void tunnel_free(struct tunnel *t)
 
 void tunnel_note_change(struct tunnel *t)
 {
-    if (!t->released && t->carrier != NULL && list_is_empty(&t->changed))
+    if (!t->released && t->carrier != nullptr && list_is_empty(&t->changed))
         list_push_back(t->carrier->changed, &t->changed);
 }
 
@@ -99,14 +99,14 @@ static void tunnel_cut(struct tunnels *carrier, struct tunnel *t)
     list_remove(&t->holding);
     buffer_close(&t->held);
     tunnel_note_change(t);
-    t->carrier = NULL;
-    if (t->released || t->owner == NULL)
+    t->carrier = nullptr;
+    if (t->released || t->owner == nullptr)
         tunnel_free(t);
 }
 
 void tunnels_cut_all(struct tunnels *carrier)
 {
-    while (carrier->all != NULL) {
+    while (carrier->all != nullptr) {
         carrier->all->is_lost = true;
         tunnel_cut(carrier, carrier->all);
     }
@@ -114,7 +114,7 @@ void tunnels_cut_all(struct tunnels *carrier)
 
 void tunnels_abandon_all(struct tunnels *carrier)
 {
-    while (carrier->all != NULL)
+    while (carrier->all != nullptr)
         tunnel_cut(carrier, carrier->all);
 }
 
@@ -140,7 +140,7 @@ static bool tunnel_has_news(const struct tunnel *t)
 
 void tunnel_send(struct tunnel *t)
 {
-    if (t->carrier == NULL)
+    if (t->carrier == nullptr)
         buffer_close(&t->out);
     else if (list_is_empty(&t->sending) && tunnel_has_news(t))
         list_push_back(&t->carrier->sending, &t->sending);
@@ -160,7 +160,7 @@ void tunnel_release(struct tunnel *t)
     list_remove(&t->changed);
     if (t->opened)
         buffer_close(&t->ticket);
-    if (t->carrier == NULL)
+    if (t->carrier == nullptr)
         tunnel_free(t);
     else
         tunnel_take(t);
@@ -169,7 +169,7 @@ void tunnel_release(struct tunnel *t)
 struct tunnel *tunnels_next_changed(struct list *changed)
 {
     if (list_is_empty(changed))
-        return NULL;
+        return nullptr;
     struct tunnel *t = container_of(changed->next, struct tunnel, changed);
     list_remove(&t->changed);
     return t;
@@ -310,10 +310,10 @@ static int read_opening(struct tunnel *t, struct frame_reader *payload)
 int tunnels_read_open(struct tunnels *carrier, struct frame_reader *payload, struct tunnel **opened)
 {
     uint64_t number = frame_read_u64(payload);
-    if (payload->failed || tunnel_find(carrier, number) != NULL)
+    if (payload->failed || tunnel_find(carrier, number) != nullptr)
         return -EBADMSG;
     struct tunnel *t = *opened = tunnel_add(carrier, number);
-    if (t == NULL)
+    if (t == nullptr)
         return -ENOMEM;
     t->opened = true;
     int error = read_opening(t, payload);
@@ -366,7 +366,7 @@ static int take_checkpoint(struct tunnel *t, const struct tunnel_frame *f)
 /* Only the leader makes a relay. Each end uses the wider window once the other one has sent the flag. */
 static void take_relay_flag(struct tunnel *t, unsigned flags)
 {
-    bool may_relay = t->carrier->at_leader ? t->is_relay : t->carrier->link != NULL;
+    bool may_relay = t->carrier->at_leader ? t->is_relay : t->carrier->link != nullptr;
     t->is_between_frames = may_relay && (flags & TUNNEL_RELAYS) != 0;
     if (!t->is_between_frames || t->is_wide)
         return;
@@ -417,13 +417,14 @@ int tunnels_read(struct tunnels *carrier, struct frame_reader *payload)
     struct tunnel_frame f = tunnel_read_frame(payload);
     if (payload->failed || (f.flags & TUNNEL_DELEGATES) != 0)
         return -EBADMSG;
-    int outcome = t == NULL ? 0 : tunnel_deliver(t, &f); /* this end may have closed it meanwhile */
+    int outcome =
+        t == nullptr ? 0 : tunnel_deliver(t, &f); /* this end may have closed it meanwhile */
     return outcome < 0 ? outcome : 0;
 }
 
 void tunnels_note_busy(struct tunnels *carrier)
 {
-    for (struct tunnel *t = carrier->all; t != NULL; t = t->hh.next) {
+    for (struct tunnel *t = carrier->all; t != nullptr; t = t->hh.next) {
         t->owes_heartbeat = t->is_relay;
         if (t->is_relay)
             tunnel_note_change(t);
@@ -441,8 +442,8 @@ void tunnels_tell_progress(struct tunnels *carrier, struct oplog_position positi
     size_t begun = frame_begin(out);
     frame_put_u64(out, position.term);
     frame_put_u64(out, position.stamp);
-    for (const struct tunnel *t = carrier->all; t != NULL; t = t->hh.next) {
-        if (t->lags || t->released || t->owner == NULL) {
+    for (const struct tunnel *t = carrier->all; t != nullptr; t = t->hh.next) {
+        if (t->lags || t->released || t->owner == nullptr) {
             frame_put_u64(out, t->number);
             bytes += 8;
         }
@@ -464,10 +465,10 @@ int tunnels_read_progress(struct tunnels *carrier, struct frame_reader *payload)
         return -EBADMSG;
     while (payload->rest.size > 0) {
         struct tunnel *t = tunnel_find(carrier, frame_read_u64(payload));
-        if (t != NULL)
+        if (t != nullptr)
             t->lags = true;
     }
-    for (struct tunnel *t = carrier->all; t != NULL; t = t->hh.next) {
+    for (struct tunnel *t = carrier->all; t != nullptr; t = t->hh.next) {
         if (!t->lags && t->has_checkpoints && list_is_empty(&t->holding))
             t->progress = position;
         t->lags = false;

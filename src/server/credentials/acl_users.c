@@ -42,7 +42,7 @@ static bool acl_users_has_password(const struct user *u, const char *password)
 
 static bool acl_users_has_others(const struct users *users)
 {
-    for (const struct user *u = users->of_files.oldest; u != NULL; u = u->newer) {
+    for (const struct user *u = users->of_files.oldest; u != nullptr; u = u->newer) {
         if (u->source == USER_OF_ACL_FILE && !bytes_equal(u->name, bytes_text(USER_DEFAULT)))
             return true;
     }
@@ -56,16 +56,16 @@ const char *acl_users_combine(struct users *users, const struct options *o,
     const bool has_password = clients->count > 0 || (cluster->count > 0 && !cluster->none);
     if (!has_password) {
         bool is_open =
-            standard == NULL || (standard->is_on && standard->nopass && standard->unlimited);
+            standard == nullptr || (standard->is_on && standard->nopass && standard->unlimited);
         return is_open && acl_users_has_others(users)
                    ? "clients that do not log in may do everything; to prevent that, add the line "
                      "\"user default off\""
-                   : NULL;
+                   : nullptr;
     }
-    if (standard == NULL)
-        return NULL;
+    if (standard == nullptr)
+        return nullptr;
     if (!standard->is_on)
-        return clients->count == 0 ? NULL
+        return clients->count == 0 ? nullptr
                                    : "the user \"default\" is off, so no client can log in with "
                                      "requirepass or --client-password-file";
     if (standard->nopass) {
@@ -74,9 +74,9 @@ const char *acl_users_combine(struct users *users, const struct options *o,
     }
     /* After ACL SETUSER and CONFIG REWRITE, a redis.conf still has the requirepass that was revoked. */
     if (o->client_password[0] == '\0' || user_password_count(standard) == 0)
-        return NULL;
+        return nullptr;
     clients->count = 0;
     return acl_users_has_password(standard, o->client_password)
-               ? NULL
+               ? nullptr
                : "requirepass has no effect, because the user \"default\" has another password";
 }

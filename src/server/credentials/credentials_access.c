@@ -55,7 +55,7 @@ static bool close_to_peers(struct credentials *c, struct passwords *passwords,
                            enum credentials_file cause)
 {
     const struct options *o = c->loop->options;
-    const bool was_opened = c->loop->node != NULL && c->changed[CREDENTIALS_PASSWORD];
+    const bool was_opened = c->loop->node != nullptr && c->changed[CREDENTIALS_PASSWORD];
     if (passwords->none || options_are_open(o))
         return credentials_refuse(
             c, was_opened ? CREDENTIALS_PASSWORD : cause,
@@ -132,7 +132,7 @@ static bool settle_protection(struct credentials *c, struct access_draft *d)
             c, CREDENTIALS_ACL,
             "it would let clients in without a password; keep the line of the user "
             "\"default\", or restart the node to open it on purpose");
-    if (standard == NULL || d->protection == ACL_OPEN ||
+    if (standard == nullptr || d->protection == ACL_OPEN ||
         (is_open_on_purpose && standard->is_on && standard->nopass))
         return true;
     return close_to_peers(c, &d->passwords, CREDENTIALS_ACL);
@@ -159,7 +159,7 @@ static bool read_access(struct credentials *c, struct buffer texts[CREDENTIALS_F
     /* At the start, there is no node yet whose index could be used. */
     struct command_index *commands = allocator_alloc(&c->loop->allocator, sizeof *commands);
     struct access_draft draft = {.commands = commands};
-    if (commands == NULL)
+    if (commands == nullptr)
         return credentials_refuse(c, CREDENTIALS_USERS, "out of memory");
     command_index_init(commands, command_tables);
     const bool is_read = read_draft(c, &draft, texts);
@@ -168,7 +168,7 @@ static bool read_access(struct credentials *c, struct buffer texts[CREDENTIALS_F
         users_close(&draft.users);
         return false;
     }
-    if (draft.warning != NULL && c->changed[CREDENTIALS_ACL])
+    if (draft.warning != nullptr && c->changed[CREDENTIALS_ACL])
         log_write(&c->loop->log, LOG_LEVEL_WARN, "ACL: %s", draft.warning);
     if (!c->deriving) /* otherwise only the ACL file has changed, and a thread reads the passwords */
         c->passwords = draft.passwords;
@@ -202,7 +202,7 @@ static bool read_usable(struct credentials *c, struct buffer texts[CREDENTIALS_F
             return false;
     }
     while (!read_access(c, texts)) {
-        if (c->loop->node == NULL || !c->changed[c->refused] || !take_back(c, texts, c->refused))
+        if (c->loop->node == nullptr || !c->changed[c->refused] || !take_back(c, texts, c->refused))
             return false;
     }
     return true;

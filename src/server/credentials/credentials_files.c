@@ -57,19 +57,19 @@ bool credentials_refuse(struct credentials *c, enum credentials_file file, const
     va_end(arguments);
     c->invalid[file] = true;
     c->refused = file;
-    if (l->node == NULL && file == CREDENTIALS_CLIENT_PASSWORD &&
+    if (l->node == nullptr && file == CREDENTIALS_CLIENT_PASSWORD &&
         credentials_path(l->options, file)[0] == '\0')
         log_write(&l->log, LOG_LEVEL_ERROR, "cannot start: requirepass: %s", reason);
-    else if (l->node == NULL && file == CREDENTIALS_ACL &&
+    else if (l->node == nullptr && file == CREDENTIALS_ACL &&
              credentials_path(l->options, file)[0] == '\0')
         log_write(&l->log, LOG_LEVEL_ERROR, "cannot start: %s", reason);
-    else if (l->node == NULL)
+    else if (l->node == nullptr)
         log_write(&l->log, LOG_LEVEL_ERROR, "cannot start: %s \"%s\": %s", OPTION_NAMES[file],
                   credentials_path(l->options, file), reason);
     else if (c->changed[file])
         log_write(&l->log, LOG_LEVEL_WARN, UNUSABLE_TEXT, OPTION_NAMES[file], reason);
     else /* the next check finds the same */
-        notice_warn_once(&l->node->replica.notices, uv_now(&l->uv), NULL, UNUSABLE_TEXT,
+        notice_warn_once(&l->node->replica.notices, uv_now(&l->uv), nullptr, UNUSABLE_TEXT,
                          OPTION_NAMES[file], reason);
     return false;
 }
@@ -84,12 +84,12 @@ bool credentials_is_pipe(const char *path)
 
 int credentials_read_file(const char *path, struct buffer *text)
 {
-    FILE *file = path[0] == '\0' ? NULL : fopen(path, "re");
-    if (file == NULL)
+    FILE *file = path[0] == '\0' ? nullptr : fopen(path, "re");
+    if (file == nullptr)
         return path[0] == '\0' ? 0 : -errno;
     uint8_t *room = buffer_reserve(text, ACCESS_FILE_BYTES_MAX + 1);
-    size_t size = room == NULL ? 0 : fread(room, 1, ACCESS_FILE_BYTES_MAX + 1, file);
-    int error = room == NULL ? -ENOMEM : ferror(file) ? -errno : 0;
+    size_t size = room == nullptr ? 0 : fread(room, 1, ACCESS_FILE_BYTES_MAX + 1, file);
+    int error = room == nullptr ? -ENOMEM : ferror(file) ? -errno : 0;
     fclose(file);
     if (error == 0 && size > ACCESS_FILE_BYTES_MAX)
         return -EFBIG;
@@ -130,7 +130,7 @@ static bool is_replaced_under_mount(struct credentials *c, enum credentials_file
 
 bool credentials_read_option(struct credentials *c, enum credentials_file file, struct buffer *text)
 {
-    if (is_replaced_under_mount(c, file) && c->loop->node != NULL)
+    if (is_replaced_under_mount(c, file) && c->loop->node != nullptr)
         return credentials_refuse(c, file,
                                   "it was replaced or deleted on the host, and a container sees "
                                   "the new file only after a restart");

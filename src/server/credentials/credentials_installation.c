@@ -8,13 +8,13 @@ static bool read_line_beside_config(const struct loop *l, const char *name, char
 {
     const char *config = l->options->config_path, *slash = strrchr(config, '/');
     char path[sizeof l->options->config_path + sizeof INSTALLATION_FILE + sizeof ROTATION_FILE];
-    if (slash == NULL)
+    if (slash == nullptr)
         return false;
     (void)snprintf(path, sizeof path, "%.*s/%s", (int)(slash - config), config, name);
     FILE *file = fopen(path, "re");
-    if (file == NULL)
+    if (file == nullptr)
         return false;
-    const bool is_read = fgets(line, size, file) != NULL;
+    const bool is_read = fgets(line, size, file) != nullptr;
     (void)fclose(file);
     return is_read;
 }

@@ -9,7 +9,7 @@
 static bool link_is_valid(const struct loop *l, const struct conn *c)
 {
     const struct tls *t = c->socket.tls;
-    if (t == NULL)
+    if (t == nullptr)
         return !l->peers_need_password;
     return tls_key_is_valid(t) || bytes_are_zero(bytes_of(t->identity, TLS_IDENTITY_BYTES));
 }
@@ -18,10 +18,10 @@ static void close_invalid_links(struct loop *l)
 {
     list_for_each (item, &l->conns) {
         struct conn *c = container_of(item, struct conn, all);
-        bool shakes_hands = c->socket.tls != NULL && c->socket.tls->side == TLS_PEER;
+        bool shakes_hands = c->socket.tls != nullptr && c->socket.tls->side == TLS_PEER;
         if ((c->kind != CONN_PEER && !shakes_hands) || link_is_valid(l, c))
             continue;
-        if (c->link != NULL)
+        if (c->link != nullptr)
             link_fail(c->link, "the password has changed (--password-file)");
         conn_close(c);
     }
@@ -74,7 +74,7 @@ static void on_derived(uv_work_t *work, int status)
     l->tls.key_count = c->passwords.count;
     l->tls.waits = false;
     credentials_apply_bus_keys(c);
-    if (l->node != NULL)
+    if (l->node != nullptr)
         close_invalid_links(l);
 }
 

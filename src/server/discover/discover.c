@@ -25,9 +25,9 @@ static const char *advice_for_failure(const struct discovery *one, const char *e
         {"SSL certificate problem", ". Check that --discover-ca has signed etcd's certificate"},
         {"Empty reply from server", ". If etcd expects TLS, write etcds:// in --discover"}};
     if (!one->in_etcd)
-        return strstr(error, "Domain name not found") != NULL ? ". Create its SRV records" : "";
+        return strstr(error, "Domain name not found") != nullptr ? ". Create its SRV records" : "";
     for (size_t i = 0; i < sizeof ETCD / sizeof ETCD[0]; i++) {
-        if (strstr(error, ETCD[i][0]) != NULL)
+        if (strstr(error, ETCD[i][0]) != nullptr)
             return ETCD[i][1];
     }
     return "";
@@ -55,11 +55,11 @@ static void discover_on_ended(struct look_up *l, const char *error)
     struct mesh *mesh = &l->loop->node->mesh;
     one->running = false;
     one->ended_mono_ms = loop_now(l->loop).mono_ms;
-    if (error == NULL && one->in_etcd && (!one->answered || one->retry_ms != 0))
+    if (error == nullptr && one->in_etcd && (!one->answered || one->retry_ms != 0))
         mesh->listed_mono_ms = one->ended_mono_ms + DISCOVER_AGAIN_MS;
-    if (error == NULL || one->dns.absent)
+    if (error == nullptr || one->dns.absent)
         note_answer(one);
-    if (error != NULL) {
+    if (error != nullptr) {
         note_failure(one, error);
         return;
     }
@@ -146,7 +146,7 @@ static void discover_add_name(struct loop *l, const struct options_address *peer
 {
     struct address *a = mesh_add_peer(&l->node->mesh, bytes_text(peer->host), peer->port);
     l->node->mesh.looks_up = true;
-    if (a != NULL)
+    if (a != nullptr)
         a->list = (uint8_t)number;
 }
 

@@ -35,7 +35,7 @@ static void on_records(void *user, int status, int timeouts, unsigned char *answ
                        int answer_bytes)
 {
     struct dns *dns = user;
-    struct ares_srv_reply *records = NULL;
+    struct ares_srv_reply *records = nullptr;
     (void)timeouts;
     if (status == ARES_EDESTRUCTION)
         return;
@@ -43,7 +43,7 @@ static void on_records(void *user, int status, int timeouts, unsigned char *answ
         status = ares_parse_srv_reply(answer, answer_bytes, &records);
     if (status == ARES_SUCCESS)
         begin_list(dns);
-    for (const struct ares_srv_reply *r = records; r != NULL; r = r->next)
+    for (const struct ares_srv_reply *r = records; r != nullptr; r = r->next)
         dns_list(dns, r->host, r->port);
     ares_free_data(records);
     take_status(dns, status);
@@ -54,11 +54,11 @@ static void on_records(void *user, int status, int timeouts, unsigned char *answ
 /* The channel must not be closed while c-ares is calling back. */
 static void end_if_answered(struct dns *dns)
 {
-    if (dns->channel == NULL || !dns->answered)
+    if (dns->channel == nullptr || !dns->answered)
         return;
     dns_close(dns);
     dns->look_up->ended(dns->look_up,
-                        dns->status == ARES_SUCCESS ? NULL : ares_strerror(dns->status));
+                        dns->status == ARES_SUCCESS ? nullptr : ares_strerror(dns->status));
 }
 
 static void dns_on_socket(void *user, ares_socket_t socket, int readable, int writable)
@@ -83,7 +83,7 @@ void dns_start(struct dns *dns)
     watches_init(&dns->watches, l->loop, dns_on_ready);
     int status = ares_init_options(&dns->channel, &options, ARES_OPT_SOCK_STATE_CB);
     if (status != ARES_SUCCESS) {
-        dns->channel = NULL;
+        dns->channel = nullptr;
         dns->look_up->ended(dns->look_up, ares_strerror(status));
         return;
     }
@@ -93,7 +93,7 @@ void dns_start(struct dns *dns)
 
 void dns_tick(struct dns *dns)
 {
-    if (dns->channel == NULL)
+    if (dns->channel == nullptr)
         return;
     ares_process_fd(dns->channel, ARES_SOCKET_BAD, ARES_SOCKET_BAD);
     end_if_answered(dns);
@@ -101,7 +101,7 @@ void dns_tick(struct dns *dns)
 
 void dns_close(struct dns *dns)
 {
-    if (dns->channel != NULL)
+    if (dns->channel != nullptr)
         ares_destroy(dns->channel);
-    dns->channel = NULL;
+    dns->channel = nullptr;
 }

@@ -30,9 +30,10 @@ static bool set_token(struct etcd *e)
 {
     char header[REGISTRY_TOKEN_BYTES + 32];
     e->lib.slist_free_all(e->headers);
-    e->headers = NULL;
+    e->headers = nullptr;
     snprintf(header, sizeof header, "Authorization: %s", e->registry.token);
-    if (e->registry.token[0] != '\0' && (e->headers = e->lib.slist_append(NULL, header)) == NULL)
+    if (e->registry.token[0] != '\0' &&
+        (e->headers = e->lib.slist_append(nullptr, header)) == nullptr)
         return false;
     return e->lib.easy_setopt(e->request, CURLOPT_HTTPHEADER, e->headers) == CURLE_OK;
 }
@@ -44,7 +45,7 @@ static void etcd_ask(struct etcd *e)
     buffer_close(&e->answer);
     e->error[0] = '\0';
     snprintf(url, sizeof url, "%s%s", e->server, registry_path(&e->registry));
-    bool asked = json != NULL && set_token(e) &&
+    bool asked = json != nullptr && set_token(e) &&
                  e->lib.easy_setopt(e->request, CURLOPT_URL, url) == CURLE_OK &&
                  e->lib.easy_setopt(e->request, CURLOPT_COPYPOSTFIELDS, json) == CURLE_OK &&
                  e->lib.multi_add_handle(e->curl, e->request) == CURLM_OK;
@@ -72,7 +73,7 @@ static void on_answer(struct etcd *e, CURLcode result)
                             loop_now(e->look_up->loop).mono_ms, error))
         etcd_end(e, error);
     else if (e->registry.step == REGISTRY_DONE)
-        etcd_end(e, NULL);
+        etcd_end(e, nullptr);
     else
         etcd_ask(e);
 }
@@ -85,7 +86,7 @@ static void work(struct etcd *e, curl_socket_t socket, int events)
     int left;
     const CURLMsg *message;
     e->lib.multi_socket_action(e->curl, socket, events, &left);
-    while ((message = e->lib.multi_info_read(e->curl, &left)) != NULL) {
+    while ((message = e->lib.multi_info_read(e->curl, &left)) != nullptr) {
         if (message->msg == CURLMSG_DONE)
             on_answer(e, message->data.result);
     }
@@ -134,17 +135,18 @@ static bool read_login(struct etcd *e)
         return true;
     e->login[0] = '\0';
     FILE *file = fopen(path, "re");
-    bool read = file != NULL && fgets(e->login, sizeof e->login, file) != NULL;
+    bool read = file != nullptr && fgets(e->login, sizeof e->login, file) != nullptr;
     int reason = errno;
-    if (file != NULL)
+    if (file != nullptr)
         fclose(file);
     bool whole = read && strlen(e->login) < sizeof e->login - 1;
     e->login[strcspn(e->login, "\r\n")] = '\0';
     e->registry.login = value_after_mark(e->login);
-    if (whole && strchr(e->login, ':') != NULL)
+    if (whole && strchr(e->login, ':') != nullptr)
         return true;
     snprintf(error, sizeof error, "--discover-login \"%s\": %s", path,
-             file == NULL ? strerror(reason) : "expected the line user:password, up to 255 bytes");
+             file == nullptr ? strerror(reason)
+                             : "expected the line user:password, up to 255 bytes");
     etcd_end(e, error);
     return false;
 }
@@ -175,7 +177,7 @@ static bool set_up(struct etcd *e)
     /* libcurl would also accept the system's authorities, which are in CURLOPT_CAPATH. */
     if (done && o->discover_ca[0] != '\0')
         done = e->lib.easy_setopt(e->request, CURLOPT_CAINFO, o->discover_ca) == CURLE_OK &&
-               e->lib.easy_setopt(e->request, CURLOPT_CAPATH, NULL) == CURLE_OK;
+               e->lib.easy_setopt(e->request, CURLOPT_CAPATH, nullptr) == CURLE_OK;
     /* KEYPASSWD: otherwise OpenSSL would ask for the passphrase of an encrypted key, and wait. */
     if (done && o->discover_cert[0] != '\0')
         done = e->lib.easy_setopt(e->request, CURLOPT_SSLCERT, o->discover_cert) == CURLE_OK &&
@@ -206,7 +208,7 @@ static void describe_node(struct etcd *e)
 bool etcd_open(struct etcd *e, struct look_up *l)
 {
     const char *error = libcurl_load(&e->lib);
-    if (error != NULL) {
+    if (error != nullptr) {
         log_write(&l->loop->log, LOG_LEVEL_ERROR,
                   "--discover needs libcurl (on Debian: apt-get install libcurl4): %s", error);
         return false;
@@ -219,7 +221,7 @@ bool etcd_open(struct etcd *e, struct look_up *l)
     e->lib.global_init(CURL_GLOBAL_DEFAULT);
     e->curl = e->lib.multi_init();
     e->request = e->lib.easy_init();
-    if (e->curl != NULL && e->request != NULL && set_up(e))
+    if (e->curl != nullptr && e->request != nullptr && set_up(e))
         return true;
     log_write(&l->loop->log, LOG_LEVEL_ERROR, "cannot start: out of memory");
     return false;
@@ -227,14 +229,14 @@ bool etcd_open(struct etcd *e, struct look_up *l)
 
 void etcd_close(struct etcd *e)
 {
-    if (e->look_up == NULL)
+    if (e->look_up == nullptr)
         return;
-    if (e->curl != NULL && e->request != NULL)
+    if (e->curl != nullptr && e->request != nullptr)
         e->lib.multi_remove_handle(e->curl, e->request);
     e->lib.easy_cleanup(e->request);
     e->lib.multi_cleanup(e->curl);
     e->lib.slist_free_all(e->headers);
     e->lib.global_cleanup();
     buffer_close(&e->answer);
-    uv_close((uv_handle_t *)&e->timer, NULL);
+    uv_close((uv_handle_t *)&e->timer, nullptr);
 }

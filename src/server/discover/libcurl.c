@@ -10,14 +10,14 @@ static bool libcurl_find(void *library, const char *name, void *function)
 {
     void *found = dlsym(library, name);
     memcpy(function, &found, sizeof found);
-    return found != NULL;
+    return found != nullptr;
 }
 
 const char *libcurl_load(struct libcurl *lib)
 {
     void *library = dlopen("libcurl.so.4", RTLD_NOW);
-    bool whole = library != NULL;
+    bool whole = library != nullptr;
 #define LIBCURL_FIND(name) whole = whole && libcurl_find(library, "curl_" #name, &lib->name);
     LIBCURL_FUNCTIONS(LIBCURL_FIND)
-    return whole ? NULL : dlerror();
+    return whole ? nullptr : dlerror();
 }

@@ -48,7 +48,7 @@ static json_t *pack_encoded(const char *name, const char *text, const char *othe
     buffer_init(&other_encoded, &allocator);
     base64_encode(bytes_text(text), &encoded);
     base64_encode(bytes_text(other), &other_encoded);
-    json_t *object = NULL;
+    json_t *object = nullptr;
     if (!buffer_failed(&encoded) && !buffer_failed(&other_encoded))
         object = json_pack("{s:s%,s:s%}", name, encoded.data, buffer_size(&encoded), other_name,
                            other_encoded.data, buffer_size(&other_encoded));
@@ -79,7 +79,7 @@ static json_t *pack(const struct registry *r)
     }
     snprintf(key, sizeof key, "%s/%s", r->prefix, r->address);
     json_t *object = pack_encoded("key", key, "value", r->name);
-    if (object != NULL)
+    if (object != nullptr)
         json_object_set_new(object, "lease", json_string(lease));
     return object;
 }
@@ -87,7 +87,7 @@ static json_t *pack(const struct registry *r)
 char *registry_ask(const struct registry *r)
 {
     json_t *object = pack(r);
-    char *text = object == NULL ? NULL : json_dumps(object, JSON_COMPACT);
+    char *text = object == nullptr ? nullptr : json_dumps(object, JSON_COMPACT);
     json_decref(object);
     return text;
 }
@@ -98,7 +98,7 @@ char *registry_ask(const struct registry *r)
 static const char *text_of(const json_t *object, const char *name)
 {
     const char *text = json_string_value(json_object_get(object, name));
-    return text == NULL ? "" : text;
+    return text == nullptr ? "" : text;
 }
 
 /* Decodes Base64. Returns false if it is something else or empty, or does not fit. */
@@ -178,12 +178,12 @@ static void describe_refusal(long status, struct bytes text, const json_t *json,
     if (said.size == 0 && status == STATUS_NOT_FOUND)
         said = bytes_text("etcd does not accept JSON; etcd 3.4 needs enable-grpc-gateway: true in "
                           "its configuration file");
-    else if (said.size == 0 && status != STATUS_OK && json == NULL && text.size > 0)
+    else if (said.size == 0 && status != STATUS_OK && json == nullptr && text.size > 0)
         said = text;
     else if (said.size == 0)
         said = bytes_text("this is no answer of etcd");
     const uint8_t *end = memchr(said.data, '\n', said.size);
-    size_t size = end == NULL ? said.size : (size_t)(end - said.data);
+    size_t size = end == nullptr ? said.size : (size_t)(end - said.data);
     snprintf(error, REGISTRY_ERROR_BYTES, "%.*s (HTTP status %ld)", (int)(size < 150 ? size : 150),
              (const char *)said.data, status);
 }
@@ -191,7 +191,7 @@ static void describe_refusal(long status, struct bytes text, const json_t *json,
 bool registry_take(struct registry *r, long status, struct bytes answer, uint64_t mono_ms,
                    char error[REGISTRY_ERROR_BYTES])
 {
-    json_t *json = json_loadb((const char *)answer.data, answer.size, 0, NULL);
+    json_t *json = json_loadb((const char *)answer.data, answer.size, 0, nullptr);
     bool taken = false;
     if (status == STATUS_UNAUTHORIZED && r->login[0] != '\0' && !r->has_logged_in) {
         r->step = REGISTRY_LOGIN; /* the token has expired, or etcd has restarted */
@@ -199,7 +199,7 @@ bool registry_take(struct registry *r, long status, struct bytes answer, uint64_
     } else if (needs_no_login(r, json)) {
         r->step = REGISTRY_RENEW; /* the next round tries to log in again */
         taken = r->has_logged_in = true;
-    } else if (status == STATUS_OK && json != NULL) {
+    } else if (status == STATUS_OK && json != nullptr) {
         r->step = step_after(r, json, mono_ms);
         taken = r->step != REGISTRY_LOGIN;
     }

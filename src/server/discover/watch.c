@@ -38,7 +38,7 @@ static struct watch *find(const struct watches *w, int socket)
         if (one->socket == socket)
             return one;
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Returns NULL if out of memory. */
@@ -46,9 +46,9 @@ static struct watch *watch_begin(struct watches *w, int socket)
 {
     struct allocator *allocator = &w->loop->allocator;
     struct watch *one = allocator_zalloc(allocator, sizeof *one);
-    if (one == NULL || uv_poll_init(&w->loop->uv, &one->poll, socket) != 0) {
+    if (one == nullptr || uv_poll_init(&w->loop->uv, &one->poll, socket) != 0) {
         allocator_free(allocator, one);
-        return NULL;
+        return nullptr;
     }
     one->poll.data = one;
     one->watches = w;
@@ -62,15 +62,15 @@ void watches_set(struct watches *w, int socket, bool readable, bool writable)
 {
     struct watch *one = find(w, socket);
     if (!readable && !writable) {
-        if (one != NULL) {
+        if (one != nullptr) {
             list_remove(&one->all);
             uv_close((uv_handle_t *)&one->poll, watch_on_closed);
         }
         return;
     }
-    if (one == NULL)
+    if (one == nullptr)
         one = watch_begin(w, socket);
-    if (one != NULL)
+    if (one != nullptr)
         uv_poll_start(&one->poll, (readable ? UV_READABLE : 0) | (writable ? UV_WRITABLE : 0),
                       watch_on_ready);
 }

@@ -153,7 +153,7 @@ static int aof_link_all(const struct aof_list *l, DIR *files)
     if (to < 0)
         return -errno;
     int error = 0;
-    for (const struct dirent *file; error == 0 && (file = readdir(files)) != NULL;) {
+    for (const struct dirent *file; error == 0 && (file = readdir(files)) != nullptr;) {
         const char *name = file->d_name;
         bool counts = aof_number(l, name) != 0 || aof_is_listed(l, name) ||
                       strcmp(aof_ending(l, name), "manifest") == 0;
@@ -169,7 +169,7 @@ static int aof_link_all(const struct aof_list *l, DIR *files)
 static int aof_keep_folder(const struct aof_list *l, char *kept)
 {
     DIR *files = directory_list_folder(l->directory, l->folder);
-    if (files == NULL)
+    if (files == nullptr)
         return errno == ENOENT ? 0 : -errno;
     directory_remove_folder(l->directory, AOF_KEEPING);
     int error = aof_link_all(l, files);
@@ -211,7 +211,7 @@ static int aof_write_line(int manifest, const char *name, unsigned long number, 
     char word[4 * AOF_PATH_BYTES] = "";
     size_t used = 0;
     for (const uint8_t *at = (const uint8_t *)name; *at != 0; at++) {
-        bool is_plain = *at > ' ' && *at <= '~' && strchr("\"'\\", *at) == NULL;
+        bool is_plain = *at > ' ' && *at <= '~' && strchr("\"'\\", *at) == nullptr;
         used += (size_t)snprintf(word + used, sizeof word - used, is_plain ? "%c" : "\\x%02x", *at);
     }
     const char *quote = used == strlen(name) ? "" : "\"";
@@ -255,7 +255,7 @@ static unsigned long aof_last_number(const struct aof_list *l, DIR *files)
 {
     unsigned long last = 0;
     rewinddir(files);
-    for (const struct dirent *file; (file = readdir(files)) != NULL;) {
+    for (const struct dirent *file; (file = readdir(files)) != nullptr;) {
         unsigned long number = aof_number(l, file->d_name);
         last = number > last ? number : last;
     }
@@ -267,7 +267,7 @@ static void aof_remove_unlisted(const struct aof_list *l, DIR *files, unsigned l
                                 unsigned long last)
 {
     rewinddir(files);
-    for (const struct dirent *file; (file = readdir(files)) != NULL;) {
+    for (const struct dirent *file; (file = readdir(files)) != nullptr;) {
         unsigned long number = aof_number(l, file->d_name);
         if (number >= first && number <= last && !aof_is_listed(l, file->d_name))
             unlinkat(dirfd(files), file->d_name, 0);
@@ -297,7 +297,7 @@ int aof_folder_switch(const struct aof_list *l, bool is_only_base)
     if (mkdirat(l->directory, l->folder, AOF_FOLDER_MODE) != 0 && errno != EEXIST)
         return -errno;
     DIR *files = directory_list_folder(l->directory, l->folder);
-    if (files == NULL)
+    if (files == nullptr)
         return -errno;
     const unsigned long last = aof_last_number(l, files);
     int error = is_only_base ? aof_move_staged(l, dirfd(files), aof_listed_name(l, 0))

@@ -75,7 +75,7 @@ static void folder_put_name(const struct folder *f, uint64_t wall_ms, bool is_pa
     char text[sizeof "YYYYMMDDTHHMMSSZ"] = "";
     time_t seconds = (time_t)(wall_ms / 1000);
     struct tm utc;
-    if (gmtime_r(&seconds, &utc) != NULL)
+    if (gmtime_r(&seconds, &utc) != nullptr)
         strftime(text, sizeof text, FOLDER_TIME_FORMAT, &utc);
     snprintf(name, DISK_NAME_BYTES, "%.95s%.16s.backup%s", f->prefix, text, is_part ? ".part" : "");
 }
@@ -87,7 +87,7 @@ static uint64_t folder_time_of(const struct folder *f, const char *name, bool is
     struct tm utc = {0};
     size_t size = strlen(f->prefix);
     if (strncmp(name, f->prefix, size) != 0 ||
-        strptime(name + size, FOLDER_TIME_FORMAT, &utc) == NULL)
+        strptime(name + size, FOLDER_TIME_FORMAT, &utc) == nullptr)
         return 0;
     uint64_t wall_ms = (uint64_t)timegm(&utc) * 1000;
     folder_put_name(f, wall_ms, is_part, expected);
@@ -122,7 +122,7 @@ static uint64_t folder_size_of(const struct folder *f, const char *name)
 
 static int folder_open_disk(struct folder *f)
 {
-    return file_disk_open(&f->disk, f->order.path, FILE_DISK_SHARED, &f->allocator, NULL,
+    return file_disk_open(&f->disk, f->order.path, FILE_DISK_SHARED, &f->allocator, nullptr,
                           f->report.text);
 }
 
@@ -207,7 +207,7 @@ static int folder_copy_input(struct folder *f, struct disk_file *file)
 static int folder_write(struct folder *f)
 {
     struct disk *d = &f->disk.disk;
-    struct disk_file *file = NULL;
+    struct disk_file *file = nullptr;
     char part[DISK_NAME_BYTES];
     uint64_t size;
     folder_put_name(f, f->order.wall_ms, true, part);

@@ -151,7 +151,7 @@ void backup_process_stop(struct backup_process *p)
 void backup_process_reap(struct backup_process *p)
 {
     for (pid_t *pid = p->pids; pid < p->pids + BACKUP_PROCESSES_MAX; pid++) {
-        if (*pid != 0 && !(p->is_running && *pid == p->pid) && waitpid(*pid, NULL, WNOHANG) != 0)
+        if (*pid != 0 && !(p->is_running && *pid == p->pid) && waitpid(*pid, nullptr, WNOHANG) != 0)
             *pid = 0;
     }
 }

@@ -38,7 +38,7 @@ static void converter_free(uv_handle_t *reaper)
 static void converter_reap(uv_timer_t *reaper)
 {
     const struct converter *c = container_of(reaper, struct converter, reaper);
-    if (waitpid(c->pid, NULL, WNOHANG) != 0)
+    if (waitpid(c->pid, nullptr, WNOHANG) != 0)
         uv_close((uv_handle_t *)reaper, converter_free);
 }
 
@@ -69,11 +69,12 @@ static int converter_spawn(struct converter *c, int fd)
     snprintf(single, sizeof single, "%s", c->host->loop->options->append_name);
     snprintf(dump, sizeof dump, "%s", c->host->loop->options->dump_name);
     snprintf(directory, sizeof directory, "%s",
-             c->session == NULL ? options_dump_dir(c->host->loop->options)
-                                : c->host->loop->options->data_dir);
+             c->session == nullptr ? options_dump_dir(c->host->loop->options)
+                                   : c->host->loop->options->data_dir);
     return spawn_self(&c->pid, fd, fd,
-                      (char *[]){name, compresses, directory, c->session == NULL ? dump : NULL,
-                                 files, folder, single, NULL});
+                      (char *[]){name, compresses, directory,
+                                 c->session == nullptr ? dump : nullptr, files, folder, single,
+                                 nullptr});
 }
 
 /* Returns 0 or an errno. After an error, nothing is open. */
@@ -97,13 +98,13 @@ static struct converter *converter_new(struct host *h, struct session *s,
                                        enum converter_files files, const char **why)
 {
     struct converter *c = allocator_zalloc(&h->loop->allocator, sizeof *c);
-    if (c != NULL)
+    if (c != nullptr)
         *c = (struct converter){.host = h, .session = s, .files = files};
-    int error = c == NULL ? ENOMEM : converter_start(c);
+    int error = c == nullptr ? ENOMEM : converter_start(c);
     if (error != 0) {
         *why = strerror(error);
         allocator_free(&h->loop->allocator, c);
-        return NULL;
+        return nullptr;
     }
     h->converters++;
     return c;
@@ -115,13 +116,13 @@ static void *converter_open(void *owner, struct session *s, const char **why)
     if (h->converters < CONVERTERS_MAX)
         return converter_new(h, s, CONVERTER_DUMP, why);
     *why = "too many are under way; try again later";
-    return NULL;
+    return nullptr;
 }
 
 void *converter_open_save(struct host *h, enum converter_files files, bool *waits, const char **why)
 {
-    struct converter *c = converter_new(h, NULL, files, why);
-    if (c != NULL)
+    struct converter *c = converter_new(h, nullptr, files, why);
+    if (c != nullptr)
         c->waits = waits;
     return c;
 }
@@ -135,7 +136,7 @@ static void converter_on_ready(uv_poll_t *poll, int status, int events)
     (void)status;
     (void)events;
     uv_poll_stop(poll);
-    if (c->session != NULL)
+    if (c->session != nullptr)
         job_wake(c->session);
     else
         *c->waits = false;
@@ -147,7 +148,7 @@ static int64_t converter_result(struct converter *c, ssize_t size, int event)
         return size;
     if (errno != EAGAIN && errno != EINTR)
         return -errno;
-    if (c->session == NULL)
+    if (c->session == nullptr)
         *c->waits = true;
     return uv_poll_start(&c->poll, event, converter_on_ready) == 0 ? -EAGAIN : -EIO;
 }

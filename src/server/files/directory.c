@@ -43,8 +43,8 @@ int directory_sync_folder(int folder)
 DIR *directory_list_folder(int directory, const char *name)
 {
     int fd = openat(directory, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    DIR *files = fd < 0 ? NULL : fdopendir(fd);
-    if (files == NULL && fd >= 0)
+    DIR *files = fd < 0 ? nullptr : fdopendir(fd);
+    if (files == nullptr && fd >= 0)
         close(fd);
     return files;
 }
@@ -54,10 +54,10 @@ void directory_remove_folder(int directory, const char *name)
     struct stat status;
     bool is_folder =
         fstatat(directory, name, &status, AT_SYMLINK_NOFOLLOW) == 0 && S_ISDIR(status.st_mode);
-    DIR *files = is_folder ? directory_list_folder(directory, name) : NULL;
-    if (files == NULL)
+    DIR *files = is_folder ? directory_list_folder(directory, name) : nullptr;
+    if (files == nullptr)
         return;
-    for (const struct dirent *file; (file = readdir(files)) != NULL;)
+    for (const struct dirent *file; (file = readdir(files)) != nullptr;)
         unlinkat(dirfd(files), file->d_name, 0);
     closedir(files);
     unlinkat(directory, name, AT_REMOVEDIR);
@@ -281,7 +281,7 @@ static void directory_warn(const struct file_disk *d, char reason[FILE_DISK_REAS
 static void directory_note_absolute(struct file_disk *d)
 {
     char here[FILE_DISK_PATH_BYTES];
-    if (d->path[0] == '/' || getcwd(here, sizeof here) == NULL)
+    if (d->path[0] == '/' || getcwd(here, sizeof here) == nullptr)
         return;
     int size = snprintf(d->absolute, sizeof d->absolute, "%s/%s", here, d->path);
     if (size >= (int)sizeof d->absolute)
@@ -400,13 +400,13 @@ static bool has_files(int directory)
     struct stat status;
     bool found = false;
     int fd = openat(directory, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    DIR *listing = fd < 0 ? NULL : fdopendir(fd);
-    if (listing == NULL) {
+    DIR *listing = fd < 0 ? nullptr : fdopendir(fd);
+    if (listing == nullptr) {
         if (fd >= 0)
             close(fd);
         return true;
     }
-    while (!found && (entry = readdir(listing)) != NULL)
+    while (!found && (entry = readdir(listing)) != nullptr)
         found = entry->d_type != DT_DIR && entry->d_name[0] != '.' &&
                 strcmp(entry->d_name, FILE_DISK_LOCK) != 0 &&
                 fstatat(directory, entry->d_name, &status, AT_SYMLINK_NOFOLLOW) == 0 &&
@@ -475,7 +475,7 @@ static int open_again(const struct file_disk *d)
 static void directory_leave_deleted(struct file_disk *d)
 {
     char here[FILE_DISK_PATH_BYTES];
-    if (d->absolute[0] != 0 && getcwd(here, sizeof here) == NULL && errno == ENOENT)
+    if (d->absolute[0] != 0 && getcwd(here, sizeof here) == nullptr && errno == ENOENT)
         d->path = d->absolute;
 }
 

@@ -132,7 +132,7 @@ static bool has_merged(const struct given_entries *e, const struct vector *vecto
 static bool find_given(DIR *files, const struct given_note *note, char *name)
 {
     struct stat status;
-    for (const struct dirent *file; (file = readdir(files)) != NULL;) {
+    for (const struct dirent *file; (file = readdir(files)) != nullptr;) {
         if (storage_is_own_name(file->d_name) || file->d_type == DT_DIR ||
             fstatat(dirfd(files), file->d_name, &status, 0) != 0 || status.st_ino != note->inode ||
             status.st_mtime != note->written_s)
@@ -152,8 +152,8 @@ bool given_file_is_merged(const char *path, const struct vector *vector, char *n
         const struct vector_entry *e = &vector->entries[i];
         has_any = has_any || (restore_is_entry(e) && e->stamp == RESTORE_MERGED);
     }
-    DIR *files = has_any ? opendir(path) : NULL;
-    if (files == NULL)
+    DIR *files = has_any ? opendir(path) : nullptr;
+    if (files == nullptr)
         return false;
     bool is_merged = notes_read(dirfd(files), GIVEN_FILE_NOTE, &note, sizeof note) &&
                      has_merged(&note.entries, vector) && find_given(files, &note, name);

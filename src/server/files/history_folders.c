@@ -121,8 +121,8 @@ int history_folders_measure(const struct file_disk *d, struct disk_request *r)
 static DIR *read_folder(const struct file_disk *d, int parent, const char *name)
 {
     int folder = open_folder(d, parent, name, false);
-    DIR *listing = folder < 0 ? NULL : fdopendir(folder);
-    if (listing == NULL && folder >= 0)
+    DIR *listing = folder < 0 ? nullptr : fdopendir(folder);
+    if (listing == nullptr && folder >= 0)
         close(folder);
     return listing;
 }
@@ -130,7 +130,7 @@ static DIR *read_folder(const struct file_disk *d, int parent, const char *name)
 static void list_chain(DIR *listing, const char *chain, struct buffer *files)
 {
     struct stat status;
-    for (const struct dirent *entry; (entry = readdir(listing)) != NULL;) {
+    for (const struct dirent *entry; (entry = readdir(listing)) != nullptr;) {
         struct disk_listed file = {0};
         if (snprintf(file.name, sizeof file.name, HISTORY_DIRECTORY "/%s/%s", chain,
                      entry->d_name) >= (int)sizeof file.name ||
@@ -148,11 +148,12 @@ int history_folders_list(struct disk *disk, struct buffer *files)
 {
     const struct file_disk *d = container_of(disk, struct file_disk, disk);
     DIR *chains = read_folder(d, d->directory, HISTORY_DIRECTORY);
-    if (chains == NULL)
+    if (chains == nullptr)
         return errno == ENOENT || errno == ENOTDIR || errno == ELOOP ? 0 : -errno;
-    for (const struct dirent *entry; (entry = readdir(chains)) != NULL;) {
-        DIR *chain = entry->d_name[0] == '.' ? NULL : read_folder(d, dirfd(chains), entry->d_name);
-        if (chain == NULL)
+    for (const struct dirent *entry; (entry = readdir(chains)) != nullptr;) {
+        DIR *chain =
+            entry->d_name[0] == '.' ? nullptr : read_folder(d, dirfd(chains), entry->d_name);
+        if (chain == nullptr)
             continue;
         list_chain(chain, entry->d_name, files);
         closedir(chain);

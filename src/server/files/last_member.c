@@ -54,8 +54,8 @@ int last_member_drop_others(int directory)
         !notes_read(directory, STORAGE_MEMBERS_NAME, text, (size_t)status.st_size))
         return -EIO;
     const char *rest = strstr(text, "\n=");
-    char *end = rest == NULL ? NULL : strstr(rest, "\nchecksum=");
-    if (end == NULL)
+    char *end = rest == nullptr ? nullptr : strstr(rest, "\nchecksum=");
+    if (end == nullptr)
         return 0; /* the storage reports the damage */
     rest++;
     end++;

@@ -71,7 +71,7 @@ static int first_host_write(const char *path, const char *host)
 /* A node in memory only does not lock its directory, which its peers might share. */
 static bool has_own_volume(const struct options *o)
 {
-    return (o->in_redis_image || getenv("SIMPLE_KV_IMAGE") != NULL) &&
+    return (o->in_redis_image || getenv("SIMPLE_KV_IMAGE") != nullptr) &&
            (o->data_dir[0] != '\0' || (o->has_one_port && o->backup_dir[0] != '\0'));
 }
 

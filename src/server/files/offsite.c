@@ -23,7 +23,8 @@ static void offsite_on_looked(uv_work_t *work, int status)
 {
     struct offsite *o = container_of(work, struct offsite, work);
     struct clients *clients = &o->loop->node->clients;
-    uint64_t stalled_s = clients->storage == NULL ? 0 : clients->storage->history.stalled_ms / 1000;
+    uint64_t stalled_s =
+        clients->storage == nullptr ? 0 : clients->storage->history.stalled_ms / 1000;
     o->is_looking = false;
     if (stalled_s != 0 && stalled_s < o->found.last_s) /* the copier knows only the history */
         o->found.last_s = stalled_s;

@@ -137,9 +137,9 @@ int own_dump_create(struct own_dump *d, const char *directory)
     if (fd < 0)
         return fd;
     d->file = fdopen(fd, "wb");
-    if (d->file == NULL)
+    if (d->file == nullptr)
         close(fd);
-    return d->file == NULL ? -ENOMEM : 0;
+    return d->file == nullptr ? -ENOMEM : 0;
 }
 
 /* --- its name and its notes ---------------------------------------------------------------- */
@@ -209,7 +209,7 @@ void own_dump_close(struct own_dump *d)
 {
     if (d->is_named)
         unlinkat(d->directory, OWN_DUMP_UNFINISHED, 0);
-    if (d->file != NULL)
+    if (d->file != nullptr)
         fclose(d->file);
     if (d->directory >= 0)
         close(d->directory);

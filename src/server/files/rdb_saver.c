@@ -50,7 +50,7 @@ void rdb_saver_open(struct rdb_saver *s, struct host *h)
     *s = (struct rdb_saver){.host = h, .saves = &h->loop->node->clients.rdb_saves};
     if (path[0] == '\0')
         return;
-    s->saves->directory = realpath(path, s->directory) != NULL ? s->directory : path;
+    s->saves->directory = realpath(path, s->directory) != nullptr ? s->directory : path;
     int directory = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     look_for_dump(s, o, directory); /* without a directory, each save fails, and says why */
     if (directory >= 0)
@@ -104,11 +104,11 @@ static void end_save(struct rdb_saver *s)
     s->saves->ended = s->saves->begun;
     if (!s->skips_dump)
         s->saves->ended_mono_ms = loop_now(s->host->loop).mono_ms;
-    if (s->converter == NULL)
+    if (s->converter == nullptr)
         return;
     end_feeding(s);
     converter_processes.close(s->converter);
-    s->converter = NULL;
+    s->converter = nullptr;
 }
 
 static void fail_save(struct rdb_saver *s, const char *reason)
@@ -147,8 +147,8 @@ static void finish_save(struct rdb_saver *s, const char *kept, const char *warni
     if (kept[size] == '/')
         saver_tell_kept(l, "append-only file", bytes_text(kept + size + 1));
     memcpy(s->warning, warning, strlen(warning) + 1);
-    s->saves->warning = warning[0] != '\0' ? s->warning : NULL;
-    if (s->saves->warning != NULL)
+    s->saves->warning = warning[0] != '\0' ? s->warning : nullptr;
+    if (s->saves->warning != nullptr)
         log_write(&l->log, LOG_LEVEL_WARN, "saved %s, but %s", saver_target(s), warning);
     else
         log_write(&l->log, LOG_LEVEL_INFO, "saved %s", saver_target(s));
@@ -158,7 +158,7 @@ static void finish_save(struct rdb_saver *s, const char *kept, const char *warni
 /* An incomplete dump must not replace a complete one. */
 static bool lacks_data(const struct node *n)
 {
-    return n->replica.joining || n->replica.refilling || n->mesh.delta_source != NULL;
+    return n->replica.joining || n->replica.refilling || n->mesh.delta_source != nullptr;
 }
 
 static void begin_save(struct rdb_saver *s, struct moment now)
@@ -176,15 +176,15 @@ static void begin_save(struct rdb_saver *s, struct moment now)
     s->waits = s->is_fed = false;
     if (!s->is_stopping)
         s->skips_dump = s->saves->ended >= s->saves->dump_wanted;
-    if (s->skips_dump && (n->storage == NULL || !(s->appends || s->has_found_aof))) {
+    if (s->skips_dump && (n->storage == nullptr || !(s->appends || s->has_found_aof))) {
         s->saves->succeeded = s->saves->ended = s->saves->begun; /* there is nothing to rewrite */
         return;
     }
-    if (storage_is_own_name(s->saves->name) || strchr(s->saves->name, '/') != NULL)
+    if (storage_is_own_name(s->saves->name) || strchr(s->saves->name, '/') != nullptr)
         why = "dbfilename must be a name such as dump.rdb";
     else if (!lags)
         s->converter = converter_open_save(s->host, saver_files(s), &s->waits, &why);
-    if (s->converter == NULL) {
+    if (s->converter == nullptr) {
         fail_save(s, why);
         return;
     }
@@ -219,7 +219,7 @@ static bool has_filled_other_disk(const struct rdb_saver *s, const struct storag
 {
     const char *temporary = getenv("TMPDIR");
     struct stat status;
-    return temporary != NULL && strstr(s->answer, "TMPDIR") != NULL &&
+    return temporary != nullptr && strstr(s->answer, "TMPDIR") != nullptr &&
            (stat(temporary, &status) != 0 ||
             status.st_dev != container_of(storage->disk, struct file_disk, disk)->device);
 }
@@ -228,13 +228,13 @@ static bool has_filled_other_disk(const struct rdb_saver *s, const struct storag
 static bool repeats_save(struct rdb_saver *s)
 {
     const struct storage *storage = s->host->loop->node->storage;
-    bool is_full =
-        strstr(s->answer, strerror(ENOSPC)) != NULL || strstr(s->answer, strerror(EDQUOT)) != NULL;
-    if (!is_full || storage == NULL || has_filled_other_disk(s, storage) ||
+    bool is_full = strstr(s->answer, strerror(ENOSPC)) != nullptr ||
+                   strstr(s->answer, strerror(EDQUOT)) != nullptr;
+    if (!is_full || storage == nullptr || has_filled_other_disk(s, storage) ||
         !disk_made_room(storage->disk, -ENOSPC))
         return false;
     converter_processes.close(s->converter);
-    s->converter = NULL;
+    s->converter = nullptr;
     s->saves->begun--;
     return true;
 }
@@ -269,10 +269,10 @@ void rdb_saver_tick(struct rdb_saver *s)
 void rdb_saver_step(struct rdb_saver *s)
 {
     note_peers(s);
-    s->appends |= s->saves->append_only != NULL && strcmp(s->saves->append_only, "yes") == 0;
-    if (s->converter == NULL && s->saves->begun < s->saves->wanted)
+    s->appends |= s->saves->append_only != nullptr && strcmp(s->saves->append_only, "yes") == 0;
+    if (s->converter == nullptr && s->saves->begun < s->saves->wanted)
         begin_save(s, loop_now(s->host->loop));
-    if (s->converter == NULL || s->waits)
+    if (s->converter == nullptr || s->waits)
         return;
     if (s->is_fed)
         read_answer(s);
@@ -282,7 +282,7 @@ void rdb_saver_step(struct rdb_saver *s)
 
 bool rdb_saver_is_busy(const struct rdb_saver *s)
 {
-    return s->converter != NULL && !s->waits;
+    return s->converter != nullptr && !s->waits;
 }
 
 bool rdb_saver_stop(struct rdb_saver *s, bool may_wait)
@@ -300,7 +300,7 @@ bool rdb_saver_stop(struct rdb_saver *s, bool may_wait)
             s->last_save = rdb_saves_ask(s->saves, loop_now(l), (struct oplog_position){0, 0});
         if (s->last_save != 0 && s->may_wait)
             log_write(&l->log, LOG_LEVEL_INFO, "saving %s before the stop; %s", saver_target(s),
-                      l->node->storage != NULL
+                      l->node->storage != nullptr
                           ? "the journal is closed, so a kill now only leaves the earlier dump"
                           : "there is no journal, so a kill now loses this node's writes since the "
                             "last save");

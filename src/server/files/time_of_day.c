@@ -12,7 +12,7 @@
 static int64_t local_clock_s(time_t unix_s)
 {
     struct tm local;
-    return unix_s + (localtime_r(&unix_s, &local) != NULL ? local.tm_gmtoff : 0);
+    return unix_s + (localtime_r(&unix_s, &local) != nullptr ? local.tm_gmtoff : 0);
 }
 
 /* Tries each minute, because mktime() may return either side of a skipped or repeated hour. */
@@ -34,13 +34,13 @@ const char *time_of_day_unknown_zone(void)
     char path[PATH_MAX];
     struct stat status;
     const char *zone = getenv("TZ"), *zones = getenv("TZDIR");
-    if (zone == NULL)
-        return NULL;
+    if (zone == nullptr)
+        return nullptr;
     zone += zone[0] == ':';
     const bool is_rule = strcspn(zone, "0123456789") < strcspn(zone, "/"); /* such as CET-1 */
     if (zone[0] == '\0' || is_rule || strcmp(zone, "UTC") == 0)
-        return NULL;
-    snprintf(path, sizeof path, "%s/%s", zones != NULL ? zones : "/usr/share/zoneinfo", zone);
-    return stat(zone[0] == '/' ? zone : path, &status) == 0 && S_ISREG(status.st_mode) ? NULL
+        return nullptr;
+    snprintf(path, sizeof path, "%s/%s", zones != nullptr ? zones : "/usr/share/zoneinfo", zone);
+    return stat(zone[0] == '/' ? zone : path, &status) == 0 && S_ISREG(status.st_mode) ? nullptr
                                                                                        : zone;
 }

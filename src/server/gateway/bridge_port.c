@@ -72,7 +72,7 @@ bool bridge_port_admits(struct shell *s, const struct bridge_port *b, const stru
     char interface[IF_NAMESIZE];
     if (docker_bridge_carries(socket_descriptor(client), interface))
         return true;
-    notice_warn_once(&s->notices, uv_now(&s->loop.uv), NULL,
+    notice_warn_once(&s->notices, uv_now(&s->loop.uv), nullptr,
                      "closed a connection to %s that arrived on %s; --gateway-containers admits "
                      "only Docker's bridges, " DOCKER_BRIDGE ", " DOCKER_SWARM_BRIDGE " and br-ID",
                      b->ip, interface);

@@ -29,7 +29,7 @@ static void members_file_read(uv_work_t *work)
 bool gateway_has_learnt(const struct options *o, const struct options_address *a)
 {
     struct members_file *f = calloc(1, sizeof *f);
-    if (f == NULL)
+    if (f == nullptr)
         return false;
     f->path = o->gateway.members_file;
     members_file_read(&f->work);
@@ -63,7 +63,7 @@ static void members_file_on_read(uv_work_t *work, int status)
                   "--gateway-members-file, and restart",
                   f->path);
         s->shards.list->core->config.keeps_members = false;
-        f->path = NULL;
+        f->path = nullptr;
         return;
     }
     if (f->size > 0 &&
@@ -106,7 +106,7 @@ static void members_file_on_written(uv_work_t *work, int status)
 void members_file_tick(struct shell *s, struct moment now)
 {
     struct members_file *f = &s->members;
-    if (f->path == NULL || f->is_busy || now.mono_ms < f->retry_mono_ms)
+    if (f->path == nullptr || f->is_busy || now.mono_ms < f->retry_mono_ms)
         return;
     const struct bytes memory = gateway_shards_memory(&s->shards);
     if (memory.size == 0 || (f->error == 0 && bytes_equal(memory, bytes_of(f->content, f->size))))

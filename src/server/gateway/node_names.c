@@ -12,9 +12,9 @@
 static bool node_name_on_resolved(struct connector *c, bool is_known)
 {
     struct node_name *n = container_of(c, struct node_name, lookup);
-    const bool has_tls = container_of(c->uv, struct loop, uv)->tls.nodes != NULL;
+    const bool has_tls = container_of(c->uv, struct loop, uv)->tls.nodes != nullptr;
     connector_keep_answer(c, is_known, has_tls, n->addresses, &n->address_count);
-    if (c->found == NULL)
+    if (c->found == nullptr)
         return true; /* `failed` brings the reason */
     connector_close(c);
     return false;
@@ -42,7 +42,7 @@ static struct node_name *node_names_find(struct shard_state *s, const char *host
         if (strcmp(n->host, host) == 0)
             return n;
     }
-    return NULL;
+    return nullptr;
 }
 
 static struct node_name *node_names_add(struct shard_state *s, const struct gateway_shard *shard,
@@ -55,7 +55,7 @@ static struct node_name *node_names_add(struct shard_state *s, const struct gate
             return n;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 const struct node_name *node_names_look_up(struct shell *s, const struct gateway_shard *shard,
@@ -64,8 +64,8 @@ const struct node_name *node_names_look_up(struct shell *s, const struct gateway
     static const struct connector_events events = {.resolved = node_name_on_resolved,
                                                    .failed = node_name_on_failed};
     struct node_name *n = node_names_find(shell_state(s, shard), host);
-    n = n != NULL ? n : node_names_add(shell_state(s, shard), shard, host);
-    if (n == NULL || n->lookup.resolving)
+    n = n != nullptr ? n : node_names_add(shell_state(s, shard), shard, host);
+    if (n == nullptr || n->lookup.resolving)
         return n;
     n->asked_mono_ms = now.mono_ms;
     n->lookup = (struct connector){.uv = &s->loop.uv, .events = &events, .host = n->host};
@@ -90,8 +90,8 @@ void node_names_tick(struct shell *s, const struct gateway_shard *shard, struct 
     for (uint32_t i = 0; i < shard->core->carrier_count; i++) {
         const struct gateway_carrier *c = &shard->core->carriers[i];
         const struct node_name *n = node_names_find(shell_state(s, shard), c->host);
-        if (c->is_named && (n == NULL || (n->address_count == 0 &&
-                                          now.mono_ms >= n->asked_mono_ms + NAME_RETRY_MS)))
+        if (c->is_named && (n == nullptr || (n->address_count == 0 &&
+                                             now.mono_ms >= n->asked_mono_ms + NAME_RETRY_MS)))
             (void)node_names_look_up(s, shard, c->host, now);
     }
 }

@@ -80,7 +80,7 @@ static struct shell_metric core_metric(const struct gateway *g, struct moment no
 static void shell_print_head(struct buffer *out, struct shell_metric m)
 {
     buffer_printf(out, "# HELP simplekv_gateway_%s %s\n# TYPE simplekv_gateway_%s %s\n", m.name,
-                  m.help, m.name, strstr(m.name, "_total") != NULL ? "counter" : "gauge");
+                  m.help, m.name, strstr(m.name, "_total") != nullptr ? "counter" : "gauge");
 }
 
 static void shell_print_sample(struct buffer *out, struct shell_metric m, const char *shard)
@@ -97,12 +97,12 @@ static void shell_print_shards(struct shell *s, struct buffer *out)
     const struct gateway *cores[GATEWAY_SHARDS_MAX];
     struct shard_resumes shown[GATEWAY_SHARDS_MAX];
     size_t count = 0;
-    for (struct gateway_shard *shard = s->shards.list; shard != NULL;
+    for (struct gateway_shard *shard = s->shards.list; shard != nullptr;
          shard = gateway_shards_next(&s->shards, shard)) {
         if (!shard->has_slots && shard->core->client_count == 0)
             continue;
         cores[count] = shard->core;
-        shown[count++] = (struct shard_resumes){s->shards.count > 1 ? shard->name : NULL,
+        shown[count++] = (struct shard_resumes){s->shards.count > 1 ? shard->name : nullptr,
                                                 &shard->core->counts.resumes};
     }
     for (size_t metric = 0; metric < CORE_METRICS && count > 0; metric++) {
@@ -125,7 +125,7 @@ static void shell_print_metrics(struct shell *s, struct buffer *out)
                             "simplekv_gateway_build_info{version=\"" VERSION_TEXT "\"} 1\n");
     for (size_t i = 0; i < sizeof metrics / sizeof metrics[0]; i++) {
         shell_print_head(out, metrics[i]);
-        shell_print_sample(out, metrics[i], NULL);
+        shell_print_sample(out, metrics[i], nullptr);
     }
     shell_print_shards(s, out);
 }

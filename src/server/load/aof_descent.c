@@ -64,7 +64,7 @@ static enum aof_descent descent_judge(const struct aof_list *l, const struct own
 enum aof_descent aof_descent_of(struct aof_list *l, const struct own_aof *own)
 {
     FILE *base = aof_list_open(l, aof_list_path(l, 0));
-    if (base == NULL)
+    if (base == nullptr)
         return AOF_FOREIGN;
     enum aof_descent descent = descent_judge(l, own, base);
     (void)fclose(base);
@@ -76,8 +76,8 @@ bool aof_descent_is_unused(struct aof_list *l)
     static const char end[] = "\372\010aof-base\300\001\377"; /* the last field before any key */
     char found[sizeof end - 1 + sizeof(uint64_t)];
     const char *path = aof_list_path(l, 0);
-    FILE *base = fnmatch("*.1.base.rdb", path, 0) == 0 ? aof_list_open(l, path) : NULL;
-    if (base == NULL)
+    FILE *base = fnmatch("*.1.base.rdb", path, 0) == 0 ? aof_list_open(l, path) : nullptr;
+    if (base == nullptr)
         return false;
     const off_t offset = (off_t)descent_total_bytes(l) - (off_t)sizeof found;
     bool is_read = pread(fileno(base), found, sizeof found, offset) == sizeof found;
@@ -88,7 +88,7 @@ bool aof_descent_is_unused(struct aof_list *l)
 bool aof_descent_shows_redis(struct aof_list *l, int64_t since_s)
 {
     FILE *base = aof_list_open(l, aof_list_path(l, 0));
-    if (base == NULL)
+    if (base == nullptr)
         return false;
     const int64_t begun_s = initial_dump_begun_s(base, l->paths.allocator);
     const off_t end = (off_t)descent_total_bytes(l) - 1 - (off_t)sizeof(uint64_t);

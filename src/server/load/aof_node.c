@@ -52,7 +52,7 @@ bool aof_node_open(struct aof_node *a, struct allocator *allocator)
     if (getrandom(&config.random_seed, sizeof config.random_seed, 0) < 0)
         config.random_seed = (uint64_t)t.tv_nsec;
     a->node = node_new(&config, allocator, a->now);
-    if (a->node == NULL)
+    if (a->node == nullptr)
         return false;
     crash_watch(&a->node->clients.running);
     buffer_init(&a->reply, allocator);
@@ -65,7 +65,7 @@ void aof_node_close(struct aof_node *a)
 {
     session_close(&a->session);
     buffer_close(&a->reply);
-    crash_watch(NULL);
+    crash_watch(nullptr);
     node_free(a->node);
 }
 
@@ -78,7 +78,7 @@ int aof_node_put(struct aof_node *a, const struct record *given)
     if (rec.expires_ms != 0)
         rec.expires_ms = (uint64_t)config_delay_expiry(&r->config, (int64_t)rec.expires_ms);
     if (rec.kind == RECORD_ITEM)
-        rec.part = bytes_of(NULL, POSITION_RIGHT);
+        rec.part = bytes_of(nullptr, POSITION_RIGHT);
     return replica_write_copy(r, a->now, &rec);
 }
 
@@ -128,7 +128,7 @@ static int run_words(struct aof_node *a, const struct bytes *words, size_t count
         .in_exec = true,
         .reply = &reply};
     *why = bytes_text("unknown command");
-    if (call.command == NULL || !is_about_data(call.command))
+    if (call.command == nullptr || !is_about_data(call.command))
         return -ENOTSUP;
     buffer_truncate(&a->reply, 0);
     reply_init(&reply, &a->reply, REPLY_RESP2);

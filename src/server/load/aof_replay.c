@@ -52,7 +52,7 @@ static bool load_base(struct replay *r, FILE *file, uint64_t *offset)
                            .context = r};
     bool is_dump = rdb_is_file(bytes_of(magic, fread(magic, 1, sizeof magic, file)));
     bool moved = fseeko(file, 0, SEEK_SET) == 0;
-    if (moved && is_dump && redis_dump_convert(&d, file, NULL, r->list->paths.allocator) != 0)
+    if (moved && is_dump && redis_dump_convert(&d, file, nullptr, r->list->paths.allocator) != 0)
         return aof_list_refuse(r->list, "%s: %s", r->path, d.reason);
     *offset = d.bytes;
     return (moved && fseeko(file, (off_t)d.bytes, SEEK_SET) == 0) ||
@@ -106,7 +106,7 @@ static bool replay_command(struct replay *r, const struct aof_reader *reader)
 {
     struct bytes *words = resp_words(&reader->command), why;
     size_t count = resp_word_count(&reader->command);
-    const struct bytes first[2] = {words[0], count > 1 ? words[1] : bytes_of(NULL, 0)};
+    const struct bytes first[2] = {words[0], count > 1 ? words[1] : bytes_of(nullptr, 0)};
     words[0] = original_name(r->options, words[0]);
     aof_forms_rewrite(words, &count);
     int error = aof_node_run(&r->node, words, count, &why);
@@ -156,7 +156,7 @@ static bool replay_file(struct replay *r, size_t index)
     uint64_t offset = 0;
     r->path = aof_list_path(r->list, index);
     FILE *file = aof_list_open(r->list, r->path);
-    if (file == NULL)
+    if (file == nullptr)
         return false;
     progress_step(r->progress, "replaying an append-only file of Redis", file);
     bool replayed = load_base(r, file, &offset) &&

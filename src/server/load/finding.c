@@ -34,8 +34,8 @@ FILE *finding_open_file(const struct file_disk *d, const char *name, int *error)
     int fd = openat(d->directory, name, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
     bool regular = fd >= 0 && fstat(fd, &status) == 0 && S_ISREG(status.st_mode);
     *error = fd < 0 ? -errno : 0;
-    FILE *file = regular ? fdopen(fd, "rb") : NULL;
-    if (file == NULL && fd >= 0)
+    FILE *file = regular ? fdopen(fd, "rb") : nullptr;
+    if (file == nullptr && fd >= 0)
         close(fd);
     return file;
 }
@@ -58,7 +58,7 @@ static bool file_is_blank(const struct file_disk *d, const char *name)
     struct segment_entry e;
     int more;
     FILE *file = finding_open_file(d, name, &more);
-    if (file == NULL)
+    if (file == nullptr)
         return false;
     more = segment_file_open(&f, file, d->allocator);
     if (more == 0)
@@ -103,7 +103,7 @@ static bool is_backup(struct segment_file *f)
     int error = segment_file_header(f);
     if (is_of_redis(f))
         return true;
-    return error == 0 ? f->reader.header.kind != SEGMENT_JOURNAL : f->plain.damage != NULL;
+    return error == 0 ? f->reader.header.kind != SEGMENT_JOURNAL : f->plain.damage != nullptr;
 }
 
 static bool has_component(const char *path, const char *name)
@@ -130,9 +130,9 @@ static bool leads_to_backups(const struct finding *f, DIR *listing, const char *
 static DIR *open_listing(const struct file_disk *d, const char *name)
 {
     int fd = openat(d->directory, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    DIR *listing = fd < 0 ? NULL : fdopendir(fd);
+    DIR *listing = fd < 0 ? nullptr : fdopendir(fd);
     int error = errno;
-    if (listing == NULL && fd >= 0)
+    if (listing == nullptr && fd >= 0)
         close(fd);
     errno = error;
     return listing;
@@ -144,9 +144,9 @@ static bool holds(const struct file_disk *d, const char *name, bool (*is_wanted)
     bool found = false;
     DIR *listing = open_listing(d, name);
     struct dirent *entry;
-    while (listing != NULL && !found && (entry = readdir(listing)) != NULL)
+    while (listing != nullptr && !found && (entry = readdir(listing)) != nullptr)
         found = is_wanted(entry->d_name);
-    if (listing != NULL)
+    if (listing != nullptr)
         closedir(listing);
     return found;
 }
@@ -156,7 +156,7 @@ static void note_if_backup(struct finding *f, const char *path)
     struct segment_file segment;
     int error;
     FILE *file = finding_open_file(f->disk, path, &error);
-    if (file == NULL)
+    if (file == nullptr)
         return;
     if (segment_file_open(&segment, file, f->disk->allocator) == 0 && is_backup(&segment))
         snprintf(f->misplaced, sizeof f->misplaced, "%s", path);
@@ -169,13 +169,13 @@ static void look_into(struct finding *f, const char *name)
 {
     DIR *listing = open_listing(f->disk, name);
     struct dirent *entry;
-    while (listing != NULL && f->misplaced[0] == 0 && (entry = readdir(listing)) != NULL) {
+    while (listing != nullptr && f->misplaced[0] == 0 && (entry = readdir(listing)) != nullptr) {
         char path[sizeof f->misplaced];
         snprintf(path, sizeof path, "%s/%s", name, entry->d_name);
         if (!leads_to_backups(f, listing, entry->d_name))
             note_if_backup(f, path);
     }
-    if (listing != NULL)
+    if (listing != nullptr)
         closedir(listing);
 }
 
@@ -185,7 +185,7 @@ static void finding_look_at(struct finding *f, const char *name)
     int error;
     mode_t type = finding_type_of(f->disk, name);
     FILE *file = finding_open_file(f->disk, name, &error);
-    if (file == NULL) {
+    if (file == nullptr) {
         if (error != 0 && !other_file_is_harmless(name) && (type == S_IFREG || type == S_IFLNK)) {
             snprintf(f->unreadable, sizeof f->unreadable, "%s", name);
             f->error = error;
@@ -203,7 +203,7 @@ static void finding_look_at(struct finding *f, const char *name)
         f->of_redis = is_of_redis(&segment);
         f->dumps += f->of_redis;
         f->has_named_dump |= f->of_redis && strcmp(name, f->options->dump_name) == 0;
-        f->packed = segment.plain.zstd != NULL;
+        f->packed = segment.plain.zstd != nullptr;
         f->plain = type == S_IFREG && !f->packed && segment.taken == SEGMENT_HEADER_BYTES &&
                    strlen(name) < DISK_NAME_BYTES;
     } else if (backup && storage_is_kept_name(name)) {
@@ -247,7 +247,7 @@ static bool is_saved_by_rewind(const char *name)
 static void look_at_saved(struct finding *f, DIR *directory)
 {
     rewinddir(directory);
-    for (const struct dirent *entry; (entry = readdir(directory)) != NULL;) {
+    for (const struct dirent *entry; (entry = readdir(directory)) != nullptr;) {
         if (!is_saved_by_rewind(entry->d_name))
             continue;
         if (!finding_is_blank(f))
@@ -261,9 +261,9 @@ int finding_look_through(struct finding *f)
     DIR *directory = open_listing(f->disk, ".");
     struct dirent *entry;
     char kept[FINDING_NAME_BYTES] = "";
-    if (directory == NULL)
+    if (directory == nullptr)
         return -errno;
-    while (errno = 0, (entry = readdir(directory)) != NULL) {
+    while (errno = 0, (entry = readdir(directory)) != nullptr) {
         char name[FINDING_NAME_BYTES] = "";
         snprintf(name, sizeof name, "%s", entry->d_name);
         if (storage_is_data_name(name))

@@ -78,7 +78,7 @@ bool initial_choice_fits_shard(FILE *backup, const char *name, const struct shar
     struct segment_file f;
     struct segment_entry e;
     struct backup_slots *slots = allocator_zalloc(allocator, sizeof *slots);
-    bool fits = segment_file_open(&f, backup, allocator) == 0 && slots != NULL;
+    bool fits = segment_file_open(&f, backup, allocator) == 0 && slots != nullptr;
     const char *why = fits ? "it has other slots than this shard" : "out of memory";
     bool has_header = fits && segment_file_header(&f) == 0;
     while (has_header && fits && !slots->are_stated && segment_file_next(&f, &e) > 0) {

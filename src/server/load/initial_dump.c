@@ -190,7 +190,7 @@ static int convert_into(struct redis_dump *r, struct initial_source from, int fd
                         struct progress *progress, struct allocator *allocator)
 {
     FILE *out = fdopen(fd, "wb");
-    if (out == NULL) {
+    if (out == nullptr) {
         close(fd);
         return -ENOMEM;
     }
@@ -240,8 +240,8 @@ bool initial_dump_convert_into(FILE *backup, FILE *dump, const struct options *o
     struct redis_dump r = conversion_of(o, progress->log);
     int fd = fcntl(fileno(backup), F_DUPFD_CLOEXEC, 0);
     int error = fd < 0 ? -errno
-                       : convert_into(&r, (struct initial_source){dump, 0, o->dump_name, NULL}, fd,
-                                      progress, allocator);
+                       : convert_into(&r, (struct initial_source){dump, 0, o->dump_name, nullptr},
+                                      fd, progress, allocator);
     if (error != 0)
         log_write(progress->log, LOG_LEVEL_ERROR, "cannot start from %s in the data directory: %s",
                   o->dump_name, r.reason[0] != 0 ? r.reason : strerror(-error));
@@ -254,10 +254,10 @@ static FILE *open_nameless(const struct file_disk *d, struct aof_list *aof)
     int fd = openat(d->directory, INITIAL_BACKUP_NAME, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC,
                     FILE_MODE);
     bool made = fd >= 0 && unlinkat(d->directory, INITIAL_BACKUP_NAME, 0) == 0;
-    FILE *file = made ? fdopen(fd, "w+b") : NULL;
-    if (file == NULL)
+    FILE *file = made ? fdopen(fd, "w+b") : nullptr;
+    if (file == nullptr)
         aof_list_refuse(aof, "cannot write the keys: %s", strerror(errno));
-    if (file == NULL && fd >= 0)
+    if (file == nullptr && fd >= 0)
         close(fd);
     return file;
 }
@@ -265,11 +265,11 @@ static FILE *open_nameless(const struct file_disk *d, struct aof_list *aof)
 bool initial_dump_convert_aof(struct file_disk *d, struct aof_list *aof, const struct record *users,
                               const struct options *o, struct progress *progress)
 {
-    FILE *dump = aof->reason[0] == 0 ? open_nameless(d, aof) : NULL;
+    FILE *dump = aof->reason[0] == 0 ? open_nameless(d, aof) : nullptr;
     bool converted =
-        dump != NULL && aof_replay(aof, dump, o, progress) &&
+        dump != nullptr && aof_replay(aof, dump, o, progress) &&
         (fseeko(dump, 0, SEEK_SET) == 0 || aof_list_refuse(aof, "%s", strerror(errno)));
-    if (dump != NULL && ferror(dump))
+    if (dump != nullptr && ferror(dump))
         (void)disk_made_room(&d->disk, -errno);
     malloc_trim(0); /* the store has its own heap, and would not use this memory again */
     if (converted)
@@ -278,7 +278,7 @@ bool initial_dump_convert_aof(struct file_disk *d, struct aof_list *aof, const s
     else
         log_write(progress->log, LOG_LEVEL_ERROR, "cannot start from %s in the data directory: %s",
                   aof->name, aof->reason);
-    if (dump != NULL)
+    if (dump != nullptr)
         fclose(dump);
     return converted;
 }

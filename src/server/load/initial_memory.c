@@ -19,7 +19,7 @@ static bool convert_for_memory(FILE *backup, FILE *dump, const struct options *o
     if (!initial_dump_convert_into(backup, dump, o, progress, &allocator))
         return false;
     rewind(backup);
-    return map == NULL ||
+    return map == nullptr ||
            initial_choice_fits_shard(backup, o->dump_name, map, &allocator, progress->log);
 }
 
@@ -42,24 +42,24 @@ bool initial_backup_of_dump(FILE **backup, const struct options *o, const struct
                             struct progress *progress)
 {
     char path[2 * OPTIONS_TEXT_MAX];
-    *backup = NULL;
+    *backup = nullptr;
     if (o->dump_dir[0] == '\0')
         return true;
     snprintf(path, sizeof path, "%s/%s", o->dump_dir, o->dump_name);
     /* A directory that the node cannot enter has no dump for it. */
     if (access(path, F_OK) != 0 || leaves_dump_out(o, path, progress->log))
         return true;
-    FILE *dump = fopen(path, "rbe"), *made = dump == NULL ? NULL : flat_file_temporary();
-    if (made == NULL)
+    FILE *dump = fopen(path, "rbe"), *made = dump == nullptr ? nullptr : flat_file_temporary();
+    if (made == nullptr)
         log_write(progress->log, LOG_LEVEL_ERROR, "cannot start from %s in the data directory: %s",
                   o->dump_name, strerror(errno));
     else if (convert_for_memory(made, dump, o, map, progress))
         *backup = made;
     else
         fclose(made);
-    if (dump != NULL)
+    if (dump != nullptr)
         fclose(dump);
-    return *backup != NULL;
+    return *backup != nullptr;
 }
 
 static int restore_entries(struct segment_file *f, struct replica *r, struct vector *vector,

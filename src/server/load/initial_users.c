@@ -17,7 +17,7 @@ void initial_users_init(struct initial_users *u, struct allocator *allocator)
 
 void initial_users_close(struct initial_users *u)
 {
-    if (u->store != NULL)
+    if (u->store != nullptr)
         store_free(u->store);
     buffer_close(&u->table);
     buffer_close(&u->segments);
@@ -49,7 +49,7 @@ void initial_users_read(struct initial_users *u, FILE *file)
 {
     struct segment_file f;
     struct segment_entry e;
-    if (file == NULL || u->store == NULL) {
+    if (file == nullptr || u->store == nullptr) {
         u->is_in_doubt = true;
         return;
     }
@@ -74,7 +74,7 @@ void initial_users_read(struct initial_users *u, FILE *file)
 
 bool initial_users_finish(struct initial_users *u)
 {
-    if (u->store == NULL || acl_record_read(u->store, &u->table) == ACL_TORN)
+    if (u->store == nullptr || acl_record_read(u->store, &u->table) == ACL_TORN)
         return false;
     u->newest = acl_record_get(u->store);
     u->newest.value = buffer_bytes(&u->table);

@@ -24,7 +24,7 @@
 bool present_open(struct present **p, struct loop *l, char **argv)
 {
     const struct options *given = l->options;
-    *p = NULL;
+    *p = nullptr;
     if (given->members_file[0] == '\0')
         return true;
     if (given->peer_count == 0 || given->advertise.host[0] == '\0') {
@@ -33,7 +33,7 @@ bool present_open(struct present **p, struct loop *l, char **argv)
         return true;
     }
     struct present *made = *p = calloc(1, sizeof *made);
-    if (made == NULL)
+    if (made == nullptr)
         return false;
     struct options *o = &made->options;
     made->loop = l;
@@ -55,7 +55,7 @@ bool present_open(struct present **p, struct loop *l, char **argv)
 
 void present_close(struct present *p)
 {
-    if (p != NULL)
+    if (p != nullptr)
         buffer_close(&p->map);
     free(p);
 }
@@ -74,10 +74,10 @@ static struct shard_map *make_present_map(struct present *p)
     present_drop_removed(&p->file, buffer_bytes(&p->map), &kept);
     present_correct_map(&p->file, buffer_bytes(&kept), &text);
     present_add_learnt(&p->file, buffer_bytes(&p->map), &text);
-    if (map != NULL && (buffer_failed(&kept) || buffer_failed(&text) ||
-                        !shards_file_read(map, buffer_bytes(&text), p->options.shard, error))) {
+    if (map != nullptr && (buffer_failed(&kept) || buffer_failed(&text) ||
+                           !shards_file_read(map, buffer_bytes(&text), p->options.shard, error))) {
         allocator_free(allocator, map);
-        map = NULL;
+        map = nullptr;
     }
     buffer_close(&kept);
     buffer_close(&text);
@@ -95,7 +95,7 @@ static bool claims_listed_address(struct shard_map *map, struct bytes shard, str
                                 &a.port) != 0)
             return false;
         const struct shard_node *n = shard_map_find(map, a.host, a.port);
-        if (n != NULL && n->shard != own)
+        if (n != nullptr && n->shard != own)
             return true;
     }
     return false;
@@ -117,14 +117,14 @@ static void note_shard_members(struct present *p, struct bytes shard, struct byt
 static bool has_loaded_slots(const struct node *n)
 {
     const struct migration *m = &n->clients.migration;
-    return !n->replica.loading && !n->replica.joining && n->mesh.election.leader != NULL &&
+    return !n->replica.loading && !n->replica.joining && n->mesh.election.leader != nullptr &&
            !m->file_is_new && m->seen == *cluster_records_changes(n->replica.store);
 }
 
 static bool trusts_slots(const struct node *n)
 {
     return has_loaded_slots(n) && n->clients.shards->version.epoch != 0 &&
-           migration_doubt(&n->clients.migration) == NULL;
+           migration_doubt(&n->clients.migration) == nullptr;
 }
 
 static bool is_of_namesake(const struct present *p, const struct bus_announcement *a)
@@ -174,7 +174,7 @@ static void settle_doubt(struct present *p, struct moment now)
     } else if (!d->has_warned && now.mono_ms - d->heard_mono_ms >= DOUBT_MS) {
         d->has_warned = true;
         escape_text(shown, sizeof shown, d->addresses, a.addresses.size, ESCAPE_TEXT);
-        notice_warn_once(&p->loop->node->replica.notices, now.mono_ms, NULL,
+        notice_warn_once(&p->loop->node->replica.notices, now.mono_ms, nullptr,
                          "ignoring a second shard %s at %.100s. Stop one of the two for good. If "
                          "this one stays, write its addresses into each file of --shards, and send "
                          "SIGHUP",
@@ -189,13 +189,13 @@ void present_note_reload(struct present *p)
 
 static void keep_map_text(struct present *p, const struct shard_map *map)
 {
-    char *text = NULL;
+    char *text = nullptr;
     size_t size = 0;
-    FILE *out = map->node_count > 0 ? open_memstream(&text, &size) : NULL;
-    for (uint32_t i = 0; out != NULL && i < map->shard_count; i++)
+    FILE *out = map->node_count > 0 ? open_memstream(&text, &size) : nullptr;
+    for (uint32_t i = 0; out != nullptr && i < map->shard_count; i++)
         shards_file_print_line(out, map, i);
     buffer_close(&p->map);
-    if (out != NULL && fclose(out) == 0)
+    if (out != nullptr && fclose(out) == 0)
         buffer_append(&p->map, bytes_of(text, size));
     free(text);
 }
@@ -211,9 +211,10 @@ void present_use_map(struct present *p, struct shard_map *map)
     }
     p->loop->node->clients.migration.past_slots = p->file.past_slots;
     struct shard_map *present = make_present_map(p);
-    if (present != NULL)
+    if (present != nullptr)
         allocator_free(&p->loop->allocator, map);
-    migration_use_file(&p->loop->node->clients, present != NULL ? present : map, loop_now(p->loop));
+    migration_use_file(&p->loop->node->clients, present != nullptr ? present : map,
+                       loop_now(p->loop));
 }
 
 /* A leader may still take an uncommitted record back. */
@@ -255,18 +256,18 @@ static void follow_slots(struct present *p, struct moment now)
 static void refresh_map(struct present *p, struct moment now)
 {
     struct clients *clients = &p->loop->node->clients;
-    if (!p->is_map_outdated || clients->script_session != NULL)
+    if (!p->is_map_outdated || clients->script_session != nullptr)
         return;
     struct shard_map *map = make_present_map(p);
     struct migration *m = &clients->migration;
     p->is_map_outdated = false;
     /* The slots of a removed shard's line are no edit. */
-    if (map != NULL && m->past_slots == m->file->version.slots &&
+    if (map != nullptr && m->past_slots == m->file->version.slots &&
         m->past_slots != map->version.slots) {
         m->past_slots = p->file.past_slots = map->version.slots;
         p->is_dirty = true;
     }
-    if (map != NULL && map->digest != clients->migration.file->digest)
+    if (map != nullptr && map->digest != clients->migration.file->digest)
         migration_use_file(clients, map, now);
     else
         allocator_free(&p->loop->allocator, map);
@@ -277,7 +278,7 @@ void present_begin(struct present *p)
     struct node *n = p->loop->node;
     n->replica.config.begins_no_cluster = !p->choice.may_begin;
     data_loss_begin(&n->clients, p->file.had_data);
-    if (n->clients.shards != NULL)
+    if (n->clients.shards != nullptr)
         migration_judge_probes(&n->clients);
     n->clients.bus.announcements =
         (struct bus_announcements){.hear = hear_announcement, .owner = p};
@@ -307,8 +308,8 @@ static bool list_present_members(const struct present *p, struct moment now,
 {
     const struct mesh *mesh = &p->loop->node->mesh;
     const struct member *self = &mesh->election.self;
-    if (mesh->replica->joining || mesh->election.leader == NULL || !health_is_voter(mesh, self) ||
-        strcmp(health_of(mesh, now).state, "settled") != 0)
+    if (mesh->replica->joining || mesh->election.leader == nullptr ||
+        !health_is_voter(mesh, self) || strcmp(health_of(mesh, now).state, "settled") != 0)
         return false;
     list->all[0] = (struct listed_member){self, p->options.advertise};
     list->count = 1;
@@ -379,7 +380,7 @@ static bool note_own_shard(struct present *p, const struct member_list *list)
     const struct bytes map = buffer_bytes(&p->map), shard = bytes_text(p->options.shard);
     const struct bytes mapped = present_mapped_addresses(map, shard);
     const struct member *self = &p->loop->node->mesh.election.self;
-    bool has_same_hosts = present_shard_addresses(&p->file, map, shard) != NULL;
+    bool has_same_hosts = present_shard_addresses(&p->file, map, shard) != nullptr;
     size_t size = 0;
     for (const struct listed_member *one = list->all; one < list->all + list->count; one++) {
         char address[ADDRESS_TEXT_BYTES];
@@ -420,7 +421,7 @@ void present_tick(struct present *p, struct moment now)
         speaks = buffer_size(&p->map) > 0 && note_own_shard(p, &list) &&
                  n->mesh.election.leader == &n->mesh.election.self;
     }
-    n->clients.bus.announcements.own = speaks ? p->announcement : NULL;
+    n->clients.bus.announcements.own = speaks ? p->announcement : nullptr;
     n->clients.bus.announcements.own_id = speaks ? shard_loss_own_id(&n->replica) : 0;
     follow_use(p);
     settle_doubt(p, now);

@@ -66,8 +66,8 @@ void present_disk_read(struct present *p)
 {
     const struct options *o = &p->options;
     const char *problem = present_file_load(&p->file, o->members_file);
-    const struct present_file *found = problem == NULL ? &p->file : NULL;
-    const int error = found != NULL ? store_present_file(found, o->members_file) : 0;
+    const struct present_file *found = problem == nullptr ? &p->file : nullptr;
+    const int error = found != nullptr ? store_present_file(found, o->members_file) : 0;
     p->choice = present_choose(found, o, error == 0);
     p->loop->members_file_works = error == 0;
     if (error != 0)
@@ -77,7 +77,7 @@ void present_disk_read(struct present *p)
             &p->loop->log, LOG_LEVEL_WARN,
             "cannot use %s (--members-file): %s. The node writes it again once it has a leader",
             o->members_file,
-            problem != NULL ? problem : "it is for another name, cluster or address");
+            problem != nullptr ? problem : "it is for another name, cluster or address");
     if (!p->choice.is_own)
         present_file_init(&p->file, o);
 }
@@ -92,10 +92,10 @@ static void note_given_of_now(const struct present *p, struct present_file *f)
     int argc = 0;
     if (stat(p->options.config_path, &config) != 0 || !S_ISREG(config.st_mode))
         return;
-    while (p->argv[argc] != NULL)
+    while (p->argv[argc] != nullptr)
         argc++;
     struct options *o = malloc(sizeof *o);
-    if (o != NULL && options_parse(o, argc, p->argv, environ, error, sizeof error) == 0)
+    if (o != nullptr && options_parse(o, argc, p->argv, environ, error, sizeof error) == 0)
         f->given = present_given_of(o);
     free(o);
 }

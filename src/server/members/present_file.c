@@ -40,7 +40,7 @@ struct present_choice present_choose(const struct present_file *f, const struct 
                                      bool is_writable)
 {
     const struct present_given given = present_given_of(o);
-    struct present_choice c = {.is_own = f != NULL && f->owner == present_owner(o),
+    struct present_choice c = {.is_own = f != nullptr && f->owner == present_owner(o),
                                .expect = o->bootstrap_expect};
     c.may_begin = c.is_own && (f->count == 0 || is_writable);
     if (!c.is_own || f->count == 0)
@@ -164,9 +164,9 @@ const char *present_file_load(struct present_file *f, const char *path)
     if (fd < 0)
         return strerror(errno);
     char *text = malloc(PRESENT_FILE_BYTES_MAX);
-    const ssize_t size = text == NULL ? -1 : read(fd, text, PRESENT_FILE_BYTES_MAX);
-    const char *problem = size < 0 ? strerror(errno) : NULL;
-    if (problem == NULL && !present_file_read(f, bytes_of(text, (size_t)size)))
+    const ssize_t size = text == nullptr ? -1 : read(fd, text, PRESENT_FILE_BYTES_MAX);
+    const char *problem = size < 0 ? strerror(errno) : nullptr;
+    if (problem == nullptr && !present_file_read(f, bytes_of(text, (size_t)size)))
         problem = "it is damaged";
     free(text);
     close(fd);

@@ -11,7 +11,7 @@
 static struct bytes take_span(struct bytes *text, const char *set, bool is_in)
 {
     size_t size = 0;
-    while (size < text->size && (strchr(set, text->data[size]) != NULL) == is_in)
+    while (size < text->size && (strchr(set, text->data[size]) != nullptr) == is_in)
         size++;
     const struct bytes span = bytes_of(text->data, size);
     *text = bytes_after(*text, size);
@@ -33,7 +33,7 @@ static struct map_line take_map_line(struct bytes *map)
 {
     const uint8_t *newline = memchr(map->data, '\n', map->size);
     const struct bytes whole =
-        bytes_of(map->data, newline == NULL ? map->size : (size_t)(newline - map->data) + 1);
+        bytes_of(map->data, newline == nullptr ? map->size : (size_t)(newline - map->data) + 1);
     struct bytes rest = whole, words = take_span(&rest, "#\r\n", false);
     *map = bytes_after(*map, whole.size);
     while (words.size > 0 && words.data[words.size - 1] <= ' ')
@@ -92,7 +92,7 @@ struct bytes present_mapped_addresses(struct bytes map, struct bytes shard)
         if (bytes_equal(line.name, shard))
             return line.addresses;
     }
-    return bytes_of(NULL, 0);
+    return bytes_of(nullptr, 0);
 }
 
 /* Returns f->shard_count if the file lacks the shard. */
@@ -110,7 +110,7 @@ static const char *replacement_of(const struct present_file *f, struct bytes sha
     const uint32_t i = index_in_file(f, shard);
     return i < f->shard_count && f->shards[i].given == hash_of_addresses(mapped)
                ? f->shards[i].addresses
-               : NULL;
+               : nullptr;
 }
 
 const char *present_shard_addresses(const struct present_file *f, struct bytes map,
@@ -126,7 +126,7 @@ static void drop_outdated_shards(struct present_file *f, struct bytes map)
         const struct bytes name = bytes_text(f->shards[i].name);
         const struct bytes mapped = present_mapped_addresses(map, name);
         const bool may_go = mapped.size > 0 || f->shard_count == SHARDS_MAX;
-        if (may_go && replacement_of(f, name, mapped) == NULL)
+        if (may_go && replacement_of(f, name, mapped) == nullptr)
             f->shards[i] = f->shards[--f->shard_count];
     }
 }
@@ -137,7 +137,7 @@ static bool put_shard(struct present_file *f, struct bytes map, struct bytes sha
 {
     const char *old = replacement_of(f, shard, mapped);
     if (shard.size > SHARD_NAME_BYTES || !addresses_are_valid(addresses) ||
-        (old != NULL && bytes_equal(bytes_text(old), addresses)))
+        (old != nullptr && bytes_equal(bytes_text(old), addresses)))
         return false;
     drop_outdated_shards(f, map);
     const uint32_t i = index_in_file(f, shard);
@@ -171,8 +171,8 @@ void present_correct_map(const struct present_file *f, struct bytes map, struct 
     while (map.size > 0) {
         const struct map_line line = take_map_line(&map);
         const char *present = replacement_of(f, line.name, line.addresses);
-        const bool differs = present != NULL && hash_of_addresses(bytes_text(present)) !=
-                                                    hash_of_addresses(line.addresses);
+        const bool differs = present != nullptr && hash_of_addresses(bytes_text(present)) !=
+                                                       hash_of_addresses(line.addresses);
         buffer_append(out, line.head);
         buffer_append(out, differs ? bytes_text(present) : line.addresses);
         buffer_append(out, line.tail);
@@ -265,7 +265,7 @@ bool present_learn_shard(struct present_file *f, struct bytes map, struct bytes 
     if (present_mapped_addresses(map, shard).size > 0 || !is_name_for_line(shard) ||
         (was_deleted && !has_slots))
         return false;
-    return put_shard(f, map, shard, bytes_of(NULL, 0), addresses);
+    return put_shard(f, map, shard, bytes_of(nullptr, 0), addresses);
 }
 
 void present_add_learnt(const struct present_file *f, struct bytes map, struct buffer *out)
@@ -362,7 +362,7 @@ bool present_note_return(struct present_file *f, struct bytes shard, uint64_t id
 /* Returns the first name among the lines that stay. */
 static struct bytes find_heir(const struct present_file *f, struct bytes map)
 {
-    struct bytes heir = bytes_of(NULL, 0);
+    struct bytes heir = bytes_of(nullptr, 0);
     while (map.size > 0) {
         const struct bytes name = take_map_line(&map).name;
         if (name.size > 0 && !present_is_removed(f, name) &&

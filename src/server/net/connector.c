@@ -27,7 +27,7 @@ static void on_connected(uv_connect_t *connect, int status)
 {
     struct connector *c = container_of(connect, struct connector, connect);
     struct socket *s = c->socket;
-    c->socket = NULL;
+    c->socket = nullptr;
     if (status == 0) {
         c->events->connected(c, s);
         return;
@@ -49,7 +49,7 @@ static uint64_t attempt_end(const struct connector *c)
 static bool take_next(struct connector *c, struct sockaddr_storage *address)
 {
     if (c->untried_count == 0)
-        return c->events->one_more != NULL && c->events->one_more(c, address);
+        return c->events->one_more != nullptr && c->events->one_more(c, address);
     memcpy(address, c->next->ai_addr, c->next->ai_addrlen);
     c->next = c->next->ai_next;
     c->untried_count--;
@@ -64,15 +64,15 @@ static void try_next(struct connector *c)
         c->family = address.ss_family;
         c->socket = c->events->new_socket(c);
         int error = UV_ENOMEM;
-        if (c->socket != NULL)
+        if (c->socket != nullptr)
             error =
                 socket_connect(c->socket, &c->connect, (struct sockaddr *)&address, on_connected);
         if (error == 0)
             return;
         note_error(c, c->family, error);
-        if (c->socket != NULL)
+        if (c->socket != nullptr)
             c->events->close_socket(c->socket);
-        c->socket = NULL;
+        c->socket = nullptr;
     }
     if (c->untried_count > 0)
         note_error(c, AF_UNSPEC, UV_ECANCELED);
@@ -112,7 +112,7 @@ static bool asks_again(struct connector *c, int status, uv_getaddrinfo_cb answer
 static void take_found(struct connector *c, struct addrinfo *found)
 {
     c->found = c->next = found;
-    for (; found != NULL; found = found->ai_next)
+    for (; found != nullptr; found = found->ai_next)
         c->untried_count++;
 }
 
@@ -127,7 +127,7 @@ static void on_resolved(uv_getaddrinfo_t *resolve, int status, struct addrinfo *
         false; /* a slow DNS must not keep the host from ever being tried */
     c->deadline_mono_ms = uv_now(c->uv) + CONNECTOR_TIMEOUT_MS;
     take_found(c, found);
-    if (c->events->resolved != NULL && !c->events->resolved(c, status == 0 || absent))
+    if (c->events->resolved != nullptr && !c->events->resolved(c, status == 0 || absent))
         return;
     if (status == 0) {
         try_next(c);
@@ -144,14 +144,14 @@ static void on_resolved(uv_getaddrinfo_t *resolve, int status, struct addrinfo *
 void connector_start(struct connector *c)
 {
     c->deadline_mono_ms = uv_now(c->uv) + CONNECTOR_TIMEOUT_MS;
-    if (ask(c, AF_UNSPEC, AI_NUMERICHOST, NULL) == 0) {
+    if (ask(c, AF_UNSPEC, AI_NUMERICHOST, nullptr) == 0) {
         on_resolved(&c->resolve, 0, c->resolve.addrinfo);
         return;
     }
     c->resolving = c->is_name = true;
     int error = ask(c, AF_UNSPEC, 0, on_resolved);
     if (error != 0)
-        on_resolved(&c->resolve, error, NULL);
+        on_resolved(&c->resolve, error, nullptr);
 }
 
 /* --- the last answer ------------------------------------------------------------------------ */
@@ -159,9 +159,9 @@ void connector_start(struct connector *c)
 void connector_keep_answer(const struct connector *c, bool is_known, bool has_tls,
                            union connector_address last[CONNECTOR_ANSWER_MAX], uint32_t *count)
 {
-    if (c->found != NULL || (is_known && !has_tls))
+    if (c->found != nullptr || (is_known && !has_tls))
         *count = 0;
-    for (const struct addrinfo *a = c->found; a != NULL; a = a->ai_next) {
+    for (const struct addrinfo *a = c->found; a != nullptr; a = a->ai_next) {
         if (*count < CONNECTOR_ANSWER_MAX && a->ai_addrlen <= sizeof *last)
             memcpy(&last[(*count)++], a->ai_addr, a->ai_addrlen);
     }
@@ -185,7 +185,7 @@ void connector_cancel(struct connector *c)
     c->untried_count = 0;
     if (c->resolving)
         uv_cancel((uv_req_t *)&c->resolve);
-    else if (c->socket != NULL)
+    else if (c->socket != nullptr)
         c->events->close_socket(c->socket); /* then on_connected() gets UV_ECANCELED */
 }
 
@@ -193,7 +193,7 @@ void connector_tick(struct connector *c, uint64_t mono_ms)
 {
     if (mono_ms >= c->deadline_mono_ms)
         connector_cancel(c);
-    else if (c->socket != NULL && mono_ms >= c->attempt_end_mono_ms)
+    else if (c->socket != nullptr && mono_ms >= c->attempt_end_mono_ms)
         c->events->close_socket(c->socket); /* then on_connected() tries the next address */
 }
 

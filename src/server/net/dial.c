@@ -33,7 +33,7 @@ static struct dial *dial_find(const struct dial *d, enum dial_job job)
         if (other->job == job && other->address == d->address && strcmp(other->host, d->host) == 0)
             return other;
     }
-    return NULL;
+    return nullptr;
 }
 
 static void dial_keep_answer(const struct dial *d, bool is_known)
@@ -41,15 +41,15 @@ static void dial_keep_answer(const struct dial *d, bool is_known)
     if (!d->connector.is_name || d->loop->stopping || strcmp(d->host, d->address->host) != 0)
         return;
     struct dial *keeper = dial_find(d, DIAL_KEEP);
-    keeper = keeper != NULL ? keeper : dial_begin(d->loop, d->address, DIAL_KEEP);
-    if (keeper != NULL)
+    keeper = keeper != nullptr ? keeper : dial_begin(d->loop, d->address, DIAL_KEEP);
+    if (keeper != nullptr)
         connector_keep_answer(&d->connector, is_known, d->loop->dials_with_password,
                               keeper->last.addresses, &keeper->last.count);
 }
 
 static bool dial_leads_to_member(const struct address *a)
 {
-    return a->member != NULL && member_is_active(a->member) && !a->own;
+    return a->member != nullptr && member_is_active(a->member) && !a->own;
 }
 
 /* Dials the last answer in place of d, which must then leave the address alone. False if there is none to dial.
@@ -57,11 +57,11 @@ static bool dial_leads_to_member(const struct address *a)
 static bool dial_fall_back(const struct dial *d, enum connector_outcome outcome, const char *reason)
 {
     struct dial *keeper = dial_find(d, DIAL_KEEP);
-    if (keeper == NULL || keeper->last.count == 0 || keeper->expected != NULL ||
+    if (keeper == nullptr || keeper->last.count == 0 || keeper->expected != nullptr ||
         !dial_leads_to_member(d->address))
         return false;
     struct dial *next = dial_begin(d->loop, d->address, DIAL_FALL_BACK);
-    if (next == NULL)
+    if (next == nullptr)
         return false;
     next->last = keeper->last;
     keeper->last.first++;
@@ -84,7 +84,7 @@ static struct link *dial_link_at(struct mesh *mesh, const struct address *a)
         if (l->address == a)
             return l;
     }
-    return NULL;
+    return nullptr;
 }
 
 /* TLS proves only the cluster, and Kubernetes can give the address of a deleted pod to another node. Then this deletes
@@ -93,18 +93,18 @@ static void dial_check_member(struct dial *keeper)
 {
     struct address *a = keeper->address;
     struct link *l = dial_link_at(&keeper->loop->node->mesh, a);
-    if (l != NULL && l->member == NULL)
+    if (l != nullptr && l->member == nullptr)
         return; /* in the handshake */
     const bool has_met_other = a->member != keeper->expected || a->own || address_is_refused(a);
-    if (l != NULL ? l->member != keeper->expected : has_met_other) {
-        if (l != NULL)
+    if (l != nullptr ? l->member != keeper->expected : has_met_other) {
+        if (l != nullptr)
             link_fail(l, "it has the former address of %s", keeper->expected->name);
         a->member = keeper->expected;
         a->own = false;
         a->dial_mono_ms = 0;
         keeper->last.count = 0;
     }
-    keeper->expected = NULL;
+    keeper->expected = nullptr;
 }
 
 /* --- this machine --------------------------------------------------------------------------- */
@@ -133,7 +133,7 @@ static bool may_listen_at_bind(const struct dial *d)
     char ip[INET6_ADDRSTRLEN];
     if (strcmp(own, "0.0.0.0") == 0 || strcmp(own, "::") == 0)
         return false;
-    for (const struct addrinfo *a = d->connector.found; a != NULL; a = a->ai_next) {
+    for (const struct addrinfo *a = d->connector.found; a != nullptr; a = a->ai_next) {
         if (uv_ip_name(a->ai_addr, ip, sizeof ip) == 0 && dial_is_local(a->ai_addr) &&
             !(options_is_loopback(ip) && options_is_loopback(own)))
             return true;
@@ -161,7 +161,7 @@ static bool dial_one_more(struct connector *c, struct sockaddr_storage *address)
 static struct socket *dial_new_socket(struct connector *c)
 {
     struct conn *conn = conn_new(dial_of(c)->loop);
-    return conn == NULL ? NULL : &conn->socket;
+    return conn == nullptr ? nullptr : &conn->socket;
 }
 
 static void dial_close_socket(struct socket *s)
@@ -172,7 +172,7 @@ static void dial_close_socket(struct socket *s)
 static void dial_on_connected(struct connector *c, struct socket *s)
 {
     struct dial *d = dial_of(c), *keeper = dial_find(d, DIAL_KEEP);
-    if (keeper != NULL)
+    if (keeper != nullptr)
         keeper->expected = d->expected;
     conn_begin_link(container_of(s, struct conn, socket), d->address);
     dial_end(d);
@@ -192,7 +192,7 @@ static void dial_on_failed(struct connector *c, const char *reason)
     struct dial *d = dial_of(c);
     if (d->job == DIAL_FALL_BACK)
         dial_report(d, d->look_up_outcome, d->look_up_reason);
-    else if (c->found != NULL || !dial_fall_back(d, c->outcome, reason))
+    else if (c->found != nullptr || !dial_fall_back(d, c->outcome, reason))
         dial_report(d, c->outcome, reason);
     dial_end(d);
 }
@@ -202,7 +202,7 @@ static void dial_on_failed(struct connector *c, const char *reason)
 static uint32_t dial_count_of(const struct addrinfo *found, int family)
 {
     uint32_t count = 0;
-    for (; found != NULL; found = found->ai_next)
+    for (; found != nullptr; found = found->ai_next)
         count += found->ai_family == family;
     return count;
 }
@@ -222,17 +222,17 @@ static void list_nodes(const struct dial *d)
 {
     struct members *members = &d->loop->node->mesh.members;
     const struct address *a = d->address;
-    int family = strchr(d->loop->options->bind, ':') != NULL ? AF_INET6 : AF_INET;
+    int family = strchr(d->loop->options->bind, ':') != nullptr ? AF_INET6 : AF_INET;
     char ip[INET6_ADDRSTRLEN];
     if (dial_count_of(d->connector.found, family) == 0)
         family = family == AF_INET ? AF_INET6 : AF_INET;
     bool several = dial_count_of(d->connector.found, family) > 1;
     d->loop->past.ip_hashes[a->list] = 0;
-    if (d->connector.found == NULL && d->loop->dials_with_password)
+    if (d->connector.found == nullptr && d->loop->dials_with_password)
         list_only_members(members, a->list);
     else
         members_begin_list(members, a->list);
-    for (const struct addrinfo *one = d->connector.found; one != NULL; one = one->ai_next) {
+    for (const struct addrinfo *one = d->connector.found; one != nullptr; one = one->ai_next) {
         if (one->ai_family != family || uv_ip_name(one->ai_addr, ip, sizeof ip) != 0)
             continue;
         d->loop->past.ip_hashes[a->list] = hash_key(bytes_text(ip));
@@ -241,7 +241,7 @@ static void list_nodes(const struct dial *d)
     }
     members_end_list(members);
     struct dial *keeper = dial_find(d, DIAL_KEEP);
-    if (several && keeper != NULL)
+    if (several && keeper != nullptr)
         keeper->last.count = 0; /* the list has them, and the name leads to any of its nodes */
 }
 
@@ -276,8 +276,8 @@ static struct dial *dial_begin(struct loop *l, struct address *address, enum dia
                                                    .connected = dial_on_connected,
                                                    .failed = dial_on_failed};
     struct dial *d = allocator_zalloc(&l->allocator, sizeof *d);
-    if (d == NULL)
-        return NULL;
+    if (d == nullptr)
+        return nullptr;
     d->loop = l;
     d->job = job;
     d->address = address;
@@ -292,9 +292,9 @@ static struct dial *dial_begin(struct loop *l, struct address *address, enum dia
 void dial_start(struct loop *l, struct address *address)
 {
     struct dial *d = dial_begin(l, address, DIAL_CONNECT);
-    if (d == NULL)
+    if (d == nullptr)
         link_dial_failed(&l->node->mesh, address, loop_now(l), "out of memory");
-    else if (dial_find(d, DIAL_AWAIT) != NULL && dial_fall_back_if_slow(d))
+    else if (dial_find(d, DIAL_AWAIT) != nullptr && dial_fall_back_if_slow(d))
         dial_end(d); /* look-ups that hang must not pile up */
     else
         connector_start(&d->connector);
@@ -303,7 +303,7 @@ void dial_start(struct loop *l, struct address *address)
 void dial_look_up(struct loop *l, struct address *address)
 {
     struct dial *d = dial_begin(l, address, DIAL_LIST);
-    if (d == NULL)
+    if (d == nullptr)
         return;
     address->looking_up = true;
     connector_start(&d->connector);
@@ -325,7 +325,7 @@ void dial_tick(struct dial *d, struct moment now)
     if (d->job == DIAL_KEEP) {
         if (strcmp(d->host, d->address->host) != 0)
             dial_end(d);
-        else if (d->expected != NULL)
+        else if (d->expected != nullptr)
             dial_check_member(d);
     } else if ((d->job == DIAL_CONNECT && d->address->dial_anew) ||
                (d->job == DIAL_FALL_BACK && (d->address->dial_anew || is_late))) {

@@ -23,6 +23,6 @@ void input_drop(struct input *in, const struct conn *c)
 {
     for (size_t i = 0; i < in->count; i++) {
         if (in->pieces[i].conn == c)
-            in->pieces[i].conn = NULL;
+            in->pieces[i].conn = nullptr;
     }
 }

@@ -9,7 +9,7 @@ int io_open(struct io *io, uv_loop_t *core, size_t count)
     random_init(&io->random, uv_hrtime());
     while (error == 0 && io->count < count) {
         struct io_thread *t = calloc(1, sizeof *t);
-        error = t == NULL ? UV_ENOMEM : io_thread_start(t, &io->core);
+        error = t == nullptr ? UV_ENOMEM : io_thread_start(t, &io->core);
         io->threads[io->count] = t;
         io->count += error == 0;
     }
@@ -38,17 +38,17 @@ void io_close(struct io *io)
 
 void io_move(struct io *io, struct socket *s)
 {
-    struct io_thread *t = NULL;
+    struct io_thread *t = nullptr;
     /* Among equals, a random one. Otherwise an application that uses every second connection would keep
      * only half of the threads busy. */
     size_t first = io->count == 0 ? 0 : random_below(&io->random, io->count);
     for (size_t i = 0; i < io->count; i++) {
         struct io_thread *one = io->threads[(first + i) % io->count];
-        if (t == NULL || one->sockets < t->sockets)
+        if (t == nullptr || one->sockets < t->sockets)
             t = one;
     }
-    void *remote = t == NULL ? NULL : io_thread_prepare(t, s);
-    if (remote != NULL && socket_move(s, &t->from_core, remote))
+    void *remote = t == nullptr ? nullptr : io_thread_prepare(t, s);
+    if (remote != nullptr && socket_move(s, &t->from_core, remote))
         t->sockets++;
     else
         free(remote);
@@ -57,10 +57,10 @@ void io_move(struct io *io, struct socket *s)
 void io_set_certificate(struct io *io, SSL_CTX *context)
 {
     for (size_t i = 0; i < io->count; i++) {
-        if (context != NULL)
+        if (context != nullptr)
             SSL_CTX_up_ref(context);
-        mail_add(&io->threads[i]->from_core, MAIL_CERTIFICATE, NULL, bytes_of(NULL, 0))->pointer =
-            context;
+        mail_add(&io->threads[i]->from_core, MAIL_CERTIFICATE, nullptr, bytes_of(nullptr, 0))
+            ->pointer = context;
     }
 }
 

@@ -48,7 +48,7 @@ static struct message *io_thread_tell(struct remote *r, enum message_kind kind, 
 static void report_end(struct remote *r, int reason)
 {
     const struct tls *t = r->socket.tls;
-    io_thread_tell(r, MAIL_ENDED, bytes_text(t == NULL ? "" : t->reason))->number = reason;
+    io_thread_tell(r, MAIL_ENDED, bytes_text(t == nullptr ? "" : t->reason))->number = reason;
 }
 
 static void io_thread_on_ended(struct socket *s, int reason)
@@ -121,7 +121,7 @@ static void io_thread_send_output(struct remote *r)
         r->sent_bytes += (uint32_t)sent;
     }
     if (r->reports && r->sent_bytes > 0)
-        io_thread_tell(r, MAIL_SENT, bytes_of(NULL, 0));
+        io_thread_tell(r, MAIL_SENT, bytes_of(nullptr, 0));
     if (socket_is_sending(&r->socket))
         return;
     r->reports = false;
@@ -138,13 +138,13 @@ static void io_thread_on_sent(struct socket *s, size_t size)
 
 static void on_established(struct socket *s)
 {
-    io_thread_tell(io_thread_of_socket(s), MAIL_ESTABLISHED, bytes_of(NULL, 0));
+    io_thread_tell(io_thread_of_socket(s), MAIL_ESTABLISHED, bytes_of(nullptr, 0));
 }
 
 static void io_thread_on_closed(struct socket *s)
 {
     struct remote *r = io_thread_of_socket(s);
-    io_thread_tell(r, MAIL_CLOSED, bytes_of(NULL, 0));
+    io_thread_tell(r, MAIL_CLOSED, bytes_of(nullptr, 0));
     buffer_close(&r->held);
     buffer_close(&r->copied);
     free(r);
@@ -293,11 +293,11 @@ int io_thread_start(struct io_thread *t, struct waker *core)
 
 void io_thread_end(struct io_thread *t)
 {
-    mail_add(&t->from_core, MAIL_QUIT, NULL, bytes_of(NULL, 0));
+    mail_add(&t->from_core, MAIL_QUIT, nullptr, bytes_of(nullptr, 0));
     mail_send(&t->from_core);
     uv_thread_join(&t->thread);
-    uv_close((uv_handle_t *)&t->turn, NULL);
-    uv_close((uv_handle_t *)&t->busy, NULL);
+    uv_close((uv_handle_t *)&t->turn, nullptr);
+    uv_close((uv_handle_t *)&t->busy, nullptr);
     waker_close(&t->waker);
     uv_run(&t->loop, UV_RUN_DEFAULT); /* sockets and handles are closed now */
     uv_loop_close(&t->loop);
@@ -315,8 +315,8 @@ void io_thread_free(struct io_thread *t)
 void *io_thread_prepare(struct io_thread *t, struct socket *owner)
 {
     struct remote *r = calloc(1, sizeof *r);
-    if (r == NULL)
-        return NULL;
+    if (r == nullptr)
+        return nullptr;
     r->thread = t;
     r->owner = owner;
     r->read_bytes = MAIL_BYTES_MAX;

@@ -83,7 +83,7 @@ int listeners_listen(struct loop *l, struct listener *added, const char *ip, uin
     struct sockaddr_storage address;
     int size = sizeof address;
     /* Otherwise :: would also take the addresses of IPv4 that are not in the list. */
-    bool only_v6 = l->options->more_bind_count > 0 && strchr(ip, ':') != NULL;
+    bool only_v6 = l->options->more_bind_count > 0 && strchr(ip, ':') != nullptr;
     added->stream.data = l;
     CHECK(uv_tcp_init(&l->uv, &added->tcp) == 0);
     int error = socket_address(ip, port, &address);
@@ -234,6 +234,6 @@ void listeners_close(struct loop *l)
 {
     for (size_t i = 0; i < l->listener_count; i++) {
         if (!uv_is_closing((uv_handle_t *)&l->listeners[i].stream))
-            uv_close((uv_handle_t *)&l->listeners[i].stream, NULL);
+            uv_close((uv_handle_t *)&l->listeners[i].stream, nullptr);
     }
 }

@@ -40,7 +40,7 @@ int waker_open(struct waker *w, uv_loop_t *loop)
 
 void waker_close(struct waker *w)
 {
-    uv_close((uv_handle_t *)&w->poll, NULL);
+    uv_close((uv_handle_t *)&w->poll, nullptr);
     close(w->fd);
 }
 
@@ -54,7 +54,7 @@ void mailbox_init(struct mailbox *m, struct waker *reader)
 void mailbox_close(struct mailbox *m)
 {
     struct mail *waiting = atomic_load(&m->waiting);
-    while (waiting != NULL) {
+    while (waiting != nullptr) {
         struct mail *next = waiting->next;
         free(waiting);
         waiting = next;
@@ -67,18 +67,18 @@ void mailbox_close(struct mailbox *m)
 
 static void open_batch(struct mailbox *m)
 {
-    m->open = atomic_exchange(&m->spare, NULL);
-    if (m->open == NULL)
+    m->open = atomic_exchange(&m->spare, nullptr);
+    if (m->open == nullptr)
         m->open = malloc(sizeof *m->open);
-    CHECK(m->open != NULL);
+    CHECK(m->open != nullptr);
     m->open->used = 0;
 }
 
 char *mail_room(struct mailbox *m)
 {
-    if (m->open != NULL && m->open->used > MAIL_BATCH_BYTES)
+    if (m->open != nullptr && m->open->used > MAIL_BATCH_BYTES)
         mail_send(m);
-    if (m->open == NULL)
+    if (m->open == nullptr)
         open_batch(m);
     return m->open->messages + m->open->used + sizeof(struct message);
 }
@@ -100,10 +100,10 @@ struct message *mail_add(struct mailbox *m, enum message_kind kind, void *to, st
 void mail_send(struct mailbox *m)
 {
     struct mail *mail = m->open;
-    if (mail == NULL || mail->used == 0)
+    if (mail == nullptr || mail->used == 0)
         return;
-    m->open = NULL;
-    m->last = NULL;
+    m->open = nullptr;
+    m->last = nullptr;
     mail->next = atomic_load(&m->waiting);
     while (!atomic_compare_exchange_weak(&m->waiting, &mail->next, mail)) {
     }
@@ -116,8 +116,8 @@ void mail_send(struct mailbox *m)
 /* Takes all batches, and returns the oldest one. */
 static struct mail *mail_take(struct mailbox *m)
 {
-    struct mail *newest = atomic_exchange(&m->waiting, NULL), *oldest = NULL;
-    while (newest != NULL) {
+    struct mail *newest = atomic_exchange(&m->waiting, nullptr), *oldest = nullptr;
+    while (newest != nullptr) {
         struct mail *next = newest->next;
         newest->next = oldest;
         oldest = newest;
@@ -129,8 +129,8 @@ static struct mail *mail_take(struct mailbox *m)
 void mail_read(struct mailbox *m, void (*read)(void *context, const struct message *message),
                void *context)
 {
-    struct mail *mail = mail_is_waiting(m) ? mail_take(m) : NULL;
-    while (mail != NULL) {
+    struct mail *mail = mail_is_waiting(m) ? mail_take(m) : nullptr;
+    while (mail != nullptr) {
         struct mail *next = mail->next;
         for (size_t at = 0, align = _Alignof(struct message); at < mail->used;) {
             const struct message *message = (const void *)(mail->messages + at);

@@ -52,7 +52,7 @@ struct bytes probe_answer(const struct loop *l, const struct session *s,
     const struct shard_map *map = l->node->clients.shards;
     const struct shard_version *v = &l->node->clients.migration.committed;
     char id[PROBLEM_ID_BYTES];
-    if (map == NULL || map->node_count == 0)
+    if (map == nullptr || map->node_count == 0)
         return bytes_text("local 0 0 0\n");
     (void)snprintf(text, PROBE_ANSWER_BYTES,
                    "%s %" PRIu64 " %" PRIu64 " %" PRIu64 "\n%" PRIu64 " %" PRIu64 " %" PRIu64
@@ -61,7 +61,7 @@ struct bytes probe_answer(const struct loop *l, const struct session *s,
                    shard_run_of(l->node->replica.origin), v->epoch, v->token, v->slots,
                    (unsigned)migration_stance(&l->node->clients), map->version.slots,
                    (unsigned)migration_past(&l->node->clients), (unsigned)l->severity,
-                   l->worst_problem != NULL ? problem_id_text(l->worst_problem, id) : "-");
+                   l->worst_problem != nullptr ? problem_id_text(l->worst_problem, id) : "-");
     add_shard_ids(l, text);
     return bytes_text(text);
 }
@@ -73,7 +73,7 @@ static const struct problem *find_probed_problem(struct bytes id)
         if (bytes_equal(id, bytes_text(problem_id_text(&PROBLEM_TABLE[i], text))))
             return &PROBLEM_TABLE[i];
     }
-    return NULL;
+    return nullptr;
 }
 
 static void take_stance(struct shard_node *n, struct bytes text)

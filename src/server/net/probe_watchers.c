@@ -74,7 +74,7 @@ static uint64_t hash_of_news(uv_buf_t news)
 static bool keeps_watchers(const struct loop *l)
 {
     const struct shard_map *map = l->node->clients.shards;
-    return map != NULL && map->node_count > 0 && !l->stopping;
+    return map != nullptr && map->node_count > 0 && !l->stopping;
 }
 
 bool probe_watchers_accept(struct loop *l, const struct socket *from)
@@ -85,7 +85,7 @@ bool probe_watchers_accept(struct loop *l, const struct socket *from)
         all->count >= l->node->clients.shards->node_count + PROBE_WATCHERS_EXTRA)
         return false;
     struct probe_watcher *w = allocator_alloc(&l->allocator, sizeof *w);
-    const int fd = w == NULL ? -1 : fcntl(socket_descriptor(from), F_DUPFD_CLOEXEC, 0);
+    const int fd = w == nullptr ? -1 : fcntl(socket_descriptor(from), F_DUPFD_CLOEXEC, 0);
     if (fd < 0) {
         allocator_free(&l->allocator, w);
         return false;
@@ -114,7 +114,7 @@ void probe_watchers_tick(struct loop *l)
     char text[PROBE_ANSWER_BYTES];
     if (!keeps_watchers(l))
         probe_watchers_close(l);
-    if (all->first == NULL || uv_now(&l->uv) < all->news_mono_ms)
+    if (all->first == nullptr || uv_now(&l->uv) < all->news_mono_ms)
         return;
     const uv_buf_t news = write_news(l, text);
     const uint64_t hash = hash_of_news(news);
@@ -122,7 +122,7 @@ void probe_watchers_tick(struct loop *l)
         return;
     all->told = hash;
     all->news_mono_ms = uv_now(&l->uv) + ((uint64_t)all->count * NEWS_PAUSE_PER_WATCHER_MS);
-    for (struct probe_watcher *w = all->first, *next = NULL; w != NULL; w = next) {
+    for (struct probe_watcher *w = all->first, *next = nullptr; w != nullptr; w = next) {
         next = w->next;
         watcher_tell(w, news);
     }
@@ -130,6 +130,6 @@ void probe_watchers_tick(struct loop *l)
 
 void probe_watchers_close(struct loop *l)
 {
-    while (l->watchers.first != NULL)
+    while (l->watchers.first != nullptr)
         watcher_close(l->watchers.first);
 }

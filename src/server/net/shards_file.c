@@ -33,7 +33,7 @@ __attribute__((format(printf, 2, 3))) static bool map_refuse(struct map_reader *
 static struct bytes take_piece(struct bytes *text, char end)
 {
     struct bytes all = *text, piece = bytes_take_until(text, end);
-    return all.size > 0 && memchr(all.data, end, all.size) == NULL ? all : piece;
+    return all.size > 0 && memchr(all.data, end, all.size) == nullptr ? all : piece;
 }
 
 static bool is_map_blank(uint8_t byte)
@@ -96,7 +96,7 @@ static bool read_shard_node(struct map_reader *r, struct bytes word, struct shar
                             &n->port) != 0)
         return map_refuse(r, "\"%.*s\": expected the host and leader port of a node, such as %s",
                           SHOWN(word), "a1:6379 or [::1]:6379");
-    if (shard_map_find(map, n->host, n->port) != NULL)
+    if (shard_map_find(map, n->host, n->port) != nullptr)
         return map_refuse(r, "\"%.*s\" is listed already; expected each node once", SHOWN(word));
     n->shard = (uint8_t)map->shard_count;
     map->node_count++;
@@ -148,7 +148,7 @@ bool shards_file_read(struct shard_map *map, struct bytes text, const char *own,
                               (unsigned)slot, (unsigned)shard_map_range_end(map, slot) - 1,
                               SHARD_SLOTS - 1);
     }
-    map->own = own == NULL ? 0 : (uint8_t)shard_map_index(map, bytes_text(own));
+    map->own = own == nullptr ? 0 : (uint8_t)shard_map_index(map, bytes_text(own));
     if (map->own == map->shard_count)
         return map_refuse(&r, "expected a line for the shard of this node, %s (--shard)", own);
     shard_map_seal(map);

@@ -44,7 +44,7 @@ static void say_busy(struct watchdog *w)
 static void report_blocked_disk(const struct watchdog *w, uint64_t before_ms, uint64_t asleep_ms)
 {
     const char *data_dir = atomic_load_explicit(&w->data_dir, memory_order_acquire);
-    if (data_dir == NULL || (before_ms >= w->hung_ms) == (asleep_ms >= w->hung_ms))
+    if (data_dir == nullptr || (before_ms >= w->hung_ms) == (asleep_ms >= w->hung_ms))
         return;
     if (asleep_ms >= w->hung_ms)
         log_write(w->log, LOG_LEVEL_WARN,
@@ -151,15 +151,15 @@ void watchdog_add_gateway(struct watchdog *w, struct socket *s)
 {
     if (!w->started)
         watchdog_start(w);
-    if (s->thread != NULL)
-        mail_add(s->thread, MAIL_WATCH, s->remote, bytes_of(NULL, 0))->pointer = w;
+    if (s->thread != nullptr)
+        mail_add(s->thread, MAIL_WATCH, s->remote, bytes_of(nullptr, 0))->pointer = w;
     else
         watchdog_watch(w, &w->gateways, s);
 }
 
 void watchdog_remove(struct watchdog *w, struct socket *s)
 {
-    if (s->lock == NULL)
+    if (s->lock == nullptr)
         return;
     uv_mutex_lock(&w->lock);
     list_remove(&s->watched);

@@ -61,11 +61,11 @@ __attribute__((format(printf, 1, 2))) static void crash_say(const char *format, 
 /* The name comes from the table, not from the client: a new name of rename-command is a secret. */
 static void crash_say_command(void)
 {
-    const struct command *c = crash.runner == gettid() ? *crash.running : NULL;
-    if (c != NULL && c->parent != NULL)
+    const struct command *c = crash.runner == gettid() ? *crash.running : nullptr;
+    if (c != nullptr && c->parent != nullptr)
         crash_say("command: %s %s", c->parent->name, c->name);
     else
-        crash_say("command: %s", c != NULL ? c->name : "none");
+        crash_say("command: %s", c != nullptr ? c->name : "none");
 }
 
 /* Gives the address as addr2line needs it: without the random place at which its file was loaded. */
@@ -79,7 +79,7 @@ static void crash_say_frame(int number, const char *address)
     }
     const char *name = file->l_name[0] == '\0' ? "simple-kv" : basename(file->l_name);
     const size_t offset = (uintptr_t)address - file->l_addr;
-    if (symbol.dli_sname != NULL)
+    if (symbol.dli_sname != nullptr)
         crash_say("#%d %s+%#zx (%s)", number, name, offset, symbol.dli_sname);
     else
         crash_say("#%d %s+%#zx", number, name, offset);
@@ -100,10 +100,10 @@ static void crash_say_backtrace(const void *trampoline)
 {
     int interrupted = -1;
     crash_unwind();
-    for (int i = 0; crash.frames[i] != NULL && interrupted < 0; i++)
+    for (int i = 0; crash.frames[i] != nullptr && interrupted < 0; i++)
         interrupted = crash.frames[i] == trampoline ? i + 1 : -1;
     /* All other frames are return addresses. The call is before them, and may be on another line. */
-    for (int first = interrupted < 0 ? 0 : interrupted, i = first; crash.frames[i] != NULL; i++)
+    for (int first = interrupted < 0 ? 0 : interrupted, i = first; crash.frames[i] != nullptr; i++)
         crash_say_frame(i - first, (const char *)crash.frames[i] - (i != interrupted));
 }
 
@@ -180,7 +180,7 @@ _Noreturn void crash_check_failed(const char *condition, const char *file, int l
 {
     char cause[CRASH_CAUSE_BYTES];
     snprintf(cause, sizeof cause, "%s:%d: check failed: %s", file, line, condition);
-    crash_report(SIGABRT, cause, NULL);
+    crash_report(SIGABRT, cause, nullptr);
     crash_end(SIGABRT);
 }
 
@@ -220,18 +220,18 @@ void crash_install(void)
     const struct sigaction ours = {.sa_sigaction = crash_on_signal,
                                    .sa_flags = SA_SIGINFO | SA_ONSTACK | SA_NODEFER};
     crash.log.fd = STDERR_FILENO;
-    crash.log.format = getenv(CRASH_JSON_VARIABLE) != NULL ? LOG_FORMAT_JSON : LOG_FORMAT_TEXT;
+    crash.log.format = getenv(CRASH_JSON_VARIABLE) != nullptr ? LOG_FORMAT_JSON : LOG_FORMAT_TEXT;
     crash.role = "tool";
     strcpy(crash.build_id, "none");
-    dl_iterate_phdr(crash_read_build_id, NULL);
-    backtrace(&(void *){NULL}, 1); /* loads libgcc */
+    dl_iterate_phdr(crash_read_build_id, nullptr);
+    backtrace(&(void *){nullptr}, 1); /* loads libgcc */
     tzset(); /* for gmtime_r() */
     crash_guard_thread();
     for (size_t i = 0; i < sizeof FATAL / sizeof *FATAL; i++) {
         struct sigaction theirs;
-        if (sigaction(FATAL[i], NULL, &theirs) == 0 &&
+        if (sigaction(FATAL[i], nullptr, &theirs) == 0 &&
             (theirs.sa_handler == SIG_DFL || theirs.sa_handler == SIG_IGN))
-            sigaction(FATAL[i], &ours, NULL);
+            sigaction(FATAL[i], &ours, nullptr);
     }
 }
 
@@ -250,16 +250,16 @@ void crash_set_format(enum log_format format)
 void crash_watch(const struct command *const *running)
 {
     crash.running = running;
-    crash.runner = running != NULL ? gettid() : 0;
+    crash.runner = running != nullptr ? gettid() : 0;
 }
 
 void crash_guard_thread(void)
 {
     stack_t stack;
-    if (sigaltstack(NULL, &stack) != 0 || (stack.ss_flags & SS_DISABLE) == 0)
+    if (sigaltstack(nullptr, &stack) != 0 || (stack.ss_flags & SS_DISABLE) == 0)
         return;
-    void *memory = mmap(NULL, CRASH_STACK_BYTES, PROT_READ | PROT_WRITE,
+    void *memory = mmap(nullptr, CRASH_STACK_BYTES, PROT_READ | PROT_WRITE,
                         MAP_PRIVATE | MAP_ANONYMOUS | MAP_STACK, -1, 0);
     if (memory != MAP_FAILED)
-        sigaltstack(&(stack_t){.ss_sp = memory, .ss_size = CRASH_STACK_BYTES}, NULL);
+        sigaltstack(&(stack_t){.ss_sp = memory, .ss_size = CRASH_STACK_BYTES}, nullptr);
 }

@@ -28,9 +28,9 @@ static bool daemon_is_wanted(const struct daemon *d)
 {
     char pid[DAEMON_PID_BYTES];
     const char *detached = getenv(DAEMON_VARIABLE);
-    if (!d->options->daemonize || (detached != NULL && strcmp(detached, daemon_pid(pid)) == 0))
+    if (!d->options->daemonize || (detached != nullptr && strcmp(detached, daemon_pid(pid)) == 0))
         return false;
-    if (getpid() != 1 && getenv("NOTIFY_SOCKET") == NULL)
+    if (getpid() != 1 && getenv("NOTIFY_SOCKET") == nullptr)
         return true;
     log_write(d->log, LOG_LEVEL_WARN,
               "Redis setting daemonize has no effect: %s would stop if this process exited",

@@ -21,7 +21,7 @@ bool docker_bridge_address(char ip[INET_ADDRSTRLEN])
     bool is_found = ioctl(fd, SIOCGIFADDR, &request) == 0;
     close(fd);
     memcpy(&address, &request.ifr_addr, sizeof address);
-    return is_found && inet_ntop(AF_INET, &address.sin_addr, ip, INET_ADDRSTRLEN) != NULL;
+    return is_found && inet_ntop(AF_INET, &address.sin_addr, ip, INET_ADDRSTRLEN) != nullptr;
 }
 
 /* Returns the index of the interface that has received the end of the handshake, or 0. */

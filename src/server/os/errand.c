@@ -62,7 +62,7 @@ int errand_run(errand_work *work, void *owner, int silence_ms)
     if (child > 0) {
         error = errand_await(ends[0], silence_ms);
         kill(child, SIGKILL);
-        waitpid(child, NULL, error == ETIMEDOUT ? WNOHANG : 0); /* a hung child may never end */
+        waitpid(child, nullptr, error == ETIMEDOUT ? WNOHANG : 0); /* a hung child may never end */
     }
     close(ends[0]);
     return error;

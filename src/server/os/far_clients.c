@@ -19,17 +19,17 @@ struct far_network {
     unsigned bits;
 };
 
-static const struct far_network FAR_LOOPBACK[] = {{"127.0.0.0", 8}, {"::1", 128}, {NULL, 0}};
+static const struct far_network FAR_LOOPBACK[] = {{"127.0.0.0", 8}, {"::1", 128}, {nullptr, 0}};
 
 /* The Internet routes none of these. VPNs and the networks of pods also use the last three. */
 static const struct far_network FAR_PRIVATE[] = {
     {"10.0.0.0", 8}, {"172.16.0.0", 12}, {"192.168.0.0", 16}, {"169.254.0.0", 16}, {"fc00::", 7},
-    {"fe80::", 10},  {"100.64.0.0", 10}, {"198.18.0.0", 15},  {"240.0.0.0", 4},    {NULL, 0}};
+    {"fe80::", 10},  {"100.64.0.0", 10}, {"198.18.0.0", 15},  {"240.0.0.0", 4},    {nullptr, 0}};
 
 /* Docker Desktop and Podman Desktop run containers in a virtual machine, and its host connects from here.
  * docker/haproxy/entrypoint.sh has a copy. */
 static const struct far_network FAR_DESKTOP[] = {
-    {"192.168.65.0", 24}, {"192.168.127.1", 32}, {NULL, 0}};
+    {"192.168.65.0", 24}, {"192.168.127.1", 32}, {nullptr, 0}};
 
 static void far_map_ipv4(const void *ipv4, uint8_t ip[FAR_IP_BYTES])
 {
@@ -49,7 +49,7 @@ static bool far_parse(const char *text, uint8_t ip[FAR_IP_BYTES])
 
 static bool far_is_listed(const uint8_t ip[FAR_IP_BYTES], const struct far_network *list)
 {
-    for (; list->ip != NULL; list++) {
+    for (; list->ip != nullptr; list++) {
         uint8_t first[FAR_IP_BYTES];
         const unsigned bits = list->bits + (strchr(list->ip, ':') ? 0 : 8 * FAR_IPV4_OFFSET);
         const unsigned whole = bits / 8, rest = bits % 8;
@@ -120,6 +120,6 @@ const char *far_clients_judge(const struct options *o, const char *ip)
     if (far_parse(ip, bytes) && (far_is_listed(bytes, FAR_LOOPBACK) ||
                                  far_is_listed(bytes, is_unpublished ? FAR_DESKTOP : FAR_PRIVATE) ||
                                  far_is_in_own_network(bytes)))
-        return NULL;
+        return nullptr;
     return is_unpublished ? "its host and its own Docker networks" : "private addresses";
 }

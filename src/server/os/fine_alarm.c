@@ -30,7 +30,7 @@ void fine_alarm_close(struct fine_alarm *a)
     if (!a->is_open)
         return;
     a->is_open = false;
-    uv_close((uv_handle_t *)&a->poll, NULL);
+    uv_close((uv_handle_t *)&a->poll, nullptr);
     close(a->fd);
 }
 
@@ -39,6 +39,6 @@ void fine_alarm_set(struct fine_alarm *a, uint64_t due_us)
     struct itimerspec due = {.it_value = {.tv_sec = (time_t)(due_us / 1000000),
                                           .tv_nsec = (long)(due_us % 1000000 * 1000)}};
     if (a->is_open && due_us != a->due_us)
-        (void)timerfd_settime(a->fd, TFD_TIMER_ABSTIME, &due, NULL);
+        (void)timerfd_settime(a->fd, TFD_TIMER_ABSTIME, &due, nullptr);
     a->due_us = due_us;
 }

@@ -70,7 +70,7 @@ static inline void heap_link(struct heap *h, struct heap_hole *hole)
     hole->link = &h->bins[bin];
     hole->next = h->bins[bin];
     h->bins[bin] = hole;
-    if (hole->next != NULL) {
+    if (hole->next != nullptr) {
         hole->next->link = &hole->next;
     } else {
         heap_set(h->filled, bin);
@@ -85,9 +85,9 @@ static inline void heap_unlink(struct heap *h, struct heap_hole *hole)
     if (bin < HEAP_LINKED_GRAINS)
         return;
     *hole->link = hole->next;
-    if (hole->next != NULL) {
+    if (hole->next != nullptr) {
         hole->next->link = hole->link;
-    } else if (bin < HEAP_BINS - 1 && h->bins[bin] == NULL) {
+    } else if (bin < HEAP_BINS - 1 && h->bins[bin] == nullptr) {
         heap_clear(h->filled, bin);
         if (h->filled[bin / 64] == 0)
             heap_clear(h->filled_words, bin / 64);
@@ -98,7 +98,7 @@ static inline void heap_unlink(struct heap *h, struct heap_hole *hole)
 static inline struct heap_hole *heap_best_fit(const struct heap *h, size_t grains)
 {
     size_t bin = grains + 2;
-    if (h->bins[grains] != NULL)
+    if (h->bins[grains] != nullptr)
         return h->bins[grains];
     if (h->filled[bin / 64] >> bin % 64 == 0)
         bin = 64 * heap_next_bit(h->filled_words, bin / 64 + 1);
@@ -125,7 +125,7 @@ __attribute__((noinline)) static struct heap_hole *heap_add_zone(struct heap *h)
         size_t offset = h->zone_count * HEAP_ZONE_BYTES;
         if (offset == h->region_bytes ||
             mprotect(h->region + offset, HEAP_ZONE_BYTES, PROT_READ | PROT_WRITE) != 0)
-            return NULL;
+            return nullptr;
         list_push_back(from, &h->zones[h->zone_count++].list);
     }
     struct heap_zone *zone = container_of(from->prev, struct heap_zone, list);
@@ -169,14 +169,14 @@ uint64_t heap_drain(struct heap *h, struct heap_zone *zone, bool drains)
 static void *heap_alloc(struct allocator *allocator, void *old, size_t size)
 {
     struct heap *h = container_of(allocator, struct heap, allocator);
-    CHECK(old == NULL);
+    CHECK(old == nullptr);
     h->new_bytes += size;
     if (size > HEAP_BLOCK_BYTES)
         return heap_alloc_large(h, size);
     size_t grains = size <= HEAP_GRAIN ? 2 : (size + HEAP_GRAIN - 1) / HEAP_GRAIN;
     struct heap_hole *hole = heap_best_fit(h, grains);
-    hole = hole != NULL ? hole : heap_add_zone(h);
-    if (hole == NULL)
+    hole = hole != nullptr ? hole : heap_add_zone(h);
+    if (hole == nullptr)
         return heap_alloc_large(h, size);
     size_t offset = (size_t)((uint8_t *)hole - h->region), left = hole->grains - grains;
     size_t first = offset % HEAP_ZONE_BYTES / HEAP_GRAIN;
@@ -259,8 +259,8 @@ static void *heap_move(struct allocator *allocator, void *block)
         return block;
     size_t first = offset % HEAP_ZONE_BYTES / HEAP_GRAIN;
     size_t size = (heap_next_bit((uint64_t *)block - first, first + 1) - first) * HEAP_GRAIN;
-    void *moved = heap_alloc(allocator, NULL, size);
-    if (moved == NULL)
+    void *moved = heap_alloc(allocator, nullptr, size);
+    if (moved == nullptr)
         return block;
     memcpy(moved, block, size);
     heap_free(allocator, block);
@@ -273,7 +273,7 @@ size_t heap_region_bytes(void)
 {
     struct rlimit addresses;
     const char *preloaded = getenv("LD_PRELOAD");
-    if ((preloaded != NULL && strstr(preloaded, "vgpreload_memcheck") != NULL) ||
+    if ((preloaded != nullptr && strstr(preloaded, "vgpreload_memcheck") != nullptr) ||
         SANITIZER_CHECKS_ADDRESSES)
         return 0;
     if (sizeof(void *) < sizeof(uint64_t) || getrlimit(RLIMIT_AS, &addresses) != 0 ||
@@ -299,11 +299,11 @@ void heap_init(struct heap *h, size_t region_bytes)
     list_init(&h->returned);
     heap_set(h->filled, HEAP_BINS - 1);
     heap_set(h->filled_words, (HEAP_BINS - 1) / 64);
-    h->zones = count == 0 ? NULL : calloc(count, sizeof *h->zones);
-    if (h->zones == NULL)
+    h->zones = count == 0 ? nullptr : calloc(count, sizeof *h->zones);
+    if (h->zones == nullptr)
         return;
     void *region =
-        mmap(NULL, count * HEAP_ZONE_BYTES, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+        mmap(nullptr, count * HEAP_ZONE_BYTES, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
     if (region == MAP_FAILED)
         return;
     h->region = region;
@@ -314,7 +314,7 @@ void heap_init(struct heap *h, size_t region_bytes)
 
 void heap_close(struct heap *h)
 {
-    if (h->region != NULL)
+    if (h->region != nullptr)
         CHECK(munmap(h->region, h->region_bytes) == 0);
     free(h->zones);
 }

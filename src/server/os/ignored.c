@@ -84,7 +84,7 @@ void ignored_settings(const struct loop *l, char *text, size_t size)
     if (l->options->leader_port != 0 && l->node->replica.config.leader_port == 0)
         notice_join(text, size,
                     "--leader-port auto has no effect: the node cannot listen on that port");
-    for (char **entry = environ; *entry != NULL; entry++) {
+    for (char **entry = environ; *entry != nullptr; entry++) {
         if (variables_check(*entry, sentence) == VARIABLES_IGNORED)
             notice_join(text, size, sentence);
     }

@@ -54,13 +54,13 @@ void loop_log_notes(const struct loop *l)
 {
     char text[VARIABLES_TEXT_BYTES];
     const char *end;
-    for (char **entry = environ; *entry != NULL; entry++) {
+    for (char **entry = environ; *entry != nullptr; entry++) {
         if (variables_check(*entry, text) == VARIABLES_IGNORED)
             log_write(&l->log, LOG_LEVEL_WARN, "%s", text);
     }
     if (l->options->ignored[0] != '\0')
         log_write(&l->log, LOG_LEVEL_WARN, "%s", l->options->ignored);
-    for (const char *at = l->options->notes; (end = strchr(at, '\n')) != NULL; at = end + 1)
+    for (const char *at = l->options->notes; (end = strchr(at, '\n')) != nullptr; at = end + 1)
         log_write(&l->log, LOG_LEVEL_INFO, "%.*s", (int)(end - at), at);
 }
 
@@ -73,11 +73,11 @@ void loop_log_notices(struct loop *l)
 void loop_check_disk(struct loop *l)
 {
     const struct storage *storage = l->node->storage;
-    const char *reason = storage != NULL && storage->fatal ? storage->reason : NULL;
+    const char *reason = storage != nullptr && storage->fatal ? storage->reason : nullptr;
     if (l->node->replica.log.fatal)
         reason = "out of memory: this node has lost the lead, and cannot take back its unanswered "
                  "requests. It exits; start it again, and it loses no answered write";
-    if (reason == NULL)
+    if (reason == nullptr)
         return;
     loop_log_notices(l);
     log_write(&l->log, LOG_LEVEL_ERROR, "%s", reason);

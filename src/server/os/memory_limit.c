@@ -48,9 +48,9 @@ static uint64_t memory_read_limit(const char *root, const char *group, const cha
     char path[2 * PATH_MAX], text[32] = "";
     (void)snprintf(path, sizeof path, "%s%s/%s", root, group, name);
     FILE *file = fopen(path, "re");
-    if (file == NULL)
+    if (file == nullptr)
         return memory_of_unopened_file();
-    uint64_t bytes = fgets(text, sizeof text, file) != NULL ? strtoull(text, NULL, 10) : 0;
+    uint64_t bytes = fgets(text, sizeof text, file) != nullptr ? strtoull(text, nullptr, 10) : 0;
     (void)fclose(file);
     return bytes != 0 ? bytes : UINT64_MAX;
 }
@@ -61,12 +61,12 @@ static uint64_t memory_read_free(const char *root, const char *group, const char
     char path[2 * PATH_MAX], line[128];
     uint64_t limit = memory_read_limit(root, group, name), private_bytes = 0, shared_bytes = 0;
     (void)snprintf(path, sizeof path, "%s%s/memory.stat", root, group);
-    FILE *file = limit < uv_get_total_memory() ? fopen(path, "re") : NULL;
-    if (file == NULL)
+    FILE *file = limit < uv_get_total_memory() ? fopen(path, "re") : nullptr;
+    if (file == nullptr)
         return UINT64_MAX;
-    while (fgets(line, sizeof line, file) != NULL) {
+    while (fgets(line, sizeof line, file) != nullptr) {
         char *space = line + strcspn(line, " ");
-        uint64_t bytes = strtoull(space, NULL, 10);
+        uint64_t bytes = strtoull(space, nullptr, 10);
         *space = 0;
         if (strcmp(line, "anon") == 0 || strcmp(line, "total_rss") == 0)
             private_bytes = bytes;
@@ -91,7 +91,7 @@ static uint64_t memory_least_of_group(char *line, memory_reader *reader)
             continue;
         char group[PATH_MAX];
         (void)snprintf(group, sizeof group, "%s", line + size);
-        for (char *end = strchr(group, 0); end != NULL; end = strrchr(group, '/')) {
+        for (char *end = strchr(group, 0); end != nullptr; end = strrchr(group, '/')) {
             *end = 0;
             least = memory_lower(
                 least, reader(MEMORY_HIERARCHIES[i].root, group, MEMORY_HIERARCHIES[i].file));
@@ -117,7 +117,7 @@ static struct memory_use memory_read_meter(int meter)
     if (meter >= 0 && pread(meter, text, sizeof text - 1, 0) > 0) {
         uint64_t page_bytes = (uint64_t)sysconf(_SC_PAGESIZE);
         use.mapped_bytes = strtoull(text, &rest, 10) * page_bytes;
-        use.resident_bytes = strtoull(rest, NULL, 10) * page_bytes;
+        use.resident_bytes = strtoull(rest, nullptr, 10) * page_bytes;
     }
     return use;
 }
@@ -158,9 +158,9 @@ static uint64_t memory_least_of_groups(memory_reader *reader)
     char line[PATH_MAX];
     uint64_t least = UINT64_MAX;
     FILE *groups = fopen("/proc/self/cgroup", "re");
-    if (groups == NULL)
+    if (groups == nullptr)
         return memory_of_unopened_file();
-    while (fgets(line, sizeof line, groups) != NULL)
+    while (fgets(line, sizeof line, groups) != nullptr)
         least = memory_lower(least, memory_least_of_group(line, reader));
     (void)fclose(groups);
     return least;
@@ -199,7 +199,7 @@ static bool memory_has_room_now(uint64_t bytes, uint64_t limit_bytes)
     if ((limit_bytes != UINT64_MAX && memory_resident_bytes() + bytes > limit_bytes) ||
         bytes > SIZE_MAX)
         return false;
-    void *probe = mmap(NULL, (size_t)bytes, PROT_READ | PROT_WRITE,
+    void *probe = mmap(nullptr, (size_t)bytes, PROT_READ | PROT_WRITE,
                        MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
     return probe != MAP_FAILED && munmap(probe, (size_t)bytes) == 0;
 }

@@ -35,8 +35,8 @@ static void progress_run(void *argument)
     struct progress *p = argument;
     char text[PROGRESS_TEXT_BYTES];
     uv_mutex_lock(&p->lock);
-    while (p->step != NULL) {
-        if (uv_cond_timedwait(&p->ended, &p->lock, PROGRESS_PERIOD_NS) == 0 || p->step == NULL)
+    while (p->step != nullptr) {
+        if (uv_cond_timedwait(&p->ended, &p->lock, PROGRESS_PERIOD_NS) == 0 || p->step == nullptr)
             continue;
         describe_locked(p, text);
         log_write(p->log, LOG_LEVEL_INFO, "%s", text);
@@ -74,7 +74,7 @@ void progress_close(struct progress *p)
 {
     if (!p->has_begun)
         return;
-    replace_step(p, NULL, -1);
+    replace_step(p, nullptr, -1);
     uv_cond_signal(&p->ended);
     if (p->has_thread)
         uv_thread_join(&p->thread);

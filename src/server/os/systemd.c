@@ -12,7 +12,7 @@
 static bool only_waits(const struct clients *clients)
 {
     const struct replica *r = clients->replica;
-    return !r->loading && clients->mesh->delta_source == NULL &&
+    return !r->loading && clients->mesh->delta_source == nullptr &&
            (clients->mesh->is_new || clients->mesh->began_new || r->refilling);
 }
 

@@ -49,11 +49,11 @@ static void give_directory(const struct gift *g, int parent, const char *name, u
     if (fd < 0)
         return;
     DIR *files = fdopendir(fd);
-    if (files == NULL) {
+    if (files == nullptr) {
         close(fd);
         return;
     }
-    for (const struct dirent *file; (file = readdir(files)) != NULL;) {
+    for (const struct dirent *file; (file = readdir(files)) != nullptr;) {
         if (depth > 0 && file->d_name[0] != '.')
             give_directory(g, fd, file->d_name, depth - 1);
         /* A hung file system may be mounted on a directory. */
@@ -90,12 +90,12 @@ static void give_empty_backup_dir(const struct options *o, uid_t user)
     if (fd < 0)
         return;
     DIR *files = fdopendir(fd);
-    if (files == NULL) {
+    if (files == nullptr) {
         close(fd);
         return;
     }
     bool is_empty = true;
-    for (const struct dirent *file; is_empty && (file = readdir(files)) != NULL;)
+    for (const struct dirent *file; is_empty && (file = readdir(files)) != nullptr;)
         is_empty = strcmp(file->d_name, ".") == 0 || strcmp(file->d_name, "..") == 0;
     if (is_empty && fstat(fd, &status) == 0 && status.st_uid != user &&
         (status.st_mode & S_IWOTH) == 0 && fchown(fd, user, (gid_t)-1) == 0)

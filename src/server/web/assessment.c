@@ -39,7 +39,7 @@ bool assessment_needs_names(size_t row)
         if (other != row && row_of_same_fault(other) == row_of_same_fault(row))
             return false;
     }
-    return strchr(PROBLEM_TABLE[row].title, '{') == NULL;
+    return strchr(PROBLEM_TABLE[row].title, '{') == nullptr;
 }
 
 void assessment_add_problem(struct assessment *a, const struct problem *p)
@@ -84,7 +84,7 @@ const struct problem *assessment_worst_problem(struct bytes member)
         if (r.severity == SEVERITY_CRITICAL && r.row < worst)
             worst = r.row;
     }
-    return worst < PROBLEM_COUNT ? &PROBLEM_TABLE[worst] : NULL;
+    return worst < PROBLEM_COUNT ? &PROBLEM_TABLE[worst] : nullptr;
 }
 
 static enum severity severity_of_state(struct bytes member)
@@ -109,7 +109,7 @@ void assessment_add_member(struct assessment *a, struct bytes member, reported_p
         const size_t fault = row_of_same_fault(r.row);
         raise_severity(&a->severity, r.severity);
         raise_severity(&a->listed[fault], r.severity);
-        if (list != NULL && r.severity > before.listed[fault])
+        if (list != nullptr && r.severity > before.listed[fault])
             list(user, member, &r);
     }
 }
@@ -137,13 +137,13 @@ enum severity assessment_of_shard(const struct shard_map *map, uint32_t shard)
 /* All clients of the shard get the leader's errors. */
 const struct shard_node *assessment_worst_of_shard(const struct shard_map *map, uint32_t shard)
 {
-    const struct shard_node *first = &map->nodes[map->shards[shard].first_node], *worst = NULL;
+    const struct shard_node *first = &map->nodes[map->shards[shard].first_node], *worst = nullptr;
     for (const struct shard_node *n = first; n < first + map->shards[shard].node_count; n++) {
-        if (n->health <= SHARD_NODE_UNKNOWN || n->problem == NULL)
+        if (n->health <= SHARD_NODE_UNKNOWN || n->problem == nullptr)
             continue;
         if (n->health == SHARD_NODE_LEADS)
             return n;
-        if (worst == NULL || n->problem < worst->problem)
+        if (worst == nullptr || n->problem < worst->problem)
             worst = n;
     }
     return worst;

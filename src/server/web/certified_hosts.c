@@ -18,7 +18,7 @@ static const char *announced_host(const struct mesh *mesh, enum host_kind kind)
         return mesh->election.self.published_host;
     const char *host = mesh->replica->config.advertise_host;
     for (uint32_t i = 0; i < mesh->members.count && host[0] == '\0'; i++) {
-        if (mesh->members.list[i]->receiver != NULL)
+        if (mesh->members.list[i]->receiver != nullptr)
             host = mesh->members.list[i]->receiver->own_host;
     }
     return host;
@@ -55,13 +55,13 @@ static bool is_any_peer_certified(const struct members *members, enum host_kind 
 
 static X509 *own_certificate(const struct loop *l)
 {
-    return l->tls.clients != NULL ? SSL_CTX_get0_certificate(l->tls.clients) : NULL;
+    return l->tls.clients != nullptr ? SSL_CTX_get0_certificate(l->tls.clients) : nullptr;
 }
 
 void certified_hosts_print(const struct loop *l, struct buffer *report)
 {
     X509 *certificate = own_certificate(l);
-    for (enum host_kind kind = 0; kind < HOST_KINDS && certificate != NULL; kind++) {
+    for (enum host_kind kind = 0; kind < HOST_KINDS && certificate != nullptr; kind++) {
         const char *host = announced_host(&l->node->mesh, kind);
         if (identifies_machine(host) && tls_certificate_names(certificate, host))
             buffer_printf(report, "%s:1\n", CERTIFIED_FIELDS[kind]);
@@ -72,11 +72,11 @@ const char *certified_hosts_find_missing(const struct loop *l)
 {
     const struct mesh *mesh = &l->node->mesh;
     X509 *certificate = own_certificate(l);
-    for (enum host_kind kind = 0; kind < HOST_KINDS && certificate != NULL; kind++) {
+    for (enum host_kind kind = 0; kind < HOST_KINDS && certificate != nullptr; kind++) {
         const char *host = announced_host(mesh, kind);
         if (identifies_machine(host) && !tls_certificate_names(certificate, host) &&
             (is_any_peer_certified(&mesh->members, kind) || is_made_by_init(certificate)))
             return host;
     }
-    return NULL;
+    return nullptr;
 }

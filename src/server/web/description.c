@@ -49,14 +49,14 @@ static bool has_field_of(const char *fields, struct bytes line)
     word[0] = ' '; /* an idle node does this for hundreds of lines a second, so no snprintf() */
     memcpy(word + 1, field.data, field.size);
     memcpy(word + 1 + field.size, " ", sizeof " ");
-    return strstr(fields, word) != NULL;
+    return strstr(fields, word) != nullptr;
 }
 
 /* The text may come from a peer, and goes to terminals. */
 static void append_clean_line(struct buffer *out, struct bytes text)
 {
     uint8_t *to = buffer_reserve(out, text.size + 1);
-    if (to == NULL)
+    if (to == nullptr)
         return;
     for (size_t i = 0; i < text.size; i++)
         to[i] = text.data[i] < ' ' ? '?' : text.data[i];
@@ -78,7 +78,7 @@ static void report_links(const struct members *members, struct buffer *out)
     unsigned count = 0;
     for (uint32_t i = 0; i < members->count; i++) {
         const struct member *m = members->list[i];
-        if (m->sender != NULL)
+        if (m->sender != nullptr)
             buffer_printf(out,
                           "link%u:to %s (%s): round trip %" PRIu64 " ms, sent %" PRIu64
                           " KiB%s, received %" PRIu64 " KiB\n",
@@ -147,7 +147,7 @@ static void send_news(struct mesh *mesh, struct moment now, struct report_pace *
 static void want_reports(const struct members *members)
 {
     for (uint32_t i = 0; i < members->count; i++) {
-        if (members->list[i]->receiver != NULL)
+        if (members->list[i]->receiver != nullptr)
             members->list[i]->receiver->report.is_requested = false;
     }
 }
@@ -161,8 +161,8 @@ static const char *state_without_report(const struct view *v, const struct view_
         return (n->refusals & REPLICA_DISK_FAILS) != 0 ? "readonly" : "up";
     if (view_is_starting(n))
         return "joining";
-    bool runs = n->links_to || n->links_from || view_witness(v, n) != NULL ||
-                (a != NULL && address_is_refused(a) && a->refusal != REFUSED_STRANGER);
+    bool runs = n->links_to || n->links_from || view_witness(v, n) != nullptr ||
+                (a != nullptr && address_is_refused(a) && a->refusal != REFUSED_STRANGER);
     return runs ? "unlinked" : "down";
 }
 
@@ -172,7 +172,7 @@ static void describe_without_report(const struct view *v, const struct view_node
     const struct address *a = n->address;
     const struct shard_map *map = v->node->clients.shards;
     buffer_printf(out, "state:%s\n", state_without_report(v, n));
-    if (map != NULL)
+    if (map != nullptr)
         buffer_printf(out, "shard:%s\n", map->shards[map->own].name);
     if (view_is_linked(n)) {
         buffer_printf(out, "leader_port:%u\n", (unsigned)n->member->leader_port);
@@ -180,7 +180,7 @@ static void describe_without_report(const struct view *v, const struct view_node
     }
     buffer_printf(out, "problem0:not linked to %s: ", v->node->replica.config.name);
     append_clean_line(out,
-                      bytes_text(a != NULL && a->reason[0] != 0 ? a->reason : "no answer yet"));
+                      bytes_text(a != nullptr && a->reason[0] != 0 ? a->reason : "no answer yet"));
 }
 
 static void find_own_address(const struct node *n, char text[ADDRESS_TEXT_BYTES])
@@ -203,15 +203,15 @@ static void describe_member(const struct view *v, const struct view_node *n, str
     char address[ADDRESS_TEXT_BYTES] = "-";
     if (n->self)
         find_own_address(v->node, address);
-    else if (n->address != NULL || n->member->host[0] != '\0')
+    else if (n->address != nullptr || n->member->host[0] != '\0')
         view_address(n, address);
     /* By their reports, two members could lead at once. */
-    bool leads = e->leader != NULL && e->leader == (n->self ? &e->self : n->member);
+    bool leads = e->leader != nullptr && e->leader == (n->self ? &e->self : n->member);
     buffer_printf(out, "member:%s\naddress:%s\nis_self:%d\nis_leader:%d\n",
-                  n->name != NULL ? n->name : address, address, n->self, leads);
+                  n->name != nullptr ? n->name : address, address, n->self, leads);
     if (n->self)
         print_own_report(v->node, v->now, out);
-    else if (n->member != NULL && report_of(n->member).size > 0)
+    else if (n->member != nullptr && report_of(n->member).size > 0)
         copy_reported(report_of(n->member), out);
     else
         describe_without_report(v, n, out);
@@ -234,19 +234,19 @@ void description_print(struct loop *l, struct buffer *out)
     struct view v;
     want_reports(&l->node->mesh.members);
     view_take(&v, l->node, &l->past, loop_now(l));
-    if (l->node->clients.shards != NULL)
+    if (l->node->clients.shards != nullptr)
         list_other_shards(l->node->clients.shards, out);
     for (const struct view_node *n = v.nodes; n < v.nodes + v.count; n++) {
         describe_member(&v, n, out);
-        if (n->self || n->member != NULL)
-            comparison_describe_fsync(l, n->self ? NULL : n->member, out);
+        if (n->self || n->member != nullptr)
+            comparison_describe_fsync(l, n->self ? nullptr : n->member, out);
     }
 }
 
 const struct member *description_followed(const struct node *n)
 {
     const struct election *e = &n->mesh.election;
-    return e->leader != &e->self ? e->leader : NULL;
+    return e->leader != &e->self ? e->leader : nullptr;
 }
 
 void description_print_gateways(const struct node *n, struct moment now, struct buffer *out)
@@ -254,7 +254,7 @@ void description_print_gateways(const struct node *n, struct moment now, struct 
     const struct election *e = &n->mesh.election;
     if (e->leader == &e->self)
         gateway_list_print(&n->clients, now, GATEWAY_LIST_REPORTED, out);
-    else if (e->leader != NULL)
+    else if (e->leader != nullptr)
         copy_reported(report_of(e->leader), out);
 }
 
@@ -266,14 +266,14 @@ static enum severity judge_own_shard(struct loop *l, struct moment now, struct b
     struct view v;
     struct buffer member;
     view_take(&v, l->node, &l->past, now);
-    assessment_add_member(&assessment, own_report, NULL, NULL);
+    assessment_add_member(&assessment, own_report, nullptr, nullptr);
     for (const struct view_node *n = v.nodes; n < v.nodes + v.count; n++) {
         if (n->self)
             continue;
         buffer_init(&member, l->node->replica.allocator);
         describe_member(&v, n, &member);
         if (!buffer_failed(&member))
-            assessment_add_member(&assessment, buffer_bytes(&member), NULL, NULL);
+            assessment_add_member(&assessment, buffer_bytes(&member), nullptr, nullptr);
         buffer_close(&member);
     }
     return assessment.severity;
@@ -284,7 +284,7 @@ void description_tick(struct loop *l, struct moment now, struct report_pace *pac
     struct mesh *mesh = &l->node->mesh;
     const struct shard_map *map = l->node->clients.shards;
     const bool has_links = !list_is_empty(&mesh->links);
-    const bool is_probed = map != NULL && map->node_count > 0 && !mesh->replica->loading;
+    const bool is_probed = map != nullptr && map->node_count > 0 && !mesh->replica->loading;
     struct buffer report;
     bool is_awaited = report_request(mesh);
     if ((!has_links && !is_probed) || (!is_awaited && now.mono_ms < pace->look_mono_ms))
@@ -344,8 +344,8 @@ bool description_take_pair(struct bytes *rest, struct bytes *name, struct bytes 
     if (rest->size == 0)
         return false;
     const uint8_t *comma = memchr(rest->data, ',', rest->size);
-    *value = bytes_of(rest->data, comma != NULL ? (size_t)(comma - rest->data) : rest->size);
-    *rest = bytes_after(*rest, value->size + (comma != NULL));
+    *value = bytes_of(rest->data, comma != nullptr ? (size_t)(comma - rest->data) : rest->size);
+    *rest = bytes_after(*rest, value->size + (comma != nullptr));
     *name = bytes_take_until(value, '=');
     return true;
 }

@@ -61,7 +61,7 @@ static void await_copied_gateways(struct node *n, bool follows_promptly, struct 
 void gateway_copies_turn(struct node *n, const struct recorded_leader *leader, struct moment now)
 {
     const struct member *m = leader->member;
-    if (m == NULL || m == &n->mesh.election.self || m->receiver == NULL ||
+    if (m == nullptr || m == &n->mesh.election.self || m->receiver == nullptr ||
         !m->receiver->report.is_unread)
         return;
     m->receiver->report.is_unread = false;

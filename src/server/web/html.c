@@ -11,7 +11,7 @@ void html_bytes(struct buffer *out, struct bytes text)
         const uint8_t c = text.data[i];
         if (c < ' ' || c > '~')
             buffer_append_text(out, "?");
-        else if (strchr("&<>\"'", c) != NULL)
+        else if (strchr("&<>\"'", c) != nullptr)
             buffer_printf(out, "&#%d;", c);
         else
             buffer_append(out, bytes_of(&c, 1));

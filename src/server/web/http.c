@@ -13,7 +13,7 @@ bool http_has_argument(struct MHD_Connection *c, const char *name)
 {
     const char *value;
     return MHD_lookup_connection_value_n(c, MHD_GET_ARGUMENT_KIND, name, strlen(name), &value,
-                                         NULL) == MHD_YES;
+                                         nullptr) == MHD_YES;
 }
 
 void http_refuse(struct http_answer *a, unsigned status, const char *text)
@@ -69,7 +69,7 @@ static enum MHD_Result on_request(void *owner, struct MHD_Connection *c, const c
     (void)version;
     (void)upload;
     /* The first call is too early for an answer: the connection could not be used again. */
-    if (*state == NULL && http_is_read(method)) {
+    if (*state == nullptr && http_is_read(method)) {
         *state = h;
         return MHD_YES;
     }
@@ -91,11 +91,11 @@ static enum MHD_Result on_request(void *owner, struct MHD_Connection *c, const c
     }
     struct MHD_Response *response =
         buffer_failed(&a.text)
-            ? NULL
+            ? nullptr
             : MHD_create_response_from_buffer(text.size, (void *)(uintptr_t)text.data,
                                               MHD_RESPMEM_MUST_COPY);
     buffer_close(&a.text);
-    if (response == NULL)
+    if (response == nullptr)
         return MHD_NO; /* out of memory: the connection is closed */
     MHD_add_response_header(response, MHD_HTTP_HEADER_CONTENT_TYPE, a.type);
     MHD_add_response_header(response, MHD_HTTP_HEADER_CACHE_CONTROL, "no-store");
@@ -176,12 +176,12 @@ bool http_open(struct http *h, struct loop *l, http_respond *respond)
     address_text(o->http_bind, o->http_port, text);
     int fd = listen_on(&address);
     if (fd >= 0)
-        h->daemon = MHD_start_daemon(MHD_USE_EPOLL | MHD_ALLOW_SUSPEND_RESUME, o->http_port, NULL,
-                                     NULL, on_request, h, MHD_OPTION_LISTEN_SOCKET, fd,
+        h->daemon = MHD_start_daemon(MHD_USE_EPOLL | MHD_ALLOW_SUSPEND_RESUME, o->http_port,
+                                     nullptr, nullptr, on_request, h, MHD_OPTION_LISTEN_SOCKET, fd,
                                      MHD_OPTION_CONNECTION_LIMIT, HTTP_CONNECTIONS_MAX,
                                      MHD_OPTION_PER_IP_CONNECTION_LIMIT, HTTP_CONNECTIONS_PER_IP,
                                      MHD_OPTION_CONNECTION_TIMEOUT, HTTP_IDLE_S, MHD_OPTION_END);
-    if (h->daemon == NULL) {
+    if (h->daemon == nullptr) {
         log_write(&l->log, LOG_LEVEL_ERROR,
                   "cannot listen on %s for HTTP: %s; choose another --http-port or --http-bind",
                   text, strerror(errno));
@@ -201,13 +201,13 @@ bool http_open(struct http *h, struct loop *l, http_respond *respond)
 
 void http_close(struct http *h)
 {
-    if (h->daemon == NULL)
+    if (h->daemon == nullptr)
         return;
-    uv_close((uv_handle_t *)&h->poll, NULL);
-    uv_close((uv_handle_t *)&h->timer, NULL);
+    uv_close((uv_handle_t *)&h->poll, nullptr);
+    uv_close((uv_handle_t *)&h->timer, nullptr);
     http_resume(h, UINT64_MAX);
     MHD_stop_daemon(h->daemon);
-    h->daemon = NULL;
+    h->daemon = nullptr;
 }
 
 /* --- before the event loop ------------------------------------------------------------------ */
@@ -227,7 +227,7 @@ static enum MHD_Result on_early_request(void *progress, struct MHD_Connection *c
         snprintf(text, sizeof text, "not ready\n%s\n", step);
     struct MHD_Response *response =
         MHD_create_response_from_buffer(strlen(text), text, MHD_RESPMEM_MUST_COPY);
-    if (response == NULL)
+    if (response == nullptr)
         return MHD_NO;
     MHD_add_response_header(response, MHD_HTTP_HEADER_CONTENT_TYPE, "text/plain; charset=utf-8");
     enum MHD_Result queued =
@@ -245,15 +245,15 @@ void http_open_early(struct http *h, const struct options *o, struct progress *p
     int fd = listen_on(&address);
     if (fd >= 0)
         h->daemon = MHD_start_daemon(
-            MHD_USE_EPOLL_INTERNAL_THREAD | MHD_USE_ITC, o->http_port, NULL, NULL, on_early_request,
-            progress, MHD_OPTION_LISTEN_SOCKET, fd, MHD_OPTION_CONNECTION_LIMIT,
+            MHD_USE_EPOLL_INTERNAL_THREAD | MHD_USE_ITC, o->http_port, nullptr, nullptr,
+            on_early_request, progress, MHD_OPTION_LISTEN_SOCKET, fd, MHD_OPTION_CONNECTION_LIMIT,
             HTTP_CONNECTIONS_MAX, MHD_OPTION_PER_IP_CONNECTION_LIMIT, HTTP_CONNECTIONS_PER_IP,
             MHD_OPTION_CONNECTION_TIMEOUT, HTTP_IDLE_S, MHD_OPTION_END);
 }
 
 void http_close_early(struct http *h)
 {
-    if (h->daemon != NULL)
+    if (h->daemon != nullptr)
         MHD_stop_daemon(h->daemon);
-    h->daemon = NULL;
+    h->daemon = nullptr;
 }

@@ -33,7 +33,7 @@ static bool listed_is_at(const struct member *m, const char *host, uint16_t port
 /* text: the file; NULL = the options with which the node has started. */
 static bool listed_has(const struct options *o, const char *text, const struct member *m)
 {
-    if (text != NULL)
+    if (text != nullptr)
         return listed_count(text, m->host, m->port) > 0;
     for (size_t i = 0; i < o->peer_count; i++) {
         if (listed_is_at(m, o->peers[i].host, o->peers[i].port))
@@ -59,15 +59,15 @@ static const struct address *listed_find_surplus(const struct loop *l, const cha
 {
     const struct members *members = &l->node->mesh.members;
     if (expect_outdated(&l->node->mesh) == 0)
-        return NULL;
+        return nullptr;
     for (uint32_t i = 0; i < members->address_count; i++) {
         const struct address *a = members->addresses[i];
-        if (a->configured && !a->own && a->member == NULL &&
+        if (a->configured && !a->own && a->member == nullptr &&
             listed_is_vacant(l, a->host, a->port) &&
-            (text == NULL || listed_count(text, a->host, a->port) > 0))
+            (text == nullptr || listed_count(text, a->host, a->port) > 0))
             return a;
     }
-    return NULL;
+    return nullptr;
 }
 
 static bool listed_differ(const struct loop *l, const char *text)
@@ -77,12 +77,12 @@ static bool listed_differ(const struct loop *l, const char *text)
         const struct member *m = mesh->members.list[i];
         const bool is_listed = listed_has(l->options, text, m);
         /* An update since the start may have added a node that has now left. */
-        if ((is_listed || text == NULL) && listed_is_vacant(l, m->host, m->port))
+        if ((is_listed || text == nullptr) && listed_is_vacant(l, m->host, m->port))
             return true;
         if (!is_listed && mesh_is_linked(m) && health_is_voter(mesh, m))
             return true;
     }
-    return listed_find_surplus(l, text) != NULL;
+    return listed_find_surplus(l, text) != nullptr;
 }
 
 static bool listed_read(const char *path, char text[LISTED_FILE_BYTES])
@@ -103,8 +103,8 @@ bool listed_members_are_outdated(const struct loop *l, char *command, size_t siz
     const struct options *o = l->options;
     const char *name = strrchr(o->config_path, '/');
     char text[LISTED_FILE_BYTES];
-    if (l->members_file_works || name == NULL || strcmp(name, LISTED_FILE) != 0 ||
-        o->password_file[0] == '\0' || options_are_open(o) || !listed_differ(l, NULL) ||
+    if (l->members_file_works || name == nullptr || strcmp(name, LISTED_FILE) != 0 ||
+        o->password_file[0] == '\0' || options_are_open(o) || !listed_differ(l, nullptr) ||
         !listed_read(o->config_path, text))
         return false;
     /* `init` writes the node's own address into both `peers` and `advertise`. */
@@ -112,7 +112,7 @@ bool listed_members_are_outdated(const struct loop *l, char *command, size_t siz
         return false;
     const struct address *surplus = listed_find_surplus(l, text);
     char address[ADDRESS_TEXT_BYTES], first[ADDRESS_TEXT_BYTES + 32] = "";
-    if (surplus != NULL &&
+    if (surplus != nullptr &&
         !address_is_forgotten(surplus)) { /* the update would wait for it to join */
         address_text(surplus->host, surplus->port, address);
         snprintf(first, sizeof first, "simple-kv forget %s, and then ", address);

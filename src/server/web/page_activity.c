@@ -14,7 +14,7 @@ static struct bytes lines_of_source(const struct page *p, unsigned source)
 {
     if (source == 0)
         return buffer_bytes(&p->activity);
-    return p->followed != NULL ? report_of(p->followed) : bytes_text("");
+    return p->followed != nullptr ? report_of(p->followed) : bytes_text("");
 }
 
 static bool leader_lists_activity(const struct page *p)
@@ -30,7 +30,7 @@ static void print_source_cell(struct page *p, unsigned source)
 
 static void print_activity_scope(struct page *p)
 {
-    if (p->followed == NULL)
+    if (p->followed == nullptr)
         buffer_append_text(p->out, "on this node.");
     else if (leader_lists_activity(p))
         html_printf(p->out, "on this node and on the leader, %s.", p->followed->name);

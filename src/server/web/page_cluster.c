@@ -23,7 +23,7 @@ struct place {
 static bool is_leader(const struct page *p, const struct view_node *n)
 {
     const struct election *e = &p->loop->node->mesh.election;
-    return e->leader != NULL && e->leader == (n->self ? &e->self : n->member);
+    return e->leader != nullptr && e->leader == (n->self ? &e->self : n->member);
 }
 
 /* --- the picture ---------------------------------------------------------------------------- */
@@ -84,9 +84,9 @@ static const char *kind_of(const struct page *p, const struct view_node *n)
 {
     const struct view_node *whom;
     if (!view_is_linked(n))
-        return view_is_starting(n) || view_witness(&p->view, n) != NULL ? "apart" : "down";
+        return view_is_starting(n) || view_witness(&p->view, n) != nullptr ? "apart" : "down";
     bool is_late = n->lateness.late != LATE_NOT || n->lateness.rests != LATE_NOT ||
-                   view_late(&p->view, n) != NULL ||
+                   view_late(&p->view, n) != nullptr ||
                    view_behind(&p->view, n, &whom) >= VIEW_BEHIND_MS;
     return takes_writes(p, n) && !is_late ? "up" : "late";
 }
@@ -94,7 +94,7 @@ static const char *kind_of(const struct page *p, const struct view_node *n)
 /* Writes the name of a node; the address if it is unknown. name: ADDRESS_TEXT_BYTES. */
 static void page_cluster_put_name(const struct view_node *n, char *name)
 {
-    if (n->name == NULL)
+    if (n->name == nullptr)
         view_address(n, name);
     else
         snprintf(name, ADDRESS_TEXT_BYTES, "%s", n->name);
@@ -132,9 +132,9 @@ static size_t label_print(const struct label *l, size_t reach, struct buffer *ou
         if (!is_kept && !label_keeps(l, at - 1, reach))
             continue;
         width++;
-        if (out != NULL && is_kept)
+        if (out != nullptr && is_kept)
             html_bytes(out, bytes_of(l->name + at, 1));
-        else if (out != NULL)
+        else if (out != nullptr)
             buffer_append_text(out, "…");
     }
     return width;
@@ -155,7 +155,7 @@ static void draw_label(struct page *p, const struct view_node *n)
         if (o != n)
             l.places[l.count++] = at;
     }
-    while (reach > 0 && label_print(&l, reach, NULL) > PICTURE_NAME_BYTES)
+    while (reach > 0 && label_print(&l, reach, nullptr) > PICTURE_NAME_BYTES)
         reach--;
     label_print(&l, reach, p->out);
 }
@@ -178,8 +178,8 @@ static void draw_node(struct page *p, uint32_t i)
 static bool relays_a_gateway(struct bytes list, const struct view_node *n)
 {
     struct bytes row;
-    for (unsigned i = 0; n->name != NULL && (row = description_item(list, "gateway", i)).size > 0;
-         i++) {
+    for (unsigned i = 0;
+         n->name != nullptr && (row = description_item(list, "gateway", i)).size > 0; i++) {
         if (bytes_equal(description_pair(row, "relay"), bytes_text(n->name)))
             return true;
     }
@@ -240,10 +240,10 @@ void page_picture(struct page *p)
 
 static void describe_linked(struct page *p, const struct view_node *n)
 {
-    const struct view_node *whom = NULL;
-    const struct link *sender = n->self ? NULL : n->member->sender;
+    const struct view_node *whom = nullptr;
+    const struct link *sender = n->self ? nullptr : n->member->sender;
     uint64_t behind_ms = view_behind(&p->view, n, &whom);
-    if (sender != NULL && sender->delta_out.active && !sender->delta_out.scrub) {
+    if (sender != nullptr && sender->delta_out.active && !sender->delta_out.scrub) {
         buffer_printf(p->out, "fetching what it missed, %u %% done",
                       sender->delta_out.partition * 100 / STORE_PARTITIONS);
     } else if (behind_ms >= VIEW_BEHIND_MS) {
@@ -252,7 +252,7 @@ static void describe_linked(struct page *p, const struct view_node *n)
         html_text(p->out, whom->name);
     } else if (n->refusals != 0) {
         buffer_append_text(p->out, "refuses writes");
-    } else if ((whom = view_late(&p->view, n)) != NULL) {
+    } else if ((whom = view_late(&p->view, n)) != nullptr) {
         html_printf(p->out, "some seconds behind %s", whom->name);
     } else {
         buffer_append_text(p->out, "up to date");
@@ -289,11 +289,11 @@ static void describe_self(struct page *p, const struct view_node *n)
 static void describe_lost(struct page *p, const struct view_node *n)
 {
     const struct member *m = n->member;
-    bool all = true, runs = view_witness(&p->view, n) != NULL;
+    bool all = true, runs = view_witness(&p->view, n) != nullptr;
     /* A node that runs gets these writes through other nodes. */
-    uint64_t missed = m == NULL || runs ? 0 : mesh_lag_records(&p->loop->node->mesh, m, &all);
+    uint64_t missed = m == nullptr || runs ? 0 : mesh_lag_records(&p->loop->node->mesh, m, &all);
     if (view_is_starting(n)) {
-        buffer_append_text(p->out, m != NULL && m->sender != NULL
+        buffer_append_text(p->out, m != nullptr && m->sender != nullptr
                                        ? "running, and still connecting"
                                        : "running, and loading its data");
         return;
@@ -302,19 +302,19 @@ static void describe_lost(struct page *p, const struct view_node *n)
         buffer_append_text(p->out, "connected in one direction only");
         return;
     }
-    if (n->address != NULL && n->address->refusal == REFUSED_CLOCK) {
+    if (n->address != nullptr && n->address->refusal == REFUSED_CLOCK) {
         buffer_append_text(p->out, "not connected, because the clocks differ");
         return;
     }
-    if (n->address != NULL && n->address->refusal == REFUSED_STRANGER) {
+    if (n->address != nullptr && n->address->refusal == REFUSED_STRANGER) {
         buffer_append_text(p->out, "not reachable; an unknown node has its address");
         return;
     }
-    if (n->address != NULL && address_is_refused(n->address)) {
+    if (n->address != nullptr && address_is_refused(n->address)) {
         buffer_append_text(p->out, "running, but does not accept this node");
         return;
     }
-    if (m == NULL || m->contact_mono_ms == 0) {
+    if (m == nullptr || m->contact_mono_ms == 0) {
         buffer_append_text(p->out, "not reached yet");
         return;
     }
@@ -331,7 +331,7 @@ static void describe_lost(struct page *p, const struct view_node *n)
 static void describe_distance(struct page *p, const struct view_node *n)
 {
     const struct member *m = n->self ? &p->loop->node->mesh.election.self : n->member;
-    if (m == NULL)
+    if (m == nullptr)
         return;
     if (m->region[0] != 0)
         html_printf(p->out, " in %s", m->region);
@@ -353,7 +353,7 @@ void page_nodes(struct page *p)
         page_cluster_put_name(n, text);
         html_text(p->out, text);
         buffer_append_text(p->out, "</b> <span>");
-        if (n->member != NULL) {
+        if (n->member != nullptr) {
             view_address(n, text);
             html_text(p->out, text);
         }
@@ -399,7 +399,7 @@ void page_voters(struct page *p)
     page_of_own_shard(p);
     buffer_append_text(p->out, ": ");
     print_voter_names(p);
-    if (mesh->election.leader == NULL)
+    if (mesh->election.leader == nullptr)
         buffer_append_text(p->out, "; they have no leader");
     else if (strcmp(h.state, "changing") == 0)
         buffer_append_text(p->out, "; a change is running");

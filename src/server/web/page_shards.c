@@ -22,7 +22,7 @@ static const char *fault_of_shard_node(const struct shard_map *map, const struct
         return " is no leader port of this shard";
     if (shard_node_disagrees(map, n))
         return " has another map";
-    return n->health == SHARD_NODE_WAITS ? " serves no clients" : NULL;
+    return n->health == SHARD_NODE_WAITS ? " serves no clients" : nullptr;
 }
 
 static void print_shard_faults(struct page *p, const struct shard_map *map, const struct shard *s,
@@ -32,9 +32,9 @@ static void print_shard_faults(struct page *p, const struct shard_map *map, cons
     unsigned count = 0;
     for (const struct shard_node *n = nodes; n < nodes + s->node_count; n++) {
         const char *fault = fault_of_shard_node(map, n);
-        const bool has_problem = n->health > SHARD_NODE_UNKNOWN && n->problem != NULL;
+        const bool has_problem = n->health > SHARD_NODE_UNKNOWN && n->problem != nullptr;
         char address[ADDRESS_TEXT_BYTES], text[PROBLEM_TEXT_BYTES];
-        if (fault == NULL && !has_problem)
+        if (fault == nullptr && !has_problem)
             continue;
         buffer_append_text(p->out, count++ == 0 ? "<td class=\"text\">" : "<br>");
         address_text(n->host, n->port, address);
@@ -75,13 +75,13 @@ static void print_shard_row(struct page *p, const struct shard_map *map, uint32_
 static const struct shard_map *map_of_page(const struct page *p)
 {
     const struct shard_map *map = p->loop->node->clients.shards;
-    return map != NULL && map->node_count > 0 ? map : NULL;
+    return map != nullptr && map->node_count > 0 ? map : nullptr;
 }
 
 void page_shards(struct page *p)
 {
     const struct shard_map *map = map_of_page(p);
-    if (map == NULL)
+    if (map == nullptr)
         return;
     buffer_append_text(p->out,
                        "<section class=\"wide\"><h2 id=\"shards\">Shards</h2>"
@@ -96,6 +96,6 @@ void page_shards(struct page *p)
 void page_of_own_shard(struct page *p)
 {
     const struct shard_map *map = map_of_page(p);
-    if (map != NULL)
+    if (map != nullptr)
         html_printf(p->out, " of shard %s", map->shards[map->own].name);
 }

@@ -37,20 +37,20 @@ static const char *failure_of(const struct recorded_leader *last, const struct m
     if ((a->flags & (VOTE_COUNTS | VOTE_KEEPS)) == VOTE_COUNTS ||
         (m->refusals & REPLICA_DISK_FAILS) != 0)
         return "could not write to its disk";
-    return (a->flags & VOTE_STALLED) != 0 ? "had a slow disk, or was stopping" : NULL;
+    return (a->flags & VOTE_STALLED) != 0 ? "had a slow disk, or was stopping" : nullptr;
 }
 
 static struct vote_request candidacy_of(const struct election *e, const struct member *m)
 {
     if (m == &e->self)
         return (struct vote_request){.term = e->term, .rank = e->rank, .reach = e->reach};
-    return m->receiver != NULL ? m->receiver->candidacy.request : (struct vote_request){0};
+    return m->receiver != nullptr ? m->receiver->candidacy.request : (struct vote_request){0};
 }
 
 static bool is_ordered(const struct operator_order *order, enum order_kind kind,
                        const struct member *m)
 {
-    return m != NULL && order->kind == kind && strcmp(order->name, m->name) == 0;
+    return m != nullptr && order->kind == kind && strcmp(order->name, m->name) == 0;
 }
 
 static const char *const GAVE_WAY[] = {
@@ -65,13 +65,13 @@ static struct leader_cause cause_of(const struct recorded_leader *last, const st
         return (struct leader_cause){GAVE_WAY[last->rests], true};
     if (is_ordered(&last->order, ORDER_FAILOVER, e->leader))
         return (struct leader_cause){"handed over for a FAILOVER command", false};
-    if (is_ordered(&last->order, ORDER_FORGET, last->member) && last->failure == NULL)
+    if (is_ordered(&last->order, ORDER_FORGET, last->member) && last->failure == nullptr)
         return (struct leader_cause){"handed over for a FORGET command", false};
     if (has_stopped(last, mesh))
         return (struct leader_cause){"was stopping as planned", false};
-    if (last->failure != NULL)
+    if (last->failure != nullptr)
         return (struct leader_cause){last->failure, true};
-    if (e->leader != NULL && (last->member != &e->self || last->hands_over)) {
+    if (e->leader != nullptr && (last->member != &e->self || last->hands_over)) {
         const struct vote_request was = candidacy_of(e, last->member);
         const struct vote_request is = candidacy_of(e, e->leader);
         if (is.reach > was.reach)
@@ -110,7 +110,7 @@ static void record_gap(struct recorder *r, const struct mesh *mesh, struct momen
 {
     struct recorded_leader *last = &r->leader;
     const struct timeline_event event = {.topic = TIMELINE_LEADER, .is_fault = true};
-    if (last->member == NULL || last->is_gap_recorded ||
+    if (last->member == nullptr || last->is_gap_recorded ||
         !election_is_hopeless(mesh, now, mesh->election.leaderless_mono_ms))
         return;
     timeline_add(&r->timeline, now, event, "No node led, because %s %s", last->member->name,
@@ -126,7 +126,7 @@ static void remember_order(struct recorded_leader *last, const struct operator_o
 
 static void remember_rest(struct recorded_leader *last, const struct mesh *mesh, struct moment now)
 {
-    if (last->member == NULL)
+    if (last->member == nullptr)
         return;
     const enum late_cause rests = lateness_of(mesh, last->member, now).rests;
     const bool leads = last->leads && mesh->election.leader == last->member;
@@ -145,13 +145,13 @@ void recorder_watch_leader(struct recorder *r, const struct mesh *mesh, struct m
         last->leads = false;
         last->failure = failure_of(last, mesh, now);
     }
-    if (e->leader == NULL) {
+    if (e->leader == nullptr) {
         record_gap(r, mesh, now);
         return;
     }
     if (!last->leads) {
         /* The news of a failed disk can come after the leader has stepped down. */
-        if (last->member != NULL && last->failure == NULL)
+        if (last->member != nullptr && last->failure == nullptr)
             last->failure = failure_of(last, mesh, now);
         const bool follows_promptly = record_leader(r, mesh, now);
         *last = (struct recorded_leader){.member = e->leader,
@@ -161,5 +161,5 @@ void recorder_watch_leader(struct recorder *r, const struct mesh *mesh, struct m
     }
     last->term = stamp_greater(last->term, candidacy_of(e, e->leader).term);
     if (election_is_leader(e))
-        last->hands_over = e->successor != NULL;
+        last->hands_over = e->successor != nullptr;
 }

@@ -120,7 +120,8 @@ const char *timeline_time(uint64_t wall_ms, char text[TIMELINE_TIME_BYTES])
 {
     const time_t seconds = (time_t)(wall_ms / 1000);
     struct tm day;
-    if (gmtime_r(&seconds, &day) == NULL || strftime(text, TIMELINE_TIME_BYTES, "%F %T", &day) == 0)
+    if (gmtime_r(&seconds, &day) == nullptr ||
+        strftime(text, TIMELINE_TIME_BYTES, "%F %T", &day) == 0)
         text[0] = '\0';
     return text;
 }

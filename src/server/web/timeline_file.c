@@ -50,7 +50,7 @@ static bool read_timeline(struct timeline_file *f, struct timeline *t, struct mo
     if (read(f->fd, f->text, sizeof f->text - 1) <= 0)
         return false;
     char *line = f->text;
-    for (char *end = strchr(line, '\n'); end != NULL && end != line; end = strchr(line, '\n')) {
+    for (char *end = strchr(line, '\n'); end != nullptr && end != line; end = strchr(line, '\n')) {
         *end = '\0';
         read_timeline_row(t, line, started);
         line = end + 1;

@@ -15,7 +15,7 @@
 
 static bool view_is_live(const struct link *l)
 {
-    return l != NULL && l->state == LINK_LIVE;
+    return l != nullptr && l->state == LINK_LIVE;
 }
 
 static void add_self(struct view *v)
@@ -82,7 +82,7 @@ static bool view_is_alias(const struct view *v, const struct address *a)
         if (b->port != a->port || view_ip_hash(v, b) != view_ip_hash(v, a))
             continue;
         /* A name with several addresses may have led to another node than the one at this IP address. */
-        if (b->member != NULL && !view_is_shared_name(&mesh->members, b) &&
+        if (b->member != nullptr && !view_is_shared_name(&mesh->members, b) &&
             view_shows_member(mesh, b->member))
             return true;
         if (b->list < a->list && (address_is_active(b) || (b->own && b->list == 0)))
@@ -95,8 +95,8 @@ static bool view_is_alias(const struct view *v, const struct address *a)
 static int view_compare_names(const void *a, const void *b)
 {
     const struct view_node *one = a, *other = b;
-    if (one->name == NULL || other->name == NULL)
-        return (one->name == NULL) - (other->name == NULL);
+    if (one->name == nullptr || other->name == nullptr)
+        return (one->name == nullptr) - (other->name == nullptr);
     return strcmp(one->name, other->name);
 }
 
@@ -124,9 +124,9 @@ void view_take(struct view *v, const struct node *n, const struct view_past *pas
 void view_address(const struct view_node *n, char *text)
 {
     const struct member *m = n->member;
-    if (m != NULL && m->host[0] != 0)
+    if (m != nullptr && m->host[0] != 0)
         address_text(m->host, m->port, text);
-    else if (n->address != NULL)
+    else if (n->address != nullptr)
         address_text(n->address->host, n->address->port, text);
     else
         snprintf(text, ADDRESS_TEXT_BYTES, "an unknown address");
@@ -190,7 +190,7 @@ const struct view_node *view_late(const struct view *v, const struct view_node *
         if (view_is_linked(writer) && view_is_late(v, reader, writer))
             return writer;
     }
-    return NULL;
+    return nullptr;
 }
 
 /* --- nodes that are not linked -------------------------------------------------------------- */
@@ -198,14 +198,14 @@ const struct view_node *view_late(const struct view *v, const struct view_node *
 bool view_is_starting(const struct view_node *n)
 {
     const struct member *m = n->member;
-    return (n->address != NULL && n->address->refusal == REFUSED_LOADING) ||
-           (m != NULL && m->sender != NULL && m->receiver != NULL);
+    return (n->address != nullptr && n->address->refusal == REFUSED_LOADING) ||
+           (m != nullptr && m->sender != nullptr && m->receiver != nullptr);
 }
 
 bool view_hears(const struct view *v, const struct view_node *n, const struct view_node *lost)
 {
     const struct member *m = lost->member;
-    if (m == NULL || lost->origin == 0 || (m->clock_ms == 0 && v->past->linked_mono_ms == 0))
+    if (m == nullptr || lost->origin == 0 || (m->clock_ms == 0 && v->past->linked_mono_ms == 0))
         return false;
     /* Stamps are of the other node's clock. */
     uint64_t told_ms = clock_wall_ms(&v->node->replica.clock, vector_get(n->vector, lost->origin));
@@ -223,5 +223,5 @@ const struct view_node *view_witness(const struct view *v, const struct view_nod
         if (!n->self && view_is_linked(n) && view_hears(v, n, lost))
             return n;
     }
-    return NULL;
+    return nullptr;
 }

@@ -30,7 +30,7 @@ static bool has_other_shards(const struct source *s, const uint8_t slots[SHARD_S
 static int count_in_backup(struct tool *t, struct old_file *old, FILE *backup)
 {
     struct source *s = calloc(1, sizeof *s);
-    if (s == NULL)
+    if (s == nullptr)
         return -ENOMEM;
     s->name = "the old file";
     s->file = backup;
@@ -40,7 +40,7 @@ static int count_in_backup(struct tool *t, struct old_file *old, FILE *backup)
     old->has_keys = s->database != 0;
     for (uint32_t slot = 0; slot < SHARD_SLOTS; slot++)
         old->has_keys |= s->keys[slot] > 0;
-    s->file = NULL;
+    s->file = nullptr;
     copy_close(s);
     free(s);
     return error == -ENOMEM ? error : 0;
@@ -52,13 +52,13 @@ static int convert_old_export(void *file, FILE *out)
     char ignored[64];
     struct options *o = calloc(1, sizeof *o);
     FILE *messages = fmemopen(ignored, sizeof ignored, "w");
-    int error = o != NULL && messages != NULL ? 0 : -ENOMEM;
+    int error = o != nullptr && messages != nullptr ? 0 : -ENOMEM;
     if (error == 0) {
         o->import_json = o->skip_unsupported = true;
         o->databases = UINT8_MAX + 1;
-        unpack_run(file, out, messages, o, NULL);
+        unpack_run(file, out, messages, o, nullptr);
     }
-    if (messages != NULL)
+    if (messages != nullptr)
         fclose(messages);
     free(o);
     return error;
@@ -80,7 +80,7 @@ static int count_in_export(struct tool *t, struct old_file *old, FILE *export)
 int old_file_count(struct tool *t, struct old_file *old, const char *path)
 {
     FILE *file = fopen(path, "rbe");
-    if (file == NULL) {
+    if (file == nullptr) {
         old->has_keys = errno != ENOENT; /* it may have some */
         return 0;
     }

@@ -15,7 +15,7 @@ static void pipe_run(void *pipe)
 
 static void pipe_drop_end(FILE *file, int fd)
 {
-    if (file != NULL)
+    if (file != nullptr)
         fclose(file);
     else
         close(fd);
@@ -29,7 +29,7 @@ int pipe_open(struct pipe *c)
     c->in = fdopen(ends[0], "r");
     c->out = fdopen(ends[1], "w");
     int error =
-        c->in == NULL || c->out == NULL ? ENOMEM : -uv_thread_create(&c->thread, pipe_run, c);
+        c->in == nullptr || c->out == nullptr ? ENOMEM : -uv_thread_create(&c->thread, pipe_run, c);
     if (error != 0) {
         pipe_drop_end(c->in, ends[0]);
         pipe_drop_end(c->out, ends[1]);

@@ -78,7 +78,7 @@ static void add_table(struct addition *a, const struct node_users *users, uint64
     size_t before = buffer_size(&a->tail);
     const struct user_tables_place place = {a->name, origin, a->stamp};
     if (!user_tables_put(&a->tail, place, buffer_bytes(&users->stored), users->version))
-        steps_object(&a->tool->steps, STATUS_FAILED, NULL, "out of memory");
+        steps_object(&a->tool->steps, STATUS_FAILED, nullptr, "out of memory");
     a->end.position += buffer_size(&a->tail) - before;
     a->end.records++;
 }
@@ -92,9 +92,9 @@ static void read_users_of(void *addition, const struct visit *v)
     node_users_read(&users, v->node);
     const char *advice = remote_refused_with(v->node, "NOPERM")
                              ? "saving the users needs the rules +transfer|users +acl|list"
-                             : NULL;
+                             : nullptr;
     if (steps_take_failure(&a->tool->steps, v->node, advice) && a->end.type == MARK_END &&
-        (users.version != 0 || v->map != NULL))
+        (users.version != 0 || v->map != nullptr))
         add_table(a, &users, origin);
     node_users_close(&users);
 }

@@ -40,7 +40,7 @@ struct broadcast {
 #define for_each_target(one, b)                                                                    \
     for (struct call_target *one = (b)->targets.all; one < (b)->targets.all + (b)->targets.count;  \
          one++)                                                                                    \
-        if (one->remote.name != NULL)
+        if (one->remote.name != nullptr)
 
 /* --- which commands --------------------------------------------------------------------------- */
 
@@ -48,7 +48,7 @@ struct broadcast {
 static bool is_for_all_shards(struct broadcast *b, const char *subcommand)
 {
     snprintf(b->command, sizeof b->command, "%s%s%s", b->tool->words[0],
-             subcommand != NULL ? "|" : "", subcommand != NULL ? subcommand : "");
+             subcommand != nullptr ? "|" : "", subcommand != nullptr ? subcommand : "");
     for (char *c = b->command; *c != '\0'; c++)
         *c = (char)tolower((uint8_t)*c);
     for (size_t i = 0; i < sizeof LASTING_COMMANDS / sizeof *LASTING_COMMANDS; i++) {
@@ -87,7 +87,7 @@ static void copy_first_users(struct remote *from, struct remote *to)
 static bool sets_password(const struct broadcast *b)
 {
     bool sets = false;
-    for (char **word = b->tool->words; *word != NULL; word++)
+    for (char **word = b->tool->words; *word != nullptr; word++)
         sets |= bytes_equal_ignoring_case(bytes_text(*word), bytes_text("requirepass"));
     return sets && strcmp(b->command, "config|set") == 0;
 }
@@ -129,15 +129,15 @@ static void try_without_effect(const struct tool *t, struct remote *r)
 /* Returns the error of all shards if they agree, as after a typing mistake; otherwise NULL. */
 static const char *find_common_error(struct broadcast *b)
 {
-    const char *reason = NULL;
+    const char *reason = nullptr;
     for_each_target(one, b)
     {
         if (!remote_refused_with(&one->remote, "") ||
-            (reason != NULL && strcmp(reason, one->remote.io.reason) != 0))
-            return NULL;
+            (reason != nullptr && strcmp(reason, one->remote.io.reason) != 0))
+            return nullptr;
         reason = one->remote.io.reason;
     }
-    return reason != NULL ? reason + strlen(REMOTE_REFUSAL) : NULL;
+    return reason != nullptr ? reason + strlen(REMOTE_REFUSAL) : nullptr;
 }
 
 /* Names each shard that has failed. Returns the exit status. */
@@ -145,7 +145,7 @@ static int report_failed_shards(struct broadcast *b, bool was_sent)
 {
     const char *common = find_common_error(b);
     int status = 0;
-    if (common != NULL)
+    if (common != nullptr)
         return tool_fail(b->tool, STATUS_SERVER, "%s", common);
     for_each_target(one, b)
     {
@@ -217,13 +217,13 @@ int all_shards_call(struct approach *entrance, bool agrees, bool *is_done)
     struct tool *t = entrance->tool;
     int status = 0;
     *is_done = false;
-    if (t->named != NULL || t->database != 0) /* shards refuse other databases */
+    if (t->named != nullptr || t->database != 0) /* shards refuse other databases */
         return 0;
     struct broadcast *b = calloc(1, sizeof *b);
-    if (b == NULL)
+    if (b == nullptr)
         return tool_fail(t, STATUS_FAILED, "out of memory");
     b->tool = t;
-    if (is_for_all_shards(b, NULL) || is_for_all_shards(b, t->words[1])) {
+    if (is_for_all_shards(b, nullptr) || is_for_all_shards(b, t->words[1])) {
         b->targets.shards.takes_busy = b->needs_one;
         status = call_targets_find(&b->targets, entrance);
         *is_done = status == 0 && b->targets.count > 1;

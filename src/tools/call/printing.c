@@ -35,7 +35,7 @@ static void put_escaped_line(struct remote *r, struct bytes line)
 {
     const size_t room = (line.size + 1) * ESCAPED_BYTES_OF_BYTE;
     char *shown = malloc(room);
-    if (shown == NULL) {
+    if (shown == nullptr) {
         remote_fail(r, STATUS_FAILED, "this program is out of memory");
         return;
     }
@@ -47,7 +47,7 @@ static void put_escaped_line(struct remote *r, struct bytes line)
 /* A reply such as that of INFO is meant to be read in lines. */
 static void put_escaped_lines(struct remote *r, struct bytes text)
 {
-    while (memchr(text.data, '\n', text.size) != NULL && r->status == 0) {
+    while (memchr(text.data, '\n', text.size) != nullptr && r->status == 0) {
         struct bytes line = bytes_take_until(&text, '\n');
         if (line.size > 0 && line.data[line.size - 1] == '\r')
             line.size--;
@@ -85,7 +85,7 @@ static void put_for_script(struct upstream_reply a)
 /* The first item continues the line of its array. Returns the column after the number. */
 static int put_item_number(const struct open_array *array)
 {
-    const int digits = snprintf(NULL, 0, "%" PRIu64, array->count);
+    const int digits = snprintf(nullptr, 0, "%" PRIu64, array->count);
     printf("%*s%*" PRIu64 ") ", array->printed == 1 ? 0 : array->column, "", digits,
            array->printed);
     return array->column + digits + (int)strlen(") ");
@@ -112,7 +112,7 @@ void printing_put_reply(struct printing_source *s, struct upstream_reply reply)
             depth--;
         if (depth == 0)
             return;
-        reply = depth == 1 && s->next_item != NULL ? s->next_item(s) : remote_read_any(r);
+        reply = depth == 1 && s->next_item != nullptr ? s->next_item(s) : remote_read_any(r);
         r = s->remote;
         arrays[depth - 1].printed++;
         if (is_for_person && r->status == 0)

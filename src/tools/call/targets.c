@@ -18,7 +18,7 @@ static bool targets_read_node(struct call_targets *ts, struct remote *r,
         left += a.kind == '*' && a.number > 0 && a.number <= SHARD_SLOTS ? a.number : 0;
     }
     address_text(host, port, address);
-    return shard_map_find(&ts->map, host, port) != NULL;
+    return shard_map_find(&ts->map, host, port) != nullptr;
 }
 
 static void targets_add(struct call_targets *ts, const struct remote *source, const char *address)
@@ -41,7 +41,7 @@ static bool targets_read_slots(struct call_targets *ts, struct remote *r)
     char address[UPSTREAM_TEXT_BYTES];
     bool has_nodes = false;
     remote_try(r, "HELLO 2 SETNAME " PLAIN_CLIENTS_TOOL); /* unlike CLIENT, it needs no right */
-    remote_ask(r, "CLUSTER SLOTS", 0, NULL);
+    remote_ask(r, "CLUSTER SLOTS", 0, nullptr);
     for (int64_t ranges = remote_read(r, '*').number; ranges > 0 && r->status == 0; ranges--) {
         const int64_t nodes = remote_read(r, '*').number - 2;
         remote_read(r, ':');
@@ -127,7 +127,7 @@ void call_targets_connect(struct call_targets *ts, struct tool *t)
             continue;
         }
         one->is_own = i == ts->map.own;
-        one->lacks_slots = memchr(ts->map.owners, (int)i, SHARD_SLOTS) == NULL;
+        one->lacks_slots = memchr(ts->map.owners, (int)i, SHARD_SLOTS) == nullptr;
         approach_shard_leader(&ts->shards, i, &one->remote);
     }
 }

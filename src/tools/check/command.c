@@ -23,7 +23,7 @@ static int run_check(struct tool *t)
     struct verify_request request = {0};
     if (flags_read(t, &request) != 0)
         return STATUS_USAGE;
-    if (t->words[0] == NULL || t->words[1] != NULL)
+    if (t->words[0] == nullptr || t->words[1] != nullptr)
         return tool_misused(t, "check takes one data directory, backup or dump.rdb");
     request.path = t->words[0];
     return verify_run(&request);

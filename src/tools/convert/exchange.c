@@ -41,7 +41,7 @@ int exchange_end(struct exchange *x, int result)
     buffer_close(&x->sum);
     json_decref(x->line);
     json_decref(x->groups);
-    if (x->held != NULL)
+    if (x->held != nullptr)
         fclose(x->held);
     return result == 0 ? 0 : 1;
 }
@@ -58,7 +58,7 @@ json_t *exchange_text(struct exchange *x, struct bytes bytes, bool encoded)
         buffer_truncate(&x->text, 0);
         base64_encode(bytes, &x->text);
         if (buffer_failed(&x->text))
-            return NULL;
+            return nullptr;
         bytes = buffer_bytes(&x->text);
     }
     return json_stringn(bytes.size == 0 ? "" : (const char *)bytes.data, bytes.size);

@@ -35,7 +35,7 @@ int export_unreadable(struct exchange *x, int error)
         fprintf(x->messages, "simple-kv: cannot read: %s\n", strerror(errno));
     else if (x->backup.file.plain.has_long_window)
         fprintf(x->messages, "simple-kv: %s\n", x->backup.file.plain.damage);
-    else if (x->backup.file.plain.damage != NULL)
+    else if (x->backup.file.plain.damage != nullptr)
         fprintf(x->messages, "simple-kv: the backup is damaged: %s\n", x->backup.file.plain.damage);
     else if (x->backup.file.reader.offset == 0)
         fprintf(x->messages, "simple-kv: this is not a backup, or its beginning is damaged\n");
@@ -52,7 +52,7 @@ static int export_visible(struct exchange *x, const struct record *rec,
     int result = shown_next(&x->shown, rec, x->now_ms, &value);
     if (result <= 0)
         return result == 0 ? 0 : exchange_out_of_memory(x);
-    if (k->apply != NULL) {
+    if (k->apply != nullptr) {
         k->apply(&x->string, rec->part, value);
     } else if (rec->kind == RECORD_KEY) {
         buffer_truncate(&x->string, 0);
@@ -72,7 +72,7 @@ static int export_end_key(struct exchange *x, uint8_t held, const struct export_
 {
     if (held == RECORD_COUNT && buffer_size(&x->sum) > 0)
         buffer_move(&x->string, &x->sum);
-    int error = format->end_key != NULL ? format->end_key(x) : 0;
+    int error = format->end_key != nullptr ? format->end_key(x) : 0;
     buffer_truncate(&x->string, 0);
     buffer_truncate(&x->sum, 0);
     return error;
@@ -90,7 +90,7 @@ static int export_record(struct exchange *x, const struct record *rec,
                          const struct export_format *format)
 {
     const uint8_t held = x->shown.holds;
-    if (library_is_live(rec) && format->library != NULL) {
+    if (library_is_live(rec) && format->library != nullptr) {
         int error = export_end_key(x, held, format);
         return error != 0 ? error : format->library(x, rec->value);
     }
@@ -101,11 +101,11 @@ static int export_record(struct exchange *x, const struct record *rec,
     const struct type *type = type_of_kind(x->shown.holds);
     if (step == SHOWN_NEW_KEY)
         error = export_end_key(x, held, format);
-    else if (type != type_of_kind(held) && format->drop != NULL)
+    else if (type != type_of_kind(held) && format->drop != nullptr)
         format->drop(x);
-    if (error == 0 && format->record != NULL)
+    if (error == 0 && format->record != nullptr)
         error = format->record(x, rec, step == SHOWN_NEW_KEY);
-    if (error != 0 || format->add == NULL || !shown_is_visible(&x->shown, rec, x->now_ms) ||
+    if (error != 0 || format->add == nullptr || !shown_is_visible(&x->shown, rec, x->now_ms) ||
         type_of_kind(rec->kind) != type)
         return error;
     x->database = rec->database;
@@ -136,7 +136,7 @@ static int export_records(struct exchange *x, const struct export_format *format
         if (error != 0)
             return error;
     }
-    int error = more == 0 ? export_counter(x, NULL, format) : export_unreadable(x, more);
+    int error = more == 0 ? export_counter(x, nullptr, format) : export_unreadable(x, more);
     return error != 0 ? error : export_end_key(x, x->shown.holds, format);
 }
 

@@ -108,7 +108,7 @@ static int rdb_export_end_key(struct exchange *x)
         return 0;
     e->has_key = false;
     if (e->is_string)
-        rdb_writer_add(&e->writer, RECORD_KEY, bytes_of(NULL, 0), buffer_bytes(&x->string));
+        rdb_writer_add(&e->writer, RECORD_KEY, bytes_of(nullptr, 0), buffer_bytes(&x->string));
     int type = rdb_writer_finish(&e->writer, RDB_WRITE_VERSION_6_2);
     if (type < 0 || buffer_failed(&x->key))
         return exchange_out_of_memory(x);
@@ -135,7 +135,7 @@ static bool look_for_clash(struct rdb_export *e, struct bytes code)
     const struct bytes words[] = {bytes_text("FUNCTION"), bytes_text("LOAD"), code};
     struct bytes why;
     struct library l;
-    if (e->trial.node == NULL && !aof_node_open(&e->trial, &e->x.allocator))
+    if (e->trial.node == nullptr && !aof_node_open(&e->trial, &e->x.allocator))
         return false;
     int error = aof_node_run(&e->trial, words, sizeof words / sizeof *words, &why);
     if (error != -ENOTSUP)
@@ -168,7 +168,7 @@ static int rdb_export_all(struct rdb_export *e, const struct export_rdb_form *fo
                                              .end_key = rdb_export_end_key,
                                              .library = rdb_export_library};
     rdb_write_beginning(&e->x.buffer);
-    if (form != NULL && form->fact != NULL)
+    if (form != nullptr && form->fact != nullptr)
         rdb_write_fact(&e->x.buffer, form->fact, form->value);
     int result = export_keys(&e->x, &RDB);
     if (result == 0)
@@ -186,11 +186,11 @@ int exchange_export_rdb(FILE *in, FILE *out, FILE *messages, const struct export
     clash[0] = '\0';
     exchange_begin(&e.x, in, out, messages);
     rdb_writer_init(&e.writer, &e.x.allocator);
-    e.writer.compresses = form != NULL && form->compresses;
-    e.x.now_ms = form != NULL && form->now_ms != 0 ? form->now_ms : e.x.now_ms;
+    e.writer.compresses = form != nullptr && form->compresses;
+    e.x.now_ms = form != nullptr && form->now_ms != 0 ? form->now_ms : e.x.now_ms;
     int result = rdb_export_all(&e, form);
     rdb_writer_close(&e.writer);
-    if (e.trial.node != NULL)
+    if (e.trial.node != nullptr)
         aof_node_close(&e.trial);
     if (exchange_end(&e.x, result) != 0)
         return 1;

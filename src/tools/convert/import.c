@@ -33,7 +33,7 @@ __attribute__((format(printf, 2, 3))) static int wrong(struct exchange *x, const
 static int wrong_at(struct exchange *x, const char *expected, const char *name)
 {
     char shown[100];
-    if (name == NULL)
+    if (name == nullptr)
         return wrong(x, "expected %s", expected);
     escape_text(shown, sizeof shown, name, strlen(name), ESCAPE_TEXT);
     return wrong(x, "expected %s; see \"%s\"", expected, shown);
@@ -56,18 +56,18 @@ static int find_bytes(struct exchange *x, const json_t *object, const char *cons
 {
     const json_t *plain = json_object_get(object, names[0]);
     const json_t *encoded = json_object_get(object, names[1]);
-    const json_t *given = plain != NULL ? plain : encoded;
-    if ((plain == NULL) == (encoded == NULL) || !json_is_string(given))
+    const json_t *given = plain != nullptr ? plain : encoded;
+    if ((plain == nullptr) == (encoded == nullptr) || !json_is_string(given))
         return wrong(x, "expected one text, \"%s\" or \"%s\"", names[0], names[1]);
     struct bytes text = bytes_of(json_string_value(given), json_string_length(given));
     size_t before = buffer_size(&x->text);
-    *in_text = encoded != NULL;
+    *in_text = encoded != nullptr;
     *out = text;
     if (!*in_text)
         return 0;
     if (base64_decode(text, &x->text) != 0)
         return wrong(x, "\"%s\" is no base64", names[1]);
-    *out = bytes_of(NULL, buffer_size(&x->text) - before);
+    *out = bytes_of(nullptr, buffer_size(&x->text) - before);
     return buffer_failed(&x->text) ? exchange_out_of_memory(x) : 0;
 }
 
@@ -75,7 +75,7 @@ static int find_expiry(struct exchange *x, const json_t *object, uint64_t *expir
 {
     const json_t *given = json_object_get(object, "expires_ms");
     *expires_ms = 0;
-    if (given == NULL)
+    if (given == nullptr)
         return 0;
     if (!json_is_integer(given) || json_integer_value(given) <= 0)
         return wrong(x, "expected \"expires_ms\" to be Unix milliseconds, a whole number over 0");
@@ -86,7 +86,7 @@ static int find_expiry(struct exchange *x, const json_t *object, uint64_t *expir
 static int find_database(struct exchange *x, const json_t *object, uint8_t *database)
 {
     const json_t *given = json_object_get(object, "database");
-    if (given == NULL)
+    if (given == nullptr)
         return 0;
     if (!json_is_integer(given) || json_integer_value(given) < 0 ||
         json_integer_value(given) >= (json_int_t)x->databases)
@@ -129,7 +129,7 @@ static int wrong_part(struct exchange *x, const char *field, const char *name)
 static bool read_text(const json_t *text, struct bytes *bytes)
 {
     *bytes = json_is_string(text) ? bytes_of(json_string_value(text), json_string_length(text))
-                                  : bytes_of(NULL, 0);
+                                  : bytes_of(nullptr, 0);
     return json_is_string(text);
 }
 
@@ -174,14 +174,14 @@ static int import_part(struct exchange *x, struct record *rec, const char *field
     uint8_t score[SCORE_BYTES];
     bool valid = x->type->value == TYPE_VALUE_SCORE ? read_score(content, score, &rec->value)
                                                     : read_text(content, &rec->value);
-    if (name != NULL)
+    if (name != nullptr)
         rec->part = bytes_text(name);
     if (x->type->value == TYPE_VALUE_NONE) {
         rec->part = rec->value;
-        rec->value = bytes_of(NULL, 0);
+        rec->value = bytes_of(nullptr, 0);
     }
     if (!x->type->has_names)
-        rec->part = bytes_of(NULL, POSITION_BYTES); /* the backup sets it */
+        rec->part = bytes_of(nullptr, POSITION_BYTES); /* the backup sets it */
     if (!valid || (field == x->type->json_fields[1] && !decode_part(x, rec)))
         return buffer_failed(&x->text) ? exchange_out_of_memory(x) : wrong_part(x, field, name);
     if (rec->part.size > RECORD_PART_BYTES_MAX)
@@ -200,11 +200,11 @@ static int import_parts(struct exchange *x, struct record *rec, const char *fiel
     size_t i;
     int result = 0;
     if (!(exchange_is_object(x->type) ? json_is_object(parts) : json_is_array(parts)))
-        return wrong_part(x, field, NULL);
+        return wrong_part(x, field, nullptr);
     json_array_foreach(parts, i, content)
     {
         if (result == 0)
-            result = import_part(x, rec, field, NULL, content);
+            result = import_part(x, rec, field, nullptr, content);
     }
     json_object_foreach(parts, name, content)
     {
@@ -217,7 +217,7 @@ static int import_parts(struct exchange *x, struct record *rec, const char *fiel
 
 static int import_xstream(struct exchange *x, struct record *rec, const char *field, json_t *parts)
 {
-    int result = json_is_array(parts) ? 0 : wrong_part(x, field, NULL);
+    int result = json_is_array(parts) ? 0 : wrong_part(x, field, nullptr);
     for (size_t i = 0; i < json_array_size(parts) && result == 0; i++) {
         int error = xstream_from_json(x, json_array_get(parts, i), rec);
         if (error == -EINVAL)
@@ -241,8 +241,8 @@ static int import_key(struct exchange *x, json_t *object, const struct record *k
     int result = goes_on ? 0 : tell_if_failed(x, new_backup_add_collection(&x->made, key));
     for (int i = 0; i < 2 && result == 0; i++) {
         const char *field = x->type->json_fields[i];
-        json_t *parts = field == NULL ? NULL : json_object_get(object, field);
-        if (parts != NULL)
+        json_t *parts = field == nullptr ? nullptr : json_object_get(object, field);
+        if (parts != nullptr)
             result = x->type->value == TYPE_VALUE_STREAM
                          ? import_xstream(x, &part, field, parts)
                          : import_parts(x, &part, field, parts,
@@ -282,13 +282,13 @@ static int find_key(struct exchange *x, const json_t *object, struct record *rec
 /* Returns the type that a field of the line shows, or NULL. */
 static const struct type *type_of_field(const char *field)
 {
-    for (const struct type *type = TYPE_TABLE; type->name != NULL; type++) {
+    for (const struct type *type = TYPE_TABLE; type->name != nullptr; type++) {
         for (int i = 0; i < 2; i++) {
-            if (type->json_fields[i] != NULL && strcmp(field, type->json_fields[i]) == 0)
+            if (type->json_fields[i] != nullptr && strcmp(field, type->json_fields[i]) == 0)
                 return type;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static bool describes_key(const char *field)
@@ -309,10 +309,11 @@ static bool describes_key(const char *field)
 static int wrong_fields(struct exchange *x, const char *field)
 {
     char expected[300] = "a \"key\", one of";
-    for (const struct type *type = TYPE_TABLE; type->name != NULL; type++) {
+    for (const struct type *type = TYPE_TABLE; type->name != nullptr; type++) {
         size_t used = strlen(expected);
         snprintf(expected + used, sizeof expected - used,
-                 type[1].name == NULL ? " and \"%s\", and perhaps \"expires_ms\" and \"database\""
+                 type[1].name == nullptr
+                     ? " and \"%s\", and perhaps \"expires_ms\" and \"database\""
                  : type == TYPE_TABLE ? " \"%s\""
                                       : ", \"%s\"",
                  type->json_fields[0]);
@@ -325,19 +326,19 @@ static int find_type(struct exchange *x, json_t *object)
 {
     const char *field;
     json_t *value;
-    x->type = NULL;
+    x->type = nullptr;
     json_object_foreach(object, field, value)
     {
         const struct type *type = type_of_field(field);
-        if (type == NULL && describes_key(field))
+        if (type == nullptr && describes_key(field))
             continue;
         /* With texts and base64, the order of a list would be unknown. */
-        bool is_ordered = type != NULL && type->kind != RECORD_KEY && !type->has_names;
-        if (type == NULL || (x->type != NULL && (type != x->type || is_ordered)))
+        bool is_ordered = type != nullptr && type->kind != RECORD_KEY && !type->has_names;
+        if (type == nullptr || (x->type != nullptr && (type != x->type || is_ordered)))
             return wrong_fields(x, field);
         x->type = type;
     }
-    return x->type == NULL ? wrong_fields(x, NULL) : 0;
+    return x->type == nullptr ? wrong_fields(x, nullptr) : 0;
 }
 
 static int check_deadlines(struct exchange *x, const json_t *object, bool encoded)
@@ -345,10 +346,10 @@ static int check_deadlines(struct exchange *x, const json_t *object, bool encode
     const char *field = exchange_deadlines_field(encoded), *name;
     const char *hash = type_of_kind(RECORD_FIELD)->json_fields[encoded];
     json_t *deadlines = json_object_get(object, field), *time;
-    bool valid = deadlines == NULL || json_is_object(deadlines);
+    bool valid = deadlines == nullptr || json_is_object(deadlines);
     json_object_foreach(deadlines, name, time)
     {
-        valid = valid && json_object_get(json_object_get(object, hash), name) != NULL &&
+        valid = valid && json_object_get(json_object_get(object, hash), name) != nullptr &&
                 json_integer_value(time) > 0 && json_integer_value(time) <= TYPE_DEADLINE_MS_MAX;
     }
     if (valid)
@@ -394,8 +395,8 @@ static int import_library(struct exchange *x, const json_t *object)
  * all allocations fail, and errno keeps the reason. */
 static void *allocate_until_failure(size_t size)
 {
-    void *memory = errno == ENOMEM ? NULL : malloc(size);
-    errno = memory == NULL ? ENOMEM : 0;
+    void *memory = errno == ENOMEM ? nullptr : malloc(size);
+    errno = memory == nullptr ? ENOMEM : 0;
     return memory;
 }
 
@@ -408,15 +409,15 @@ static int import_line(struct exchange *x, struct bytes line)
     json_t *object = json_loadb((const char *)line.data, line.size,
                                 JSON_ALLOW_NUL | JSON_REJECT_DUPLICATES, &error);
     json_set_alloc_funcs(malloc, free);
-    if (object == NULL && errno == ENOMEM)
+    if (object == nullptr && errno == ENOMEM)
         return wrong(x, "out of memory");
-    if (object == NULL) {
+    if (object == nullptr) {
         /* jansson's message quotes the line, which may contain control characters. */
         escape_text(where, sizeof where, error.text, strlen(error.text), ESCAPE_TEXT);
         return wrong(x, "this is no JSON object: %s", where);
     }
-    bool is_library = json_object_get(object, LIBRARY_FIELDS[0]) != NULL ||
-                      json_object_get(object, LIBRARY_FIELDS[1]) != NULL;
+    bool is_library = json_object_get(object, LIBRARY_FIELDS[0]) != nullptr ||
+                      json_object_get(object, LIBRARY_FIELDS[1]) != nullptr;
     int result = is_library ? import_library(x, object) : import_object(x, object);
     json_decref(object);
     return result;
@@ -428,7 +429,7 @@ static int import_lines(struct exchange *x)
     const struct json_line_limits limits = {.value_bytes = RECORD_VALUE_BYTES_MAX,
                                             .memory_bytes =
                                                 memory_limit_bytes() / LINE_MEMORY_PART};
-    const char *fault = NULL;
+    const char *fault = nullptr;
     int more = 0, result = 0;
     buffer_init(&line, &x->allocator);
     while (result == 0 &&

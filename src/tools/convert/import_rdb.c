@@ -18,7 +18,7 @@ static int peek(FILE *in)
 bool import_rdb_is_meant(FILE *in)
 {
     int first = peek(in); /* of REDIS, VALKEY or a command */
-    return first > 0 && strchr("RV*", first) != NULL;
+    return first > 0 && strchr("RV*", first) != nullptr;
 }
 
 static void print_line(void *messages, const char *line)
@@ -59,8 +59,8 @@ int import_rdb(FILE *in, FILE *out, FILE *messages, const struct options *o)
 static bool is_named_append_only(const char *path)
 {
     const char *name = strrchr(path, '/');
-    const char *ending = strstr(name != NULL ? name : path, ".aof");
-    return ending != NULL && (ending[4] == '\0' || ending[4] == '.');
+    const char *ending = strstr(name != nullptr ? name : path, ".aof");
+    return ending != nullptr && (ending[4] == '\0' || ending[4] == '.');
 }
 
 /* Reads the commands after the dump as a start does, but runs none. A start reads no packed append-only file. */
@@ -91,9 +91,9 @@ int import_rdb_check(const char *path, bool skip_unsupported)
                            .warn = print_line,
                            .context = stderr};
     FILE *file = fopen(path, "rb");
-    if (file == NULL)
+    if (file == nullptr)
         return -EILSEQ;
-    int error = redis_dump_convert(&d, file, NULL, &allocator);
+    int error = redis_dump_convert(&d, file, nullptr, &allocator);
     if (error == -EMSGSIZE && finds_damaged_command(&d, file, &allocator))
         error = -EBADMSG;
     fclose(file);

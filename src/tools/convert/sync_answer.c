@@ -30,7 +30,7 @@
 static void offer_to_oom_killer(void)
 {
     FILE *file = fopen("/proc/self/oom_score_adj", "we");
-    if (file == NULL)
+    if (file == nullptr)
         return;
     fputs("1000", file);
     fclose(file);
@@ -58,7 +58,7 @@ static int answer_dump(FILE *out, FILE *dump)
 static const char *last_message(const char *messages)
 {
     static const char PREFIX[] = "simple-kv: ";
-    for (const char *at; (at = strstr(messages, PREFIX)) != NULL;)
+    for (const char *at; (at = strstr(messages, PREFIX)) != nullptr;)
         messages = at + strlen(PREFIX);
     return messages;
 }
@@ -79,11 +79,11 @@ static const char *convert_backup(FILE *in, FILE *dump, const struct export_rdb_
                                   char text[MESSAGES_BYTES], char clash[EXPORT_RDB_CLASH_BYTES])
 {
     FILE *messages = fmemopen(text, MESSAGES_BYTES - 1, "w");
-    if (messages == NULL)
+    if (messages == nullptr)
         return strerror(errno);
     int status = exchange_export_rdb(in, dump, messages, form, clash);
     fclose(messages);
-    return status == 0 ? NULL : last_message(text);
+    return status == 0 ? nullptr : last_message(text);
 }
 
 int sync_answer_run(FILE *in, FILE *out, const char *directory, bool compresses)
@@ -97,12 +97,12 @@ int sync_answer_run(FILE *in, FILE *out, const char *directory, bool compresses)
     char text[MESSAGES_BYTES] = "", clash[EXPORT_RDB_CLASH_BYTES] = "";
     prepare_process(in, directory);
     FILE *dump = flat_file_temporary();
-    if (dump == NULL)
+    if (dump == nullptr)
         return answer_error(out, strerror(errno));
     const char *reason = convert_backup(in, dump, &form, text, clash);
-    if (reason == NULL && clash[0] != '\0') /* the answer has no room for a warning */
+    if (reason == nullptr && clash[0] != '\0') /* the answer has no room for a warning */
         reason = clash;
-    int status = reason == NULL ? answer_dump(out, dump) : answer_error(out, reason);
+    int status = reason == nullptr ? answer_dump(out, dump) : answer_error(out, reason);
     if (status == 0)
         arrivals_note_served(directory, fileno(dump));
     fclose(dump);
@@ -135,7 +135,7 @@ static const char *publish_save(struct own_dump *d, char *const *arguments, char
         return strerror(-error);
     error = files == CONVERTER_DUMP ? 0 : publish_aof(d, arguments, kept_aof);
     if (error == 0)
-        return NULL;
+        return nullptr;
     snprintf(text, MESSAGES_BYTES, "cannot replace the append-only file: %s", strerror(-error));
     return text;
 }
@@ -151,12 +151,12 @@ int sync_answer_save(FILE *in, FILE *out, char *const *arguments, bool compresse
     int error = own_dump_create(&d, directory);
     const char *reason =
         error != 0 ? strerror(-error) : convert_backup(in, d.file, &form, text, clash);
-    if (reason == NULL)
+    if (reason == nullptr)
         reason = publish_save(&d, arguments, kept_aof, text);
     own_dump_close(&d);
-    if (reason == NULL)
+    if (reason == nullptr)
         fprintf(out, "+%s/%s\n%s", d.kept, kept_aof, clash);
     else
         fprintf(out, "-%s\n%s", reason, clash);
-    return reason != NULL;
+    return reason != nullptr;
 }

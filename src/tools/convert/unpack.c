@@ -9,16 +9,16 @@
 static ssize_t read_unpacked(void *plain, char *at, size_t size)
 {
     struct plain *p = plain;
-    size_t got = p->damage != NULL ? 0 : plain_read(p, (uint8_t *)at, size);
-    if (p->damage != NULL)
+    size_t got = p->damage != nullptr ? 0 : plain_read(p, (uint8_t *)at, size);
+    if (p->damage != nullptr)
         errno = EBADMSG;
-    return p->damage != NULL || ferror(p->file) ? -1 : (ssize_t)got;
+    return p->damage != nullptr || ferror(p->file) ? -1 : (ssize_t)got;
 }
 
 /* A shell can add text after a backup, and a tape zeros. Every backup and dump has other bytes, also when it is packed. */
 static bool is_padding(int byte)
 {
-    return byte >= ' ' || strchr("\t\n\r\033", byte) != NULL; /* also finds 0 */
+    return byte >= ' ' || strchr("\t\n\r\033", byte) != nullptr; /* also finds 0 */
 }
 
 static int refuse_second_file(struct exchange *x)
@@ -68,7 +68,7 @@ int unpack_run(FILE *in, FILE *out, FILE *messages, const struct options *o, boo
 {
     struct allocator allocator = allocator_of_c_library();
     struct plain plain;
-    FILE *unpacked = NULL;
+    FILE *unpacked = nullptr;
     int status = 1;
     int error = plain_open_with_gzip(&plain, in, &allocator);
     if (ferror(in)) {
@@ -78,17 +78,17 @@ int unpack_run(FILE *in, FILE *out, FILE *messages, const struct options *o, boo
     }
     if (error == 0)
         unpacked = fopencookie(&plain, "r", (cookie_io_functions_t){.read = read_unpacked});
-    if (unpacked != NULL) {
-        if (is_dump != NULL)
+    if (unpacked != nullptr) {
+        if (is_dump != nullptr)
             *is_dump = import_rdb_is_meant(unpacked);
         status = convert_unpacked(unpacked, out, messages, o);
         while (status == 0 && getc(unpacked) != EOF)
             continue; /* a compressed file has its checksum at the end */
         fclose(unpacked);
     }
-    const char *fault = unpacked == NULL ? "out of memory" : plain.damage;
-    if (fault != NULL)
+    const char *fault = unpacked == nullptr ? "out of memory" : plain.damage;
+    if (fault != nullptr)
         fprintf(messages, "simple-kv: %s\n", fault);
     plain_close(&plain);
-    return fault != NULL ? 1 : status;
+    return fault != nullptr ? 1 : status;
 }

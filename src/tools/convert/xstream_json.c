@@ -29,7 +29,7 @@ static bool note_group(struct exchange *x, struct bytes name)
 {
     uint8_t key[XGROUP_KEY_BYTES];
     char hex[HEX_BYTES];
-    if (x->groups == NULL)
+    if (x->groups == nullptr)
         x->groups = json_object();
     return json_object_set_new(
                x->groups, hex_of_group(xgroup_key(name, key).data, hex),
@@ -42,7 +42,7 @@ static json_t *fields_to_json(struct exchange *x, struct bytes value, bool encod
     for (struct bytes text; xentry_next(&value, &text);) {
         if (json_array_append_new(fields, exchange_text(x, text, encoded)) != 0) {
             json_decref(fields);
-            return NULL;
+            return nullptr;
         }
     }
     return fields;
@@ -85,12 +85,12 @@ int xstream_to_json(struct exchange *x, const struct record *rec, json_t **objec
         return -ENOMEM;
     if (rec->kind == RECORD_XCONSUMER || rec->kind == RECORD_XPENDING) {
         const json_t *name = json_object_get(x->groups, hex_of_group(rec->part.data, hex));
-        if (name == NULL)
+        if (name == nullptr)
             return 0;
         group = bytes_of(json_string_value(name), json_string_length(name));
     }
     *object = part_to_json(x, rec, group, false);
-    if (*object != NULL)
+    if (*object != nullptr)
         return 1;
     *object = part_to_json(x, rec, group, true);
     return json_object_set_new(*object, "base64", json_true()) == 0 ? 1 : -ENOMEM;
@@ -138,10 +138,10 @@ static struct xid read_id(struct reading *r, const char *name)
 {
     const json_t *json = read_field(r, name);
     struct bytes text = bytes_of(json_string_value(json), json_string_length(json));
-    const uint8_t *dash = text.size == 0 ? NULL : memchr(text.data, '-', text.size);
-    size_t first = dash == NULL ? 0 : (size_t)(dash - text.data);
+    const uint8_t *dash = text.size == 0 ? nullptr : memchr(text.data, '-', text.size);
+    size_t first = dash == nullptr ? 0 : (size_t)(dash - text.data);
     struct xid id = {0};
-    r->invalid = r->invalid || dash == NULL ||
+    r->invalid = r->invalid || dash == nullptr ||
                  !bytes_parse_u64(bytes_of(text.data, first), &id.ms) ||
                  !bytes_parse_u64(bytes_after(text, first + 1), &id.sequence);
     return id;
@@ -190,7 +190,7 @@ static uint8_t read_of_consumer(struct reading *r)
     uint8_t key[XGROUP_KEY_BYTES], id[XID_BYTES], seen[XCONSUMER_BYTES];
     add_to_name(r, xgroup_key(read_stream_text(r, read_field(r, "group")), key));
     struct xpending p = {.consumer = read_stream_text(r, read_field(r, "consumer"))};
-    if (json_object_get(r->object, "pending") == NULL) {
+    if (json_object_get(r->object, "pending") == nullptr) {
         put_u64(seen, (uint64_t)read_number(r, "seen_ms", 0));
         add_to_name(r, p.consumer);
         buffer_append(r->out, bytes_of(seen, sizeof seen));
@@ -212,12 +212,13 @@ int xstream_from_json(struct exchange *x, json_t *object, struct record *rec)
                         .encoded = json_is_true(encoded),
                         .fields = json_is_boolean(encoded)};
     buffer_truncate(r.out, 0);
-    if (json_object_get(object, "consumer") != NULL)
+    if (json_object_get(object, "consumer") != nullptr)
         rec->kind = read_of_consumer(&r);
-    else if (json_object_get(object, "group") != NULL)
+    else if (json_object_get(object, "group") != nullptr)
         rec->kind = read_group(&r);
     else
-        rec->kind = json_object_get(object, "id") != NULL ? read_stream_entry(&r) : read_state(&r);
+        rec->kind =
+            json_object_get(object, "id") != nullptr ? read_stream_entry(&r) : read_state(&r);
     if (buffer_failed(r.out) || buffer_failed(r.decoded))
         return -ENOMEM;
     rec->part = bytes_of(buffer_bytes(r.out).data, r.name_bytes);

@@ -27,7 +27,7 @@ void account_command(const struct search *s, const char *indent, const struct ch
                      struct recall_command command)
 {
     char path[FILE_DISK_PATH_BYTES];
-    const char *from[] = {chain_path(c, path), NULL};
+    const char *from[] = {chain_path(c, path), nullptr};
     if (c->all->place->is_node && c->directory[0] != 0)
         command.node = c->all->place->name;
     else
@@ -49,8 +49,8 @@ static const char *account_when(const struct search *s, const struct shard_searc
 void account_of_early_end(const struct search *s, const struct shard_search *shard)
 {
     char path[FILE_DISK_PATH_BYTES], text[WHEN_TEXT_BYTES];
-    const struct chain *c = shard->broken != NULL ? shard->broken : shard->best->chain;
-    const struct rewind_fault *last = NULL;
+    const struct chain *c = shard->broken != nullptr ? shard->broken : shard->best->chain;
+    const struct rewind_fault *last = nullptr;
     double early_s = (double)shard->early_ms / 1000;
     results_for_each (struct rewind_fault, f, &c->rewind.faults)
         last = f;
@@ -59,7 +59,7 @@ void account_of_early_end(const struct search *s, const struct shard_search *sha
                  "shard %s had no writes between, but they cannot show that",
                  early_s, account_name(c, path),
                  when_text(search_wanted_ms(s, shard) - shard->early_ms, text), shard->name);
-    else if (shard->broken == NULL)
+    else if (shard->broken == nullptr)
         tool_say("warning    this ends %.3f s early: the files of %s end at %s, and those that go "
                  "further lack its writes",
                  early_s, account_name(c, path),
@@ -76,7 +76,7 @@ void account_of_early_end(const struct search *s, const struct shard_search *sha
         tool_say("warning    this ends early, at %s: the last file of %s is incomplete, and may "
                  "have had a minute of writes",
                  when_text(shard->best->point.stamp_ms, text), account_name(c, path));
-    if (shard->broken != NULL && last != NULL)
+    if (shard->broken != nullptr && last != nullptr)
         tool_say("warning      %s %s", last->name, last->what);
 }
 
@@ -90,7 +90,7 @@ void account_of_absence(const struct search *s, const struct shard_search *shard
         tool_say("warning    %s was down, full or cut off then, and may lack what other nodes "
                  "wrote after %s. For these writes, run this on the machine of %s",
                  account_name(c, path), when_text(point->written_ms, text),
-                 other != NULL ? other : "another node");
+                 other != nullptr ? other : "another node");
         return;
     }
     tool_say("warning    %s was cut off from another node from %s until after the flush. If "
@@ -118,7 +118,7 @@ void account_of_left_out(const struct search *s, const struct shard_search *shar
              is_flush ? "write" : "record", count == 1 ? "" : "s",
              shard->inexact || !shard->best->chain->rewind.has_inexact ? "" : " or --inexact");
     const char *other = shard->best->chain->all->place->elsewhere;
-    if (other != NULL && search_has_stalled(s, shard))
+    if (other != nullptr && search_has_stalled(s, shard))
         tool_say("warning    for these writes, run this on the machine of %s", other);
 }
 
@@ -178,7 +178,7 @@ static const struct chain *find_other_cluster(const struct shard_search *shard)
             !choice_are_related(&best->rewind.heard, &c->rewind.heard))
             return c;
     }
-    return NULL;
+    return nullptr;
 }
 
 uint32_t account_of_choice(const struct search *s, const struct shard_search *shard)
@@ -191,10 +191,10 @@ uint32_t account_of_choice(const struct search *s, const struct shard_search *sh
         tool_say("target     %s", when_text(s->target_ms, text));
     if (shard->flush.origin != 0)
         listing_print_flush(stderr, &shard->flush, "");
-    if (best->all->first->next != NULL)
+    if (best->all->first->next != nullptr)
         tool_say("chain      %s", chain_name(best));
     account_of_point(s, shard);
-    if (other != NULL)
+    if (other != nullptr)
         tool_say("warning    %s is of an earlier or later cluster; for its data, give its folder",
                  chain_name(other));
     for (size_t i = 0; i < shard->candidate_count; i++) {
@@ -226,9 +226,9 @@ void account_of_lack(const struct search *s, const struct shard_search *shard,
                      char reason[RECALL_REASON_BYTES])
 {
     char text[WHEN_TEXT_BYTES];
-    if (shard != NULL)
-        listing_print(stderr, shard, NULL);
-    if (shard != NULL && shard->flush.origin != 0)
+    if (shard != nullptr)
+        listing_print(stderr, shard, nullptr);
+    if (shard != nullptr && shard->flush.origin != 0)
         snprintf(
             reason, RECALL_REASON_BYTES,
             "the history has no exact state before the flush of %s; try another node, or a backup",
@@ -261,7 +261,7 @@ static bool is_an_end(const struct candidate *c)
 static const struct chain *find_companion(const struct shard_search *other,
                                           const struct rewind *picked)
 {
-    const struct chain *found = NULL;
+    const struct chain *found = nullptr;
     size_t count = 0;
     if (other->verdict == VERDICT_TAKEN)
         return other->best->chain;
@@ -273,7 +273,7 @@ static const struct chain *find_companion(const struct shard_search *other,
             count++;
         }
     }
-    return count == 1 ? found : NULL;
+    return count == 1 ? found : nullptr;
 }
 
 /* With folders of several shards, a moment needs them all. A flush is one shard's own. */
@@ -281,22 +281,23 @@ static int account_pick(struct search *s, const struct shard_search *shard, cons
 {
     char text[WHEN_TEXT_BYTES];
     if (s->shard_count == 1 || s->wants_flush || o->chain->all->place->is_node) {
-        account_command(s, "             ", o->chain,
-                        (struct recall_command){.when = account_when(s, shard, o, text),
-                                                .shard = s->shard_count > 1 ? shard->name : NULL});
+        account_command(
+            s, "             ", o->chain,
+            (struct recall_command){.when = account_when(s, shard, o, text),
+                                    .shard = s->shard_count > 1 ? shard->name : nullptr});
         return 0;
     }
     char(*paths)[FILE_DISK_PATH_BYTES] =
         allocator_zalloc(&s->allocator, SHARDS_MAX * sizeof *paths);
     const char *from[SHARDS_MAX + 1] = {0};
     size_t count = 0;
-    if (paths == NULL)
+    if (paths == nullptr)
         return -ENOMEM;
-    for (const struct shard_search *each = s->shards; each != NULL; each = each->next) {
+    for (const struct shard_search *each = s->shards; each != nullptr; each = each->next) {
         const struct chain *only =
             each == shard ? o->chain : find_companion(each, &o->chain->rewind);
         shard_for_each_chain (c, each) {
-            if ((only == NULL || c == only) && count < SHARDS_MAX) {
+            if ((only == nullptr || c == only) && count < SHARDS_MAX) {
                 from[count] = chain_path(c, paths[count]);
                 count++;
             }

@@ -40,7 +40,7 @@ static struct rewind_source source_of(const struct candidate *c, uint64_t origin
 {
     const struct rewind_source *s =
         bsearch(&origin, c->sources, c->source_count, sizeof *s, compare_origins);
-    return s != NULL ? *s : (struct rewind_source){0};
+    return s != nullptr ? *s : (struct rewind_source){0};
 }
 
 static bool has_writes_of(const struct candidate *a, const struct candidate *b)
@@ -227,13 +227,13 @@ static bool is_better(const struct candidate *a, const struct candidate *b)
 /* Gives the best open candidate this standing, and closes those of its side. Returns it, or NULL if none is open. */
 static struct candidate *take_side(struct contest all, enum standing standing)
 {
-    struct candidate *best = NULL;
+    struct candidate *best = nullptr;
     candidates_for_each (c, all) {
-        if (c->standing == STANDING_OPEN && (best == NULL || is_better(c, best)))
+        if (c->standing == STANDING_OPEN && (best == nullptr || is_better(c, best)))
             best = c;
     }
-    if (best == NULL)
-        return NULL;
+    if (best == nullptr)
+        return nullptr;
     best->standing = standing;
     candidates_for_each (c, all) {
         if (c->standing == STANDING_OPEN && !was_cut_off(best, c) && !are_forked(all, best, c))
@@ -307,7 +307,7 @@ enum verdict choose_history(struct candidate *all, size_t count)
     count_followers(contest);
     const struct candidate *best = take_side(contest, STANDING_BEST);
     bool has_rival = false;
-    while (take_side(contest, STANDING_RIVAL) != NULL)
+    while (take_side(contest, STANDING_RIVAL) != nullptr)
         has_rival = true;
     return has_rival ? judge_rivals(contest, best) : VERDICT_TAKEN;
 }

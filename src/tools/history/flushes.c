@@ -9,7 +9,7 @@
 /* Returns the last flush that has deleted something; NULL = none. */
 static const struct rewind_flush *last_flush(const struct rewind *r)
 {
-    const struct rewind_flush *last = NULL;
+    const struct rewind_flush *last = nullptr;
     results_for_each (struct rewind_flush, f, &r->flushes)
         last = f->ended > 0 ? f : last;
     return last;
@@ -18,7 +18,7 @@ static const struct rewind_flush *last_flush(const struct rewind *r)
 /* Two chains can give one stamp slightly different times. b: may be NULL. */
 static bool flush_is_later(const struct rewind_flush *a, const struct rewind_flush *b)
 {
-    return b == NULL ||
+    return b == nullptr ||
            (a->origin == b->origin || a->ms == b->ms ? a->stamp > b->stamp : a->ms > b->ms);
 }
 
@@ -39,12 +39,12 @@ static bool flush_has_observer(const struct shard_search *shard, const struct re
  * chain shows that it has deleted nothing. */
 const struct rewind_flush *flushes_find_meant(const struct shard_search *shard)
 {
-    const struct rewind_flush *meant = NULL, *last = NULL;
+    const struct rewind_flush *meant = nullptr, *last = nullptr;
     shard_for_each_chain (c, shard) {
         const struct rewind_flush *f = rewind_meant_flush(&c->rewind);
         const struct rewind_flush *own_last = last_flush(&c->rewind);
-        if (f != NULL && (flush_is_later(own_last, last) ||
-                          (own_last->stamp == last->stamp && flush_is_later(meant, f)))) {
+        if (f != nullptr && (flush_is_later(own_last, last) ||
+                             (own_last->stamp == last->stamp && flush_is_later(meant, f)))) {
             meant = f;
             last = own_last;
         }
@@ -106,7 +106,7 @@ const struct rewind_flush *flushes_find_at(const struct shard_search *shard, uin
                 return f;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 const struct rewind_flush *flushes_find_same(const struct chain *c,
@@ -116,5 +116,5 @@ const struct rewind_flush *flushes_find_same(const struct chain *c,
         if (flushes_are_same(f, flush))
             return f;
     }
-    return NULL;
+    return nullptr;
 }

@@ -29,7 +29,7 @@ static inline bool flush_has(const struct rewind_flush *f, unsigned database)
 
 static inline bool flushes_are_same(const struct rewind_flush *a, const struct rewind_flush *b)
 {
-    return a != NULL && b != NULL && a->origin == b->origin && a->stamp == b->stamp;
+    return a != nullptr && b != nullptr && a->origin == b->origin && a->stamp == b->stamp;
 }
 
 /* A catch-up begins with the flushes. So a node that was away or is new cannot know what they have deleted. */

@@ -67,16 +67,16 @@ bool listing_print(FILE *out, const struct shard_search *shard, const struct rec
     const struct recall_place *place = shard->chains->all->place;
     bool has_state = false, names_places = false;
     shard_for_each_chain (c, shard)
-        names_places |= only == NULL && c->all->place != place;
-    place = NULL;
+        names_places |= only == nullptr && c->all->place != place;
+    place = nullptr;
     shard_for_each_chain (c, shard) {
         char name[FILE_DISK_PATH_BYTES];
-        if (only != NULL && c->all->place != only)
+        if (only != nullptr && c->all->place != only)
             continue;
         if (names_places && c->all->place != place)
             fprintf(out, "%s:\n", listing_escaped(c->all->place->name, name));
         place = c->all->place;
-        if (c->all->first->next != NULL)
+        if (c->all->first->next != nullptr)
             fprintf(out, "chain      %s\n", listing_escaped(chain_name(c), name));
         listing_print_chain(out, c, meant);
         has_state |= buffer_size(&c->rewind.spans) > 0;
@@ -91,8 +91,8 @@ void listing_print_directory(const char *path)
     struct search s;
     search_init(&s, &request);
     if (search_scan(&s, false) == 0) {
-        for (const struct shard_search *shard = s.shards; shard != NULL; shard = shard->next)
-            listing_print(stdout, shard, NULL);
+        for (const struct shard_search *shard = s.shards; shard != nullptr; shard = shard->next)
+            listing_print(stdout, shard, nullptr);
     } else {
         printf("history    unknown: %s\n", s.reason);
     }
@@ -107,7 +107,7 @@ static unsigned chain_merit(const struct chain *c, const struct rewind_flush *me
     const struct rewind_flush *f = flushes_find_same(c, meant);
     if (buffer_size(&c->rewind.spans) == 0)
         return 0;
-    return 1u + 4u * (f != NULL && f->before.found) +
+    return 1u + 4u * (f != nullptr && f->before.found) +
            2u * (c->is_running && !c->all->place->lacks_majority);
 }
 
@@ -128,15 +128,15 @@ static bool listing_print_shard(const struct shard_search *shard, bool *has_flus
 {
     const struct rewind_flush *meant = flushes_find_meant(shard);
     const struct recall_place *node =
-        shard->chains->all->place->is_node ? most_telling_node(shard) : NULL;
+        shard->chains->all->place->is_node ? most_telling_node(shard) : nullptr;
     char name[FILE_DISK_PATH_BYTES];
-    if (node != NULL && shard->name[0] != 0)
+    if (node != nullptr && shard->name[0] != 0)
         printf("The history of shard %s, on %s:\n", listing_escaped(shard->name, name), node->name);
-    else if (node != NULL)
+    else if (node != nullptr)
         printf("The history of %s:\n", node->name);
     shard_for_each_chain (c, shard) {
         const struct rewind_flush *f = flushes_find_same(c, meant);
-        *has_flush |= f != NULL && f->before.found;
+        *has_flush |= f != nullptr && f->before.found;
     }
     return listing_print(stdout, shard, node);
 }
@@ -150,7 +150,7 @@ enum recall_outcome recall_list(const struct recall_request *request, bool *has_
     search_init(&s, &everything);
     int error = search_scan(&s, true);
     bool has_state = *has_flush = false;
-    for (struct shard_search *shard = s.shards; shard != NULL && error == 0; shard = shard->next)
+    for (struct shard_search *shard = s.shards; shard != nullptr && error == 0; shard = shard->next)
         has_state |= listing_print_shard(shard, has_flush);
     snprintf(reason, RECALL_REASON_BYTES, "%s",
              error != 0 ? s.reason : "found no history to which a rewind can go");

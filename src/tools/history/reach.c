@@ -109,17 +109,17 @@ bool reach_falls_short(struct search *s, const struct shard_search *shard,
     struct reach r = {.place = shard->chains->all->place,
                       .wants_flush = s->wants_flush,
                       .wants_latest = !s->wants_flush && s->target_ms == REWIND_LATEST};
-    struct vector *vectors[] = {&r.heard, &r.present, &r.mark, &r.dropped, NULL};
-    for (struct vector **v = vectors; *v != NULL; v++)
+    struct vector *vectors[] = {&r.heard, &r.present, &r.mark, &r.dropped, nullptr};
+    for (struct vector **v = vectors; *v != nullptr; v++)
         vector_init(*v, &s->allocator);
-    if (shard->best != NULL) {
+    if (shard->best != nullptr) {
         reach_take_choice(&r, s, shard);
     } else {
         shard_for_each_chain (c, shard)
             r.has_failed |= vector_merge(&r.heard, &c->rewind.heard) != 0;
     }
     reason[0] = '\0';
-    bool is_done = t == NULL || (r.moment == 0 && !r.wants_flush);
+    bool is_done = t == nullptr || (r.moment == 0 && !r.wants_flush);
     for (size_t i = 0; !is_done && i < t->node_count; i++) {
         /* The tool's own node comes first, because it has just caught up. */
         const struct tool_node *n = &t->nodes[((size_t)(t->node - t->nodes) + i) % t->node_count];
@@ -129,7 +129,7 @@ bool reach_falls_short(struct search *s, const struct shard_search *shard,
                   reach_ask(&r, &node, reason);
         remote_close(&node);
     }
-    for (struct vector **v = vectors; *v != NULL; v++)
+    for (struct vector **v = vectors; *v != nullptr; v++)
         vector_close(*v);
     return reason[0] != '\0';
 }

@@ -53,7 +53,7 @@ static void rewound_apply_slots(struct dump *d, struct backup_slots *slots,
                          .part = bytes_text(CLUSTER_RECORD_BACKUP_MAP),
                          .value = cluster_records_get(store, CLUSTER_RECORD_MAP)};
     struct bytes name = cluster_records_get(store, CLUSTER_RECORD_SHARD);
-    bool is_early = map.value.size == 0 && later != NULL;
+    bool is_early = map.value.size == 0 && later != nullptr;
     if (is_early) {
         map.value = buffer_bytes(&later->first_map);
         name = bytes_text(later->shard);
@@ -85,13 +85,13 @@ static int rewound_dump(struct chain *c, struct replica *r, const struct rewind_
     struct buffer out;
     struct dump d;
     int error = 0;
-    if (slots == NULL)
+    if (slots == nullptr)
         return -ENOMEM;
     buffer_init(&out, r->allocator);
     dump_begin(&d, r, &header);
     d.header.may_have_changes = false; /* so readers need only one pass */
-    rewound_apply_slots(&d, slots, point->is_of_shard ? &c->rewind : NULL);
-    shard->names_slots = d.view.clients != NULL;
+    rewound_apply_slots(&d, slots, point->is_of_shard ? &c->rewind : nullptr);
+    shard->names_slots = d.view.clients != nullptr;
     for (uint32_t slot = 0; slot < SHARD_SLOTS; slot++)
         shard->slots[slot] = !shard->names_slots || slots->named[slot] != 0;
     all->doing = "writing the backup";

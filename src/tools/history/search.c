@@ -28,14 +28,14 @@ static uint64_t search_wall_ms(void)
 
 const char *search_init(struct search *s, const struct recall_request *request)
 {
-    const char *when = request->when != NULL ? request->when : "latest";
+    const char *when = request->when != nullptr ? request->when : "latest";
     *s = (struct search){.request = request,
                          .allocator = allocator_of_c_library(),
                          .now = {.wall_ms = search_wall_ms(), .mono_ms = 1},
                          .wants_flush = strcasecmp(when, "before-flush") == 0,
                          .target_ms = REWIND_LATEST};
     if (s->wants_flush || strcasecmp(when, "latest") == 0 || strcasecmp(when, "now") == 0)
-        return NULL;
+        return nullptr;
     return when_parse(when, s->now.wall_ms, &s->target_ms);
 }
 
@@ -51,26 +51,26 @@ static void search_forget_choice(struct search *s, struct shard_search *shard)
 {
     allocator_free(&s->allocator, shard->offers);
     allocator_free(&s->allocator, shard->candidates);
-    shard->offers = NULL;
-    shard->candidates = NULL;
-    shard->best = NULL;
-    shard->broken = NULL;
+    shard->offers = nullptr;
+    shard->candidates = nullptr;
+    shard->best = nullptr;
+    shard->broken = nullptr;
     shard->candidate_count = shard->early_ms = 0;
     shard->verdict = VERDICT_NONE;
 }
 
 void search_close(struct search *s)
 {
-    while (s->shards != NULL) {
+    while (s->shards != nullptr) {
         struct shard_search *shard = s->shards;
         s->shards = shard->next;
         search_forget_choice(s, shard);
         allocator_free(&s->allocator, shard);
     }
-    for (size_t i = 0; s->trees != NULL && i < s->request->place_count; i++)
+    for (size_t i = 0; s->trees != nullptr && i < s->request->place_count; i++)
         chains_close(&s->trees[i]);
     allocator_free(&s->allocator, s->trees);
-    s->trees = NULL;
+    s->trees = nullptr;
     s->shard_count = 0;
 }
 
@@ -84,7 +84,7 @@ static int search_fail(struct search *s, int error, const char *reason)
 
 static const char *shard_of_place(const struct recall_place *place)
 {
-    return place->shard != NULL ? place->shard : "";
+    return place->shard != nullptr ? place->shard : "";
 }
 
 static const char *stated_shard(const struct chain *c)
@@ -99,7 +99,7 @@ static const char *guess_shard(const struct search *s, const struct chain *c)
     const char *only = "";
     bool are_several = false;
     for (size_t i = 0; i < s->request->place_count; i++) {
-        for (const struct chain *other = s->trees[i].first; other != NULL; other = other->next) {
+        for (const struct chain *other = s->trees[i].first; other != nullptr; other = other->next) {
             const char *name = stated_shard(other);
             if (name[0] == 0)
                 continue;
@@ -118,11 +118,11 @@ static int search_add_chain(struct search *s, struct chain *c, bool inexact)
     snprintf(name, sizeof name, "%.64s",
              stated_shard(c)[0] != 0 ? stated_shard(c) : guess_shard(s, c));
     struct shard_search **at = &s->shards;
-    while (*at != NULL && strcmp((*at)->name, name) < 0)
+    while (*at != nullptr && strcmp((*at)->name, name) < 0)
         at = &(*at)->next;
-    if (*at == NULL || strcmp((*at)->name, name) != 0) {
+    if (*at == nullptr || strcmp((*at)->name, name) != 0) {
         struct shard_search *shard = allocator_zalloc(&s->allocator, sizeof *shard);
-        if (shard == NULL)
+        if (shard == nullptr)
             return search_fail(s, -ENOMEM, "out of memory");
         *shard = (struct shard_search){.next = *at, .inexact = inexact, .verdict = VERDICT_NONE};
         memcpy(shard->name, name, sizeof name);
@@ -130,7 +130,7 @@ static int search_add_chain(struct search *s, struct chain *c, bool inexact)
         s->shard_count++;
     }
     struct chain **end = &(*at)->chains;
-    while (*end != NULL)
+    while (*end != nullptr)
         end = &(*end)->next_of_shard;
     *end = c;
     (*at)->chain_count++;
@@ -156,7 +156,7 @@ static void search_find_flush(const struct search *s, struct shard_search *shard
 {
     const struct rewind_flush *f =
         s->wants_flush ? flushes_find_meant(shard) : flushes_find_at(shard, s->target_ms);
-    shard->flush = f != NULL ? *f : (struct rewind_flush){0};
+    shard->flush = f != nullptr ? *f : (struct rewind_flush){0};
 }
 
 /* --- the places ---------------------------------------------------------------------------- */
@@ -164,7 +164,7 @@ static void search_find_flush(const struct search *s, struct shard_search *shard
 static bool has_other_node(const struct search *s, const struct recall_place *place)
 {
     for (const struct chains *t = s->trees; t < s->trees + s->request->place_count; t++) {
-        if (place->is_node && t->first != NULL &&
+        if (place->is_node && t->first != nullptr &&
             strcmp(shard_of_place(t->place), shard_of_place(place)) == 0)
             return true;
     }
@@ -200,15 +200,15 @@ int search_scan(struct search *s, bool inexact)
 {
     search_close(s);
     s->trees = allocator_zalloc(&s->allocator, s->request->place_count * sizeof *s->trees);
-    if (s->trees == NULL)
+    if (s->trees == nullptr)
         return search_fail(s, -ENOMEM, "out of memory");
     int error = search_scan_places(s, inexact);
     for (size_t i = 0; i < s->request->place_count; i++) {
-        for (struct chain *c = s->trees[i].first; c != NULL && error == 0; c = c->next)
+        for (struct chain *c = s->trees[i].first; c != nullptr && error == 0; c = c->next)
             error = search_add_chain(s, c, inexact);
     }
     search_drop_empty_nameless(s);
-    for (struct shard_search *shard = s->shards; shard != NULL; shard = shard->next)
+    for (struct shard_search *shard = s->shards; shard != nullptr; shard = shard->next)
         search_find_flush(s, shard);
     return error;
 }
@@ -276,9 +276,9 @@ static int search_offer_chain(struct search *s, struct shard_search *shard, stru
     const struct rewind *r = &c->rewind;
     const struct rewind_flush *f = flushes_find_same(c, &shard->flush);
     uint64_t moment_ms = search_moment_ms(s, shard);
-    if (f != NULL && !f->before.found)
+    if (f != nullptr && !f->before.found)
         return 0;
-    if (f != NULL) {
+    if (f != nullptr) {
         struct bytes sources = bytes_after(buffer_bytes(&r->flush_sources), f->sources_at);
         search_add_offer(s, shard, (struct offer){.chain = c, .point = f->before},
                          bytes_of(sources.data, f->sources_bytes));
@@ -291,7 +291,7 @@ static int search_offer_chain(struct search *s, struct shard_search *shard, stru
         shard->flush.origin == 0 || is_short ? 0 : chain_scan(c, moment_ms - 1, shard->inexact);
     if (error != 0)
         return search_fail(s, error, c->all->reason);
-    if (flushes_find_same(c, &shard->flush) != NULL) /* it has just arrived */
+    if (flushes_find_same(c, &shard->flush) != nullptr) /* it has just arrived */
         return search_fail(s, -ENOENT, "the files have changed while they were read");
     struct offer o = {.chain = c,
                       .point = r->at.found ? r->at : r->nearest,
@@ -329,7 +329,7 @@ static void search_find_early_end(const struct search *s, struct shard_search *s
         if (!(r->ends_broken || is_passed_over) || (c != best->chain && !has_later_writes))
             continue;
         uint64_t early_ms = r->ended_ms > end_ms ? r->ended_ms - end_ms : 0;
-        if (shard->broken == NULL || early_ms > shard->early_ms) {
+        if (shard->broken == nullptr || early_ms > shard->early_ms) {
             shard->broken = c;
             shard->early_ms = early_ms;
         }
@@ -342,7 +342,7 @@ bool search_was_apart(const struct shard_search *shard)
         if (!rewind_point_is_in_doubt(&shard->offers[i].point))
             return false;
     }
-    return shard->candidate_count == 1 || shard->best->chain->all->place->elsewhere != NULL;
+    return shard->candidate_count == 1 || shard->best->chain->all->place->elsewhere != nullptr;
 }
 
 bool search_offer_lags(const struct search *s, const struct shard_search *shard,
@@ -359,7 +359,7 @@ bool search_has_stalled(const struct search *s, const struct shard_search *shard
     for (size_t i = 0; i < shard->candidate_count; i++)
         witnesses += !shard->offers[i].is_short;
     return search_offer_lags(s, shard, shard->best) &&
-           (witnesses <= 1 || shard->best->chain->all->place->elsewhere != NULL);
+           (witnesses <= 1 || shard->best->chain->all->place->elsewhere != nullptr);
 }
 
 static int search_scan_again(struct search *s, struct shard_search *shard, bool inexact)
@@ -381,7 +381,7 @@ int search_choose(struct search *s, struct shard_search *shard, bool inexact)
     shard->offers = allocator_zalloc(&s->allocator, shard->chain_count * sizeof *shard->offers);
     shard->candidates =
         allocator_zalloc(&s->allocator, shard->chain_count * sizeof *shard->candidates);
-    if (shard->offers == NULL || shard->candidates == NULL)
+    if (shard->offers == nullptr || shard->candidates == nullptr)
         return search_fail(s, -ENOMEM, "out of memory");
     int error = inexact != shard->inexact ? search_scan_again(s, shard, inexact) : 0;
     shard_for_each_chain (c, shard)

@@ -10,7 +10,7 @@
 #define SEARCH_TRIES 20
 
 #define shard_for_each_chain(each, shard)                                                          \
-    for (struct chain *each = (shard)->chains; each != NULL; each = each->next_of_shard)
+    for (struct chain *each = (shard)->chains; each != nullptr; each = each->next_of_shard)
 
 /* What a candidate stands for. */
 struct offer {
@@ -94,7 +94,7 @@ static inline bool search_lacks_other_writes(const struct shard_search *shard)
 /* True if the best state needs the user's consent, because files are missing. */
 static inline bool search_ends_early(const struct shard_search *shard)
 {
-    return shard->broken != NULL || shard->early_ms > 0;
+    return shard->broken != nullptr || shard->early_ms > 0;
 }
 
 #endif

@@ -59,7 +59,7 @@ static const char *when_span(const char *at, uint64_t now_ms, uint64_t *ms)
         size_t digits = strspn(at, "0123456789"), letters = 0;
         if (digits == 0 || digits > 9)
             return WHEN_EXPECTED;
-        uint64_t whole = strtoull(at, NULL, 10);
+        uint64_t whole = strtoull(at, nullptr, 10);
         at += digits;
         uint64_t thousandths = when_fraction(&at);
         at = when_skip_spaces(at);
@@ -77,17 +77,17 @@ static const char *when_span(const char *at, uint64_t now_ms, uint64_t *ms)
         at = when_skip_spaces(at + letters);
     } while (*at != 0 && strcasecmp(at, "ago") != 0);
     *ms = now_ms - span;
-    return NULL;
+    return nullptr;
 }
 
 static const char *when_unix(const char *at, uint64_t *ms)
 {
     size_t digits = strspn(at, "0123456789");
-    uint64_t number = strtoull(at, NULL, 10);
+    uint64_t number = strtoull(at, nullptr, 10);
     at += digits;
     *ms = digits == UNIX_S_DIGITS ? number * 1000 + when_fraction(&at) : number;
     return *at == 0 && (digits == UNIX_S_DIGITS || digits == UNIX_MS_DIGITS)
-               ? NULL
+               ? nullptr
                : "expected a Unix time in seconds (10 digits) or in ms (13 digits)";
 }
 
@@ -107,7 +107,7 @@ static bool when_zone(const char *at, const struct tm *local, long *offset_s)
 {
     struct tm zone = {0};
     *offset_s = local->tm_gmtoff;
-    if (local->tm_zone != NULL && strcasecmp(at, local->tm_zone) == 0)
+    if (local->tm_zone != nullptr && strcasecmp(at, local->tm_zone) == 0)
         return true;
     if (strncasecmp(at, "UTC", 3) == 0 || strncasecmp(at, "GMT", 3) == 0)
         at += 3;
@@ -116,7 +116,7 @@ static bool when_zone(const char *at, const struct tm *local, long *offset_s)
     if (*at != 0)
         at = strptime(at, "%z", &zone);
     *offset_s = zone.tm_gmtoff;
-    return at != NULL && *when_skip_spaces(at) == 0;
+    return at != nullptr && *when_skip_spaces(at) == 0;
 }
 
 /* Finds the times at which the local clock shows `shown`, which is counted like UTC. Returns how many: 0, 1 or 2. */
@@ -141,10 +141,10 @@ static const char *when_clock(const char *at, time_t day, uint64_t now_ms, uint6
     time_t now = (time_t)(now_ms / 1000), found[2];
     long offset_s = 0;
     uint64_t fraction = 0;
-    if ((at = strptime(at, "%H:%M", &clock)) == NULL)
+    if ((at = strptime(at, "%H:%M", &clock)) == nullptr)
         return WHEN_EXPECTED;
     if (*at == ':') {
-        if ((at = strptime(at, ":%S", &clock)) == NULL)
+        if ((at = strptime(at, ":%S", &clock)) == nullptr)
             return WHEN_EXPECTED;
         fraction = when_fraction(&at);
     }
@@ -171,7 +171,7 @@ static const char *when_clock(const char *at, time_t day, uint64_t now_ms, uint6
         return "the clocks have shown this time twice for daylight saving; add the offset, such as "
                "+01:00";
     *ms = (uint64_t)found[0] * 1000 + fraction;
-    return found[0] < 0 ? "this is before 1970" : NULL;
+    return found[0] < 0 ? "this is before 1970" : nullptr;
 }
 
 /* Turns "Mon Dec 28 14:15:07 CET 2026", as date(1) prints it, into "2026-12-28 14:15:07 CET". Returns other texts as they are. */
@@ -179,7 +179,7 @@ static const char *when_reorder(const char *text, char ordered[WHEN_TEXT_BYTES])
 {
     struct tm date = {0};
     const char *clock = strptime(text, "%a %b %d ", &date), *year = strrchr(text, ' ');
-    if (clock == NULL || year == NULL || year <= clock)
+    if (clock == nullptr || year == nullptr || year <= clock)
         return text;
     int size = snprintf(ordered, WHEN_TEXT_BYTES, "%s-%d-%d %.*s", year + 1, date.tm_mon + 1,
                         date.tm_mday, (int)(year - clock), clock);
@@ -195,16 +195,16 @@ const char *when_parse(const char *text, uint64_t now_ms, uint64_t *ms)
     if (*text == '@' || strspn(text, "0123456789") >= UNIX_S_DIGITS)
         return when_unix(text + (*text == '@'), ms);
     const char *rest = strptime(text, "%Y-%m-%d", &date);
-    if (rest == NULL)
-        return strchr(text, ':') != NULL ? when_clock(text, -1, now_ms, ms)
-                                         : when_span(text, now_ms, ms);
+    if (rest == nullptr)
+        return strchr(text, ':') != nullptr ? when_clock(text, -1, now_ms, ms)
+                                            : when_span(text, now_ms, ms);
     int day_of_month = date.tm_mday;
     time_t day = timegm(&date);
     if (day < 0 || date.tm_mday != day_of_month)
         return "expected a date that exists, with the year first, such as 2026-12-28";
     if (*when_skip_spaces(rest) == 0)
         return "a date needs a time, as in \"2026-12-28 14:15\"";
-    return strchr("Tt _", *rest) != NULL ? when_clock(rest + 1, day, now_ms, ms) : WHEN_EXPECTED;
+    return strchr("Tt _", *rest) != nullptr ? when_clock(rest + 1, day, now_ms, ms) : WHEN_EXPECTED;
 }
 
 const char *when_text(uint64_t ms, char text[WHEN_TEXT_BYTES])

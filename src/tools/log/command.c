@@ -55,7 +55,7 @@ static int log_take_database(const struct flag_use *use)
 static int log_take_source(const struct flag_use *use)
 {
     const char **from = use->target;
-    if (*from != NULL || use->value[0] == '\0')
+    if (*from != nullptr || use->value[0] == '\0')
         return tool_misused(use->tool, "log: --from takes one directory");
     *from = use->value;
     return 0;
@@ -75,14 +75,14 @@ static void log_print_spans(struct key_log *l, const struct chain *c)
     const char *joint = " reaches";
     char time[WHEN_TEXT_BYTES];
     buffer_printf(&l->text, "The history of %s",
-                  l->place != NULL ? l->place->node->name : chain_name(c));
-    if (l->place != NULL && l->place->shard[0] != '\0')
+                  l->place != nullptr ? l->place->node->name : chain_name(c));
+    if (l->place != nullptr && l->place->shard[0] != '\0')
         buffer_printf(&l->text, " in shard %s", l->place->shard);
     results_for_each (struct rewind_span, span, &c->rewind.spans) {
         const bool is_open = span->newest_ms == REWIND_LATEST;
         buffer_printf(&l->text, "%s from %s", joint, when_text(span->oldest_ms, time));
         buffer_printf(&l->text, " to %s",
-                      is_open && l->place != NULL && l->place->answers
+                      is_open && l->place != nullptr && l->place->answers
                           ? "now"
                           : when_text(is_open ? c->rewind.ended_ms : span->newest_ms, time));
         joint = ", and";
@@ -166,12 +166,12 @@ static uint64_t log_rank(const struct place *p)
 static const struct place *log_next_place(const struct key_log *l, const char *shard,
                                           const struct place *after)
 {
-    const struct place *best = NULL;
+    const struct place *best = nullptr;
     for (const struct place *p = l->nodes.all; p < l->nodes.all + l->nodes.count; p++) {
-        const bool is_used = after != NULL && (log_rank(p) > log_rank(after) ||
-                                               (log_rank(p) == log_rank(after) && p <= after));
+        const bool is_used = after != nullptr && (log_rank(p) > log_rank(after) ||
+                                                  (log_rank(p) == log_rank(after) && p <= after));
         if (p->directory[0] != '\0' && strcmp(p->shard, shard) == 0 && !is_used &&
-            (best == NULL || log_rank(p) > log_rank(best)))
+            (best == nullptr || log_rank(p) > log_rank(best)))
             best = p;
     }
     return best;
@@ -182,7 +182,7 @@ static bool log_read_shard(struct key_log *l, const char *shard)
 {
     const bool is_owner = strcmp(shard, l->owner) == 0;
     bool is_read = false;
-    for (l->place = NULL; (l->place = log_next_place(l, shard, l->place)) != NULL;) {
+    for (l->place = nullptr; (l->place = log_next_place(l, shard, l->place)) != nullptr;) {
         const struct place *p = l->place;
         if (!log_read(l, p->directory))
             continue;
@@ -198,9 +198,9 @@ static bool log_read_shard(struct key_log *l, const char *shard)
 
 static void log_find_owner(struct key_log *l)
 {
-    const struct place *p = places_first_answering(&l->nodes, NULL);
+    const struct place *p = places_first_answering(&l->nodes, nullptr);
     struct remote r;
-    l->owner = p != NULL ? p->shard : "";
+    l->owner = p != nullptr ? p->shard : "";
     if (l->owner[0] == '\0')
         return;
     tool_connect(l->tool, p->node, &r);
@@ -246,7 +246,7 @@ static int log_read_nodes(struct key_log *l)
     }
     if (!log_read_shard(l, l->owner))
         return log_refuse_unread(l);
-    if (l->lacks_shard && l->tool->named == NULL)
+    if (l->lacks_shard && l->tool->named == nullptr)
         tool_say("The histories of some other shards are not here. They have the key's past only "
                  "if its slot has moved to shard %s.",
                  l->owner);
@@ -270,7 +270,7 @@ static int log_read_directory(struct key_log *l)
 static void log_write_pattern(const char *key, char *pattern)
 {
     for (const char *at = key; *at != '\0'; at++) {
-        if (strchr("*?[]\\", *at) != NULL || (at == key && *at == '-'))
+        if (strchr("*?[]\\", *at) != nullptr || (at == key && *at == '-'))
             *pattern++ = '\\';
         *pattern++ = *at;
     }
@@ -303,10 +303,10 @@ static void log_print_rewind(const struct key_log *l)
                            database,
                            "--match",
                            pattern,
-                           l->from != NULL ? "--from" : NULL,
+                           l->from != nullptr ? "--from" : nullptr,
                            l->from,
-                           NULL};
-    const bool needs_node = p != NULL && p->answers && (l->earlier.is_local || l->lacks_shard);
+                           nullptr};
+    const bool needs_node = p != nullptr && p->answers && (l->earlier.is_local || l->lacks_shard);
     struct tool_node unique;
     const struct tool_node *node =
         namesakes_name_uniquely(t, needs_node ? p->node : t->named, &unique);
@@ -320,11 +320,11 @@ static int log_run(struct key_log *l)
     int status = flags_read(t, l);
     if (status != 0)
         return status;
-    for (char **word = t->words; *word != NULL && !t->has_dashes; word++) {
+    for (char **word = t->words; *word != nullptr && !t->has_dashes; word++) {
         if (**word == '-')
             return tool_unknown_word(t, *word);
     }
-    if (t->words[0] == NULL || t->words[1] != NULL)
+    if (t->words[0] == nullptr || t->words[1] != nullptr)
         return tool_misused(t, "log takes one key");
     l->key = t->words[0];
     uv_gettimeofday(&now);
@@ -332,7 +332,7 @@ static int log_run(struct key_log *l)
                (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_usec / 1000);
     l->story.on_end = log_on_end;
     buffer_init(&l->text, &t->allocator);
-    status = l->from != NULL ? log_read_directory(l) : log_read_nodes(l);
+    status = l->from != nullptr ? log_read_directory(l) : log_read_nodes(l);
     if (status == 0 && !l->has_trace && !l->has_read_owner)
         status = tool_fail(t, STATUS_FAILED,
                            "the key belongs to shard %s, whose history was not read. Run this "
@@ -354,7 +354,7 @@ static int log_run(struct key_log *l)
 static int run_log(struct tool *t)
 {
     struct key_log *l = calloc(1, sizeof *l);
-    if (l == NULL)
+    if (l == nullptr)
         return tool_fail(t, STATUS_FAILED, "out of memory");
     l->tool = t;
     const int status = log_run(l);

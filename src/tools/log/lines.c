@@ -31,8 +31,9 @@ struct log_line *log_lines_add(struct log_lines *l, uint64_t ms)
 
 struct buffer *log_lines_add_total(struct log_lines *l, uint64_t ms)
 {
-    const struct log_line *last = l->count == 0 ? NULL : &l->ring[(l->count - 1) % LOG_LINES_MAX];
-    if (last != NULL && last->is_total && last->ms == ms)
+    const struct log_line *last =
+        l->count == 0 ? nullptr : &l->ring[(l->count - 1) % LOG_LINES_MAX];
+    if (last != nullptr && last->is_total && last->ms == ms)
         l->count--;
     struct log_line *line = log_lines_add(l, ms);
     line->is_total = true;
@@ -42,14 +43,14 @@ struct buffer *log_lines_add_total(struct log_lines *l, uint64_t ms)
 struct buffer *log_lines_add_element(struct log_lines *l, uint64_t ms, const char *verb,
                                      const struct key_sight *after)
 {
-    struct log_line *line = l->count == 0 ? NULL : &l->ring[(l->count - 1) % LOG_LINES_MAX];
-    if (line == NULL || line->ms != ms || line->verb == NULL || strcmp(line->verb, verb) != 0)
+    struct log_line *line = l->count == 0 ? nullptr : &l->ring[(l->count - 1) % LOG_LINES_MAX];
+    if (line == nullptr || line->ms != ms || line->verb == nullptr || strcmp(line->verb, verb) != 0)
         line = log_lines_add(l, ms);
     line->verb = verb;
     line->after = *after;
     if (buffer_size(&line->text) >= LOG_LINE_FULL_BYTES) {
         line->unlisted++;
-        return NULL;
+        return nullptr;
     }
     buffer_append_text(&line->text, buffer_size(&line->text) > 0 ? ", " : "");
     return &line->text;
@@ -59,18 +60,18 @@ static void log_line_print(const struct log_line *line, const struct rewind *r, 
 {
     const uint64_t ms = line->is_dated ? line->ms : rewind_time_ms(r, stamp_of_wall(line->ms));
     buffer_printf(out, "%s  ", when_text(ms, (char[WHEN_TEXT_BYTES]){0}));
-    if (line->verb != NULL)
+    if (line->verb != nullptr)
         buffer_printf(out, "%s ", line->verb);
     buffer_append(out, buffer_bytes(&line->text));
     out->failed |= buffer_failed(&line->text);
     if (line->unlisted > 0)
         buffer_printf(out, " and %" PRIu64 " more", line->unlisted);
-    if (line->verb != NULL && line->after.type == NULL) {
+    if (line->verb != nullptr && line->after.type == nullptr) {
         buffer_append_text(out, "; the key is gone");
-    } else if (line->verb != NULL && line->after.type->kind != RECORD_KEY) {
+    } else if (line->verb != nullptr && line->after.type->kind != RECORD_KEY) {
         buffer_printf(out, "; the %s has ", line->after.type->name);
         sight_describe_size(&line->after, out);
-    } else if (line->verb != NULL) {
+    } else if (line->verb != nullptr) {
         buffer_printf(out, "; the string has %" PRIu64 " bytes", line->after.size);
     }
     buffer_append_text(out, "\n");

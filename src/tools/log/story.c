@@ -48,11 +48,12 @@ static void story_take_point(struct story *s, uint64_t ms)
         return;
     story_end_state(s, ms - 1);
     today.now_ms = stamp_greater(today.now_ms, s->present_ms);
-    s->latest = (struct story_state){.can_return = !s->is_away && sight_of_key(&today).type != NULL,
-                                     .changes = s->changes,
-                                     .begun_ms = s->changed_ms,
-                                     .ended_ms = UINT64_MAX,
-                                     .first_ms = ms};
+    s->latest =
+        (struct story_state){.can_return = !s->is_away && sight_of_key(&today).type != nullptr,
+                             .changes = s->changes,
+                             .begun_ms = s->changed_ms,
+                             .ended_ms = UINT64_MAX,
+                             .first_ms = ms};
 }
 
 /* No recovery point follows the last changes. */
@@ -121,7 +122,7 @@ static void story_pass_time(struct story *s, uint64_t until_ms)
 {
     struct viewer *v = &s->viewer;
     const struct record key = {.key = v->key, .database = v->database};
-    while (s->seen.type != NULL && !s->is_away) {
+    while (s->seen.type != nullptr && !s->is_away) {
         uint64_t ms = s->seen.type->kind == RECORD_FIELD
                           ? store_next_deadline(v->store, &key, v->now_ms)
                           : UINT64_MAX;
@@ -132,11 +133,11 @@ static void story_pass_time(struct story *s, uint64_t until_ms)
         const uint64_t size = s->seen.size;
         v->now_ms = ms;
         s->seen = sight_of_key(v);
-        if (s->seen.type != NULL && s->seen.size == size)
+        if (s->seen.type != nullptr && s->seen.size == size)
             continue;
         struct log_line *line = log_lines_add(&s->lines, ms);
         line->is_dated = s->has_expired = true;
-        if (s->seen.type == NULL) {
+        if (s->seen.type == nullptr) {
             buffer_append_text(&line->text, "expired");
             break;
         }
@@ -168,9 +169,9 @@ static bool story_tell_part(struct story *s, const struct record *rec, const str
     const char *verb = is_piece ? "wrote" : !new.exists ? "removed" : old->exists ? "set" : "added";
     struct buffer *line = log_lines_add_element(&s->lines, ms, verb, &s->seen);
     story_note_change(s, ms);
-    if (line != NULL && is_piece) {
+    if (line != nullptr && is_piece) {
         sight_describe_piece(rec, old, &new, line);
-    } else if (line != NULL) {
+    } else if (line != nullptr) {
         sight_describe_part(rec, new.exists ? &new : old, !new.exists, line);
         if (rec->kind == RECORD_ITEM && old->exists != new.exists)
             story_tell_item(s, rec, !new.exists, line);
@@ -184,7 +185,7 @@ static void story_tell_key(struct story *s, const struct record *rec, const stru
 {
     const uint64_t ms = stamp_wall_ms(rec->stamp);
     const struct key_sight *new = &s->seen;
-    if (new->type == NULL && old->type != NULL)
+    if (new->type == nullptr && old->type != nullptr)
         story_add_change(s, ms,
                          rec->flush                ? "flushed"
                          : record_is_eviction(rec) ? "evicted"
@@ -202,8 +203,8 @@ static void story_keep_tombstone(struct story *s, const struct record *rec)
 {
     struct record oldest;
     uint8_t *at = buffer_reserve(&s->tombstones, record_bytes(rec));
-    s->has_failed |= at == NULL;
-    if (at == NULL)
+    s->has_failed |= at == nullptr;
+    if (at == nullptr)
         return;
     record_encode(rec, at);
     buffer_added(&s->tombstones, record_bytes(rec));
@@ -260,8 +261,8 @@ static void story_take_map(struct story *s, const struct record *rec)
 {
     struct shard_map *map = allocator_alloc(s->allocator, sizeof *map);
     struct bytes text = rec->value;
-    s->has_failed |= map == NULL;
-    if (map != NULL && shard_text_take_map(&text, map))
+    s->has_failed |= map == nullptr;
+    if (map != nullptr && shard_text_take_map(&text, map))
         snprintf(s->owner, sizeof s->owner, "%s",
                  map->shards[map->owners[shard_slot_of(s->viewer.key)]].name);
     allocator_free(s->allocator, map);
@@ -271,9 +272,9 @@ static void story_take_map(struct story *s, const struct record *rec)
     story_pass_time(s, rewind_time_ms(s->watcher.rewind, rec->stamp));
     s->is_away = !s->is_away;
     s->seen = sight_of_key(&s->viewer);
-    if (s->seen.type != NULL && s->is_away)
+    if (s->seen.type != nullptr && s->is_away)
         buffer_printf(&log_lines_add(&s->lines, ms)->text, "moved to shard %s", s->owner);
-    else if (s->seen.type != NULL)
+    else if (s->seen.type != nullptr)
         story_tell_whole(s, story_add_change(s, ms, "moved to this shard: "));
 }
 
@@ -306,15 +307,15 @@ static void story_begin_span(struct story *s)
     s->base_stamp = s->viewer.now_ms = 0;
     s->owner[0] = '\0';
     buffer_truncate(&s->tombstones, 0);
-    if (s->viewer.store != NULL)
+    if (s->viewer.store != nullptr)
         store_free(s->viewer.store);
     s->viewer.store = store_new(s->allocator, s->present_ms);
-    s->has_failed |= s->viewer.store == NULL;
+    s->has_failed |= s->viewer.store == nullptr;
 }
 
 static void story_take_base(struct story *s, uint64_t stamp)
 {
-    const bool has_existed = s->seen.type != NULL && !s->is_away;
+    const bool has_existed = s->seen.type != nullptr && !s->is_away;
     const char *when = s->has_span ? "after a gap in the history: " : "when the history begins: ";
     stamp = stamp_greater(stamp, s->base_stamp);
     s->reads_base = false;
@@ -322,7 +323,7 @@ static void story_take_base(struct story *s, uint64_t stamp)
     s->is_away = story_slot_is_away(s);
     s->viewer.now_ms = rewind_time_ms(s->watcher.rewind, stamp);
     s->seen = sight_of_key(&s->viewer);
-    if (s->seen.type != NULL && !s->is_away)
+    if (s->seen.type != nullptr && !s->is_away)
         story_tell_whole(s, story_add_change(s, stamp_wall_ms(stamp), when));
     else if (has_existed)
         buffer_append_text(story_add_change(s, stamp_wall_ms(stamp), when), "the key is gone");
@@ -395,6 +396,6 @@ void story_close(struct story *s)
     log_lines_close(&s->lines);
     buffer_close(&s->item);
     buffer_close(&s->tombstones);
-    if (s->viewer.store != NULL)
+    if (s->viewer.store != nullptr)
         store_free(s->viewer.store);
 }

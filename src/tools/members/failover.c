@@ -23,7 +23,7 @@ static struct bytes port_of_member(const struct node_view *v, const char *name)
     if (strcmp(v->name, name) == 0)
         return remote_field(&v->remote, "leader_port");
     struct bytes port = info_text_word(node_view_peer(v, "name", name), "address");
-    while (memchr(port.data, ':', port.size) != NULL)
+    while (memchr(port.data, ':', port.size) != nullptr)
         bytes_take_until(&port, ':');
     return port;
 }
@@ -33,13 +33,13 @@ static int move_lead(struct survey *s)
     struct tool *t = s->tool;
     struct node_view *v = survey_view_of(s, s->member);
     bool is_chosen = s->member[0] != '\0';
-    if (v != NULL && remote_field_is(&v->remote, "leader_port", "0"))
+    if (v != nullptr && remote_field_is(&v->remote, "leader_port", "0"))
         return tool_fail(t, STATUS_FAILED, "%s cannot lead, because it has no --leader-port",
                          s->member);
-    v = v != NULL ? v : survey_led_view(s);
-    if (v == NULL || v->leader[0] == '\0')
+    v = v != nullptr ? v : survey_led_view(s);
+    if (v == nullptr || v->leader[0] == '\0')
         return tool_fail(t, STATUS_FAILED, "%s has no leader (%s status shows why)",
-                         v != NULL ? v->name : "the cluster", t->cli);
+                         v != nullptr ? v->name : "the cluster", t->cli);
     if (strcmp(v->leader, s->member) == 0) {
         printf("%s leads already\n", s->member);
         return 0;
@@ -65,8 +65,8 @@ static int run_failover(struct tool *t)
     int status = survey_check_words(t, 1, "the node that is to lead, or no argument");
     status = status != 0 ? status : survey_take(&s, t);
     if (status == 0)
-        status =
-            t->words[0] != NULL ? survey_find_member(&s, t->words[0]) : survey_keep_first_shard(&s);
+        status = t->words[0] != nullptr ? survey_find_member(&s, t->words[0])
+                                        : survey_keep_first_shard(&s);
     status = status != 0 ? status : move_lead(&s);
     survey_close(&s);
     return status;

@@ -51,7 +51,7 @@ static int take_then(const struct flag_use *use)
 
 static int take_seconds_as_ms(const struct flag_use *use)
 {
-    char *end = NULL;
+    char *end = nullptr;
     double seconds = strtod(use->value, &end);
     if (end == use->value || *end != '\0' || !(seconds >= 0 && seconds <= MOVE_SECONDS_MAX))
         return tool_misused(use->tool, "%s takes a number of seconds, such as 5", use->name);
@@ -103,17 +103,17 @@ static int refuse_side(const struct tool *t, const char *word)
     for (size_t i = 0; i < t->node_count; i++)
         snprintf(names + strlen(names), sizeof names - strlen(names), " %s", t->nodes[i].name);
     return tool_misused(t, "move: \"%s\" is neither redis://HOST nor one of the nodes%s",
-                        login_end != NULL ? login_end + 1 : word, names);
+                        login_end != nullptr ? login_end + 1 : word, names);
 }
 
 /* Returns the exit status. */
 static int read_side(struct order *o, const char *word, const char **side)
 {
     *side = word;
-    if (strstr(word, "://") != NULL)
+    if (strstr(word, "://") != nullptr)
         return 0;
     int status = tool_find_member(o->tool, word, &o->node);
-    if (status != 0 || o->node == NULL)
+    if (status != 0 || o->node == nullptr)
         return status != 0 ? status : refuse_side(o->tool, word);
     *side = o->node->address;
     return 0;
@@ -122,19 +122,19 @@ static int read_side(struct order *o, const char *word, const char **side)
 static int read_order(struct order *o)
 {
     const struct tool *t = o->tool;
-    const char *sides[2] = {NULL}, *first = t->nodes[0].name;
+    const char *sides[2] = {nullptr}, *first = t->nodes[0].name;
     struct upstream problem;
     size_t count = 0;
-    if (t->named != NULL)
+    if (t->named != nullptr)
         return tool_misused(t, "move takes no -n: name the node as FROM or TO");
     if (flags_read(o->tool, o) != 0)
         return STATUS_USAGE;
-    for (; t->words[count] != NULL; count++) {
+    for (; t->words[count] != nullptr; count++) {
         int status = read_side(o, t->words[count], &sides[count % 2]);
         if (status != 0)
             return status;
     }
-    if (count != 2 || (strstr(sides[0], "://") == NULL) == (strstr(sides[1], "://") == NULL))
+    if (count != 2 || (strstr(sides[0], "://") == nullptr) == (strstr(sides[1], "://") == nullptr))
         return tool_misused(t, "move takes FROM and TO: redis://HOST %s, or %s redis://HOST", first,
                             first);
     if (o->request.cancels && o->then[0] != '\0')

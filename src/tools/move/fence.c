@@ -40,7 +40,7 @@ const char *fence_save(struct remote *redis)
 {
     const struct upstream_reply a = remote_try(redis, "CONFIG REWRITE");
     if (a.kind == '+')
-        return NULL;
+        return nullptr;
     return bytes_equal(a.text, bytes_text(NO_CONFIG_FILE)) ? "it runs without a redis.conf"
                                                            : "its CONFIG REWRITE fails";
 }

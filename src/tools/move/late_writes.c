@@ -142,7 +142,7 @@ void late_writes_watch(struct move *m, bool was_open, bool is_saved)
     if (m->request.watch_ms > 0)
         move_say(m,
                  "Stop Redis now. Until then, this command reports late writes; Ctrl-C ends it.");
-    for (;; poll(NULL, 0, LOOK_MS)) {
+    for (;; poll(nullptr, 0, LOOK_MS)) {
         if (!look(m, &w)) {
             move_say(m, "The fence was lifted: Redis accepts writes again.");
             break;

@@ -106,12 +106,12 @@ static void out_begin(struct move *m)
         remote_fail(m->node, STATUS_FAILED, "the state has changed since the check");
     m->steps.deletions[0] = '\0'; /* the check has announced them */
     m->unfenced = move_read_note(m).unfenced;
-    if (mirror_failure(&m->mirror) == NULL)
+    if (mirror_failure(&m->mirror) == nullptr)
         move_sources_save(m->node);
     /* The node refuses the new fence if the earlier run has switched. */
-    if (mirror_failure(&m->mirror) == NULL && move_state_is(m, "fenced") && close_cluster(m))
+    if (mirror_failure(&m->mirror) == nullptr && move_state_is(m, "fenced") && close_cluster(m))
         remote_run(m->node, "TRANSFER OPEN %" PRIu64, m->run);
-    if (mirror_failure(&m->mirror) != NULL)
+    if (mirror_failure(&m->mirror) != nullptr)
         return;
     if (!m->has_begun)
         m->known_writes = write_calls_count(m->redis);
@@ -158,14 +158,14 @@ static const char *out_switch_over(struct move *m)
     m->is_switched = mirror_is_intact(&m->mirror) && remote_run(m->node, "TRANSFER SWITCH");
     if (!m->is_switched)
         reopen_cluster(m);
-    return NULL;
+    return nullptr;
 }
 
 int64_t move_out_save_rules(struct remote *redis)
 {
     if (fields_is(remote_try(redis, "INFO persistence").text, "aof_enabled", "1"))
         return 0;
-    remote_ask(redis, "CONFIG GET save", 0, NULL);
+    remote_ask(redis, "CONFIG GET save", 0, nullptr);
     if (remote_read_any(redis).number != 2)
         return -1;
     remote_read(redis, '$');

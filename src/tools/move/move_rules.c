@@ -40,15 +40,15 @@ static const struct rule {
     enum action action;
     const char *reason;
 } RULES[] = {
-    {IN, NULL, OTHER_FENCE, REFUSE,
+    {IN, nullptr, OTHER_FENCE, REFUSE,
      "another move has fenced Redis, so its data may be stale. To open it, add --cancel"},
-    {IN, NULL, MARKED, REFUSE,
+    {IN, nullptr, MARKED, REFUSE,
      "Redis has only the incomplete copy of a move to it. To go on with that move, swap FROM and "
      "TO. To give it up, add --cancel"},
-    {IN, "filling", SAME | NAMED, RESUME, NULL},
-    {IN, "filling", NO_NOTE, REPLACE, NULL},
+    {IN, "filling", SAME | NAMED, RESUME, nullptr},
+    {IN, "filling", NO_NOTE, REPLACE, nullptr},
     {IN, "filling", ANY, REPLACE, MAY_BE_NEWEST},
-    {IN, "switched", FORCED, REPLACE, NULL},
+    {IN, "switched", FORCED, REPLACE, nullptr},
     {IN, "switched", ABANDONED, REFUSE,
      "a move into this cluster has switched, and another copy would delete the writes since then. "
      "If that move was interrupted, redirect the applications, and add --retire. If it was a "
@@ -57,10 +57,10 @@ static const struct rule {
      "a move from another address has switched, and another copy would delete the writes since "
      "then. If that move was a rehearsal, first end it with --cancel"},
     {IN, "fenced", ANY, REFUSE, "a move out of this cluster is not complete. End it with --cancel"},
-    {IN, NULL, ABANDONED | IN_USE, REFUSE,
+    {IN, nullptr, ABANDONED | IN_USE, REFUSE,
      "this cluster has moved from that Redis, so another copy would delete the writes since then. "
      "To give up those writes, add --flush --force"},
-    {IN, NULL, ANY, REPLACE, NULL},
+    {IN, nullptr, ANY, REPLACE, nullptr},
 
     {BACK, "filling", ANY, REFUSE,
      "the cluster has only the incomplete copy of a move into it. To go on with that move, swap "
@@ -69,29 +69,29 @@ static const struct rule {
      "a move out of this cluster has switched, so its data is stale. Redirect the applications to "
      "Redis, and add --retire. If Redis has lost the data, --cancel opens the cluster as it was at "
      "the switch"},
-    {BACK, NULL, ONLY_COPY, RESUME, NULL},
-    {BACK, NULL, MARKED, REPLACE,
+    {BACK, nullptr, ONLY_COPY, RESUME, nullptr},
+    {BACK, nullptr, MARKED, REPLACE,
      "another client has written to it since the last copy began, or one side has restarted, so "
      "it may have the newest data"},
     {BACK, "fenced", ANY, REPLACE,
      "the last run stopped just before the switch, so clients may have written to it since"},
-    {BACK, NULL, ANY, REPLACE, NULL},
+    {BACK, nullptr, ANY, REPLACE, nullptr},
 
-    {RETIRE_IN, NULL, MARKED, REFUSE,
+    {RETIRE_IN, nullptr, MARKED, REFUSE,
      "the way back has begun; swap FROM and TO, and leave out --retire"},
-    {RETIRE_IN, "switched", NAMED, GO, NULL},
-    {RETIRE_IN, NULL, ANY, REFUSE, HAS_NOT_SWITCHED},
+    {RETIRE_IN, "switched", NAMED, GO, nullptr},
+    {RETIRE_IN, nullptr, ANY, REFUSE, HAS_NOT_SWITCHED},
 
-    {RETIRE_BACK, "left", SAME, GO, NULL},
+    {RETIRE_BACK, "left", SAME, GO, nullptr},
     {RETIRE_BACK, "left", ANY, REFUSE,
      "Redis has restarted since the switch, or is another server. Check its data before you stop "
      "the nodes. If it has lost the data, --cancel opens the cluster as it was at the switch"},
-    {RETIRE_BACK, NULL, ANY, REFUSE, HAS_NOT_SWITCHED},
+    {RETIRE_BACK, nullptr, ANY, REFUSE, HAS_NOT_SWITCHED},
 
-    {CANCEL, "filling", SAME, RESUME, NULL},
-    {CANCEL, "filling", NO_NOTE, GO, NULL},
+    {CANCEL, "filling", SAME, RESUME, nullptr},
+    {CANCEL, "filling", NO_NOTE, GO, nullptr},
     {CANCEL, "filling", ANY, REPLACE, MAY_BE_NEWEST},
-    {CANCEL, NULL, ANY, GO, NULL}};
+    {CANCEL, nullptr, ANY, GO, nullptr}};
 
 static unsigned read_signs(struct move *m)
 {
@@ -119,7 +119,7 @@ static const struct rule *find_rule(const struct move *m, unsigned signs)
     enum task task = q->is_inward ? (q->retires ? RETIRE_IN : IN) : q->retires ? RETIRE_BACK : BACK;
     const struct rule *r = RULES;
     while (r->task != (q->cancels ? CANCEL : task) || (r->signs & ~signs) != 0 ||
-           (r->state != NULL && !move_state_is(m, r->state)))
+           (r->state != nullptr && !move_state_is(m, r->state)))
         r++;
     return r;
 }
@@ -132,7 +132,7 @@ static const char *way_to_delete(struct move *m, bool is_back)
     bool is_closed = is_back ? fence_run(m->redis) != 0 : move_state_is(m, "left");
     return is_closed
                ? "--cancel opens it with this data. If the data must go, then send it FLUSHALL"
-               : NULL;
+               : nullptr;
 }
 
 bool move_would_replace(struct move *m)
@@ -172,10 +172,10 @@ bool move_judge(struct move *m)
     unsigned signs = read_signs(m);
     const struct rule *r = find_rule(m, signs);
     bool is_back = r->task == BACK, flushes = m->request.flushes;
-    if (r->task != CANCEL && mirror_failure(&m->mirror) != NULL)
+    if (r->task != CANCEL && mirror_failure(&m->mirror) != nullptr)
         return false;
     if (r->action == REFUSE)
-        steps_object(&m->steps, STATUS_FAILED, NULL, "%s", r->reason);
+        steps_object(&m->steps, STATUS_FAILED, nullptr, "%s", r->reason);
     if (r->action == REFUSE || r->action == GO)
         return r->action == GO;
     m->replaces_switched = r->task == IN && move_state_is(m, "switched");

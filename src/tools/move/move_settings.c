@@ -67,7 +67,7 @@ static size_t read_sync_of_redis(struct move *m)
 {
     struct remote *redis = m->redis;
     const bool appends = fields_is(remote_try(redis, "INFO persistence").text, "aof_enabled", "1");
-    remote_ask(redis, "CONFIG GET appendfsync", 0, NULL);
+    remote_ask(redis, "CONFIG GET appendfsync", 0, nullptr);
     const struct upstream_reply a = remote_read_any(redis);
     if (a.kind == '*' && a.number == 2) {
         remote_read(redis, '$');

@@ -27,15 +27,15 @@ static void read_endpoint(struct endpoint *e, struct bytes url)
     snprintf(e->host, sizeof e->host, "%.*s", (int)url.size - has_brackets,
              has_brackets ? url.data + 1 : url.data);
     char *colon = strrchr(e->host, ':');
-    e->port = colon != NULL ? colon + 1 + strspn(colon + 1, "0") : "";
-    if (colon != NULL)
+    e->port = colon != nullptr ? colon + 1 + strspn(colon + 1, "0") : "";
+    if (colon != nullptr)
         colon[has_brackets && colon > e->host ? -1 : 0] = '\0';
 }
 
 /* By default, Redis listens on both loopback addresses. */
 static const char *numeric_host(const struct addrinfo *a, char text[UPSTREAM_TEXT_BYTES])
 {
-    if (getnameinfo(a->ai_addr, a->ai_addrlen, text, UPSTREAM_TEXT_BYTES, NULL, 0,
+    if (getnameinfo(a->ai_addr, a->ai_addrlen, text, UPSTREAM_TEXT_BYTES, nullptr, 0,
                     NI_NUMERICHOST) != 0)
         return "";
     return strcmp(text, "::1") == 0 ? "127.0.0.1" : text;
@@ -44,14 +44,14 @@ static const char *numeric_host(const struct addrinfo *a, char text[UPSTREAM_TEX
 static bool share_an_address(const char *host, const char *other_host)
 {
     const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
-    struct addrinfo *ours = NULL, *theirs = NULL;
+    struct addrinfo *ours = nullptr, *theirs = nullptr;
     char one[UPSTREAM_TEXT_BYTES], other[UPSTREAM_TEXT_BYTES];
     bool shares = false;
-    if (getaddrinfo(host, NULL, &hints, &ours) != 0)
+    if (getaddrinfo(host, nullptr, &hints, &ours) != 0)
         return false;
-    if (getaddrinfo(other_host, NULL, &hints, &theirs) == 0) {
-        for (const struct addrinfo *a = ours; a != NULL; a = a->ai_next) {
-            for (const struct addrinfo *b = theirs; b != NULL; b = b->ai_next)
+    if (getaddrinfo(other_host, nullptr, &hints, &theirs) == 0) {
+        for (const struct addrinfo *a = ours; a != nullptr; a = a->ai_next) {
+            for (const struct addrinfo *b = theirs; b != nullptr; b = b->ai_next)
                 shares |= strcmp(numeric_host(a, one), numeric_host(b, other)) == 0;
         }
         freeaddrinfo(theirs);

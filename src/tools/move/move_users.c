@@ -84,7 +84,7 @@ static void warn_of_user(struct user_lists *l, const struct remote *side, struct
 
 static void run_out_of_memory(struct user_lists *l)
 {
-    steps_object(&l->m->steps, STATUS_FAILED, NULL, "this program is out of memory");
+    steps_object(&l->m->steps, STATUS_FAILED, nullptr, "this program is out of memory");
 }
 
 /* --- reading ---------------------------------------------------------------------------------- */
@@ -97,14 +97,14 @@ static void take_user(struct user_lists *l, struct user_table *table, struct byt
     struct rule_error error = {.is_out_of_memory = true};
     char problem[USER_ERROR_BYTES];
     struct bytes name = bytes_take_until(&line, ' ');
-    if (user_table_find(table, name) != NULL || (table != &l->stored && is_skipped(m, name)))
+    if (user_table_find(table, name) != nullptr || (table != &l->stored && is_skipped(m, name)))
         return;
     if (stored_lines_take_replaces(&line) != 0) /* `of_files` has it, and the node keeps it */
         return;
     struct user *u = user_new(&m->allocator, name, USER_STORED);
-    if (u != NULL && has_all_channels)
+    if (u != nullptr && has_all_channels)
         user_begin_with_all_channels(u);
-    if (u != NULL && user_apply_line(u, &m->users.comparison->commands, line, &error)) {
+    if (u != nullptr && user_apply_line(u, &m->users.comparison->commands, line, &error)) {
         if (!user_table_add(table, u))
             run_out_of_memory(l);
         return;
@@ -133,7 +133,7 @@ static bool read_redis_users(struct user_lists *l)
     struct bytes version = fields_text(remote_try(redis, "INFO server").text, "redis_version");
     bytes_parse_u64(bytes_take_until(&version, '.'), &major);
     bytes_parse_u64(bytes_take_until(&version, '.'), &minor);
-    remote_ask(redis, "ACL LIST", 0, NULL);
+    remote_ask(redis, "ACL LIST", 0, nullptr);
     struct upstream_reply a = remote_read_any(redis);
     for (int64_t left = a.kind == '*' ? a.number : 0; left > 0 && redis->status == 0; left--) {
         struct bytes line = remote_read(redis, '$').text;
@@ -150,21 +150,21 @@ static const char *find_loss(const struct user_lists *l, const struct user *from
                              const struct user *to)
 {
     if (!user_comparison_may_log_in(from))
-        return NULL;
-    if (to == NULL || !to->is_on)
-        return to == NULL ? "is missing" : "is off";
+        return nullptr;
+    if (to == nullptr || !to->is_on)
+        return to == nullptr ? "is missing" : "is off";
     if (!user_comparison_keeps_passwords(from, to))
         return from->nopass ? "needs a password, unlike that of the source"
                             : "lacks a password that the source accepts";
     return user_comparison_keeps_rights(l->m->users.comparison, from, to)
-               ? NULL
+               ? nullptr
                : "lacks rights that it has at the source";
 }
 
 static void warn_of_gain(struct user_lists *l, const struct user *from, const struct user *to)
 {
     char shown[SHOWN_NAME_BYTES];
-    if (l->is_check && find_loss(l, to, from) != NULL)
+    if (l->is_check && find_loss(l, to, from) != nullptr)
         move_say(l->m, "Warning: the user \"%s\" of %s allows logins or rights that %s does not.",
                  show_name(to->name, shown), l->m->mirror.target.name, l->m->mirror.source.name);
 }
@@ -178,7 +178,7 @@ static void compare_default(struct user_lists *l)
     struct user *ours = user_table_find(&l->of_files, bytes_text(USER_DEFAULT));
     const char *password = m->request.node.password, *login = m->request.node.user;
     uint8_t digest[USER_DIGEST_BYTES];
-    if (theirs == NULL || ours == NULL)
+    if (theirs == nullptr || ours == nullptr)
         return;
     SHA256((const uint8_t *)password, strlen(password), digest);
     bool is_hidden = password[0] != '\0' &&
@@ -192,9 +192,9 @@ static void compare_default(struct user_lists *l)
     ours->nopass |= l->node.is_open && theirs->nopass;
     const struct user *from = in ? theirs : ours, *to = in ? ours : theirs;
     const char *loss = find_loss(l, from, to);
-    if (loss == NULL && to->nopass && from->is_on && user_password_count(from) > 0)
+    if (loss == nullptr && to->nopass && from->is_on && user_password_count(from) > 0)
         loss = "has no password, so it answers AUTH with an error";
-    if (loss == NULL)
+    if (loss == nullptr)
         warn_of_gain(l, from, to);
     else
         warn_of_user(l, &m->mirror.target, to->name, loss,
@@ -208,7 +208,7 @@ static void compare_default(struct user_lists *l)
 static const struct user *find_at_node(const struct user_lists *l, struct bytes name)
 {
     const struct user *u = user_table_find(&l->of_files, name);
-    return u != NULL ? u : user_table_find(&l->stored, name);
+    return u != nullptr ? u : user_table_find(&l->stored, name);
 }
 
 /* Without stored users, the operator keeps those of both sides by hand. */
@@ -228,23 +228,25 @@ static void compare_at_redis(struct user_lists *l, struct bytes name)
         return;
     const struct user *ours = find_at_node(l, name), *theirs = user_table_find(&l->redis, name);
     const char *loss = find_loss(l, ours, theirs);
-    if (loss != NULL)
+    if (loss != nullptr)
         report_at_redis(l, name, loss, "Give Redis its line of the node's ACL LIST");
-    else if (ours == NULL && theirs != NULL && bytes_equal(name, bytes_text(m->request.redis.user)))
+    else if (ours == nullptr && theirs != nullptr &&
+             bytes_equal(name, bytes_text(m->request.redis.user)))
         warn_of_gain(l, ours, theirs); /* the move needs this one */
-    else if (find_loss(l, theirs, ours) != NULL)
+    else if (find_loss(l, theirs, ours) != nullptr)
         report_at_redis(l, name,
-                        ours == NULL ? "can log in, but the cluster has deleted it, or never had it"
-                                     : "allows logins or rights that the cluster does not",
-                        ours == NULL ? "Delete it in Redis, its replicas and their files"
-                                     : "Change it in Redis, its replicas and their files");
+                        ours == nullptr
+                            ? "can log in, but the cluster has deleted it, or never had it"
+                            : "allows logins or rights that the cluster does not",
+                        ours == nullptr ? "Delete it in Redis, its replicas and their files"
+                                        : "Change it in Redis, its replicas and their files");
 }
 
 static void compare_way_back(struct user_lists *l)
 {
     const struct user_table *tables[] = {&l->of_files, &l->stored, &l->redis};
     for (size_t i = 0; i < sizeof tables / sizeof tables[0]; i++) {
-        for (const struct user *u = tables[i]->oldest; u != NULL; u = u->newer)
+        for (const struct user *u = tables[i]->oldest; u != nullptr; u = u->newer)
             compare_at_redis(l, u->name);
     }
 }
@@ -297,17 +299,17 @@ static void plan_user(struct user_lists *l, const struct user *u)
     struct move *m = l->m;
     const struct user *of_file = user_table_find(&l->of_files, u->name);
     struct user *stored = user_table_find(&l->stored, u->name);
-    if (of_file != NULL) {
+    if (of_file != nullptr) {
         const char *loss = find_loss(l, u, of_file);
-        if (loss != NULL)
+        if (loss != nullptr)
             warn_of_user(l, m->node, u->name, loss, "Change or delete it in the nodes' files");
         else
             warn_of_gain(l, u, of_file);
-    } else if (stored != NULL && has_equal_rules(l, u, stored)) {
+    } else if (stored != nullptr && has_equal_rules(l, u, stored)) {
         follow_user(l, u->name);
-    } else if (stored == NULL || drop_stored(l, stored, "differs from that of Redis")) {
+    } else if (stored == nullptr || drop_stored(l, stored, "differs from that of Redis")) {
         struct user *copy = user_copy(u);
-        if (copy == NULL || !user_table_add(&l->stored, copy))
+        if (copy == nullptr || !user_table_add(&l->stored, copy))
             run_out_of_memory(l);
         /* Until the switch, the operator could still store another user of this name. */
         if (!l->is_check)
@@ -319,14 +321,14 @@ static void plan_user(struct user_lists *l, const struct user *u)
 /* The logins of gateway tokens stay: applications need them after the switch. */
 static void plan_way_in(struct user_lists *l)
 {
-    for (struct user *u = l->stored.oldest, *next; u != NULL; u = next) {
+    for (struct user *u = l->stored.oldest, *next; u != nullptr; u = next) {
         next = u->newer;
-        if (user_table_find(&l->redis, u->name) == NULL && !is_skipped(l->m, u->name) &&
+        if (user_table_find(&l->redis, u->name) == nullptr && !is_skipped(l->m, u->name) &&
             !token_is_login(u->name) &&
             (l->is_check || key_names_has(&l->m->users.followed, u->name)))
             drop_stored(l, u, "is not in Redis, which may have deleted it");
     }
-    for (const struct user *u = l->redis.oldest; u != NULL; u = u->newer) {
+    for (const struct user *u = l->redis.oldest; u != nullptr; u = u->newer) {
         if (!is_default_name(u->name))
             plan_user(l, u);
     }
@@ -342,11 +344,11 @@ static void list_stored(struct user_lists *l, struct buffer *list)
 {
     size_t count = 0;
     const struct user **sorted = (const struct user **)calloc(l->stored.count + 1, sizeof(void *));
-    if (sorted == NULL) {
+    if (sorted == nullptr) {
         run_out_of_memory(l);
         return;
     }
-    for (const struct user *u = l->stored.oldest; u != NULL; u = u->newer)
+    for (const struct user *u = l->stored.oldest; u != nullptr; u = u->newer)
         sorted[count++] = u;
     qsort((void *)sorted, count, sizeof(void *), order_by_name);
     for (size_t i = 0; i < count; i++) {
@@ -429,9 +431,9 @@ static void compare_users(struct move *m, bool is_check)
     struct user_lists l = {.m = m, .is_check = is_check};
     if (skips_all(m))
         return;
-    if (m->users.comparison == NULL) {
+    if (m->users.comparison == nullptr) {
         m->users.comparison = calloc(1, sizeof *m->users.comparison);
-        if (m->users.comparison == NULL) {
+        if (m->users.comparison == nullptr) {
             run_out_of_memory(&l);
             return;
         }

@@ -42,10 +42,10 @@ static uint64_t check_some_values(struct move *m, uint64_t cursor, uint64_t limi
     bool fits = true;
     for (int64_t left = remote_scan(r, "SCAN", &cursor); left > 0 && r->status == 0; left--)
         fits &= key_names_add(&page, remote_read(r, '$').text) >= 0;
-    for (const struct key_name *at = page.first; at != NULL;)
+    for (const struct key_name *at = page.first; at != nullptr;)
         remote_ask(r, "MEMORY USAGE", 3,
                    (struct bytes[]){key_names_next(&at), bytes_text("SAMPLES"), bytes_text("0")});
-    for (const struct key_name *at = page.first; at != NULL;) {
+    for (const struct key_name *at = page.first; at != nullptr;) {
         struct bytes name = key_names_next(&at);
         struct upstream_reply a = remote_read_any(r);
         if (a.kind == ':' && (uint64_t)a.number > limit)
@@ -53,7 +53,7 @@ static uint64_t check_some_values(struct move *m, uint64_t cursor, uint64_t limi
     }
     if (!fits)
         remote_fail(r, STATUS_FAILED, "this program is out of memory");
-    for (const struct key_name *at = large.first; at != NULL;)
+    for (const struct key_name *at = large.first; at != nullptr;)
         check_value(m, key_names_next(&at), limit);
     key_names_clear(&page);
     key_names_clear(&large);
@@ -63,7 +63,7 @@ static uint64_t check_some_values(struct move *m, uint64_t cursor, uint64_t limi
 void move_check_values(struct move *m)
 {
     uint64_t limit, database, keys, cursor = 0;
-    remote_ask(m->node, "CONFIG GET proto-max-bulk-len", 0, NULL);
+    remote_ask(m->node, "CONFIG GET proto-max-bulk-len", 0, nullptr);
     if (remote_read_any(m->node).number != 2)
         return;
     remote_read(m->node, '$');

@@ -17,11 +17,12 @@ void new_address_find(struct tool *t, const struct tool_node *node, struct bytes
     uint64_t own = remote_number(&r, "leader_port"), port = 0;
     const bool is_forwarded = own != 0 && leader_port_way_of(&r) == LEADER_PORT_FORWARDED;
     if (own != 0)
-        port = is_forwarded ? strtoull(r.address.port, NULL, 10) : leader_port_find_reachable(&r);
+        port =
+            is_forwarded ? strtoull(r.address.port, nullptr, 10) : leader_port_find_reachable(&r);
     /* The tool's own password proves nothing: it also has one for an open node beside it. */
     const bool needs_login = r.status == 0 && r.address.password[0] != '\0' &&
                              protection_find(&r.address, r.name) == PROTECTION_LOGIN;
-    const char *scheme = r.address.ca != NULL ? "rediss" : "redis";
+    const char *scheme = r.address.ca != nullptr ? "rediss" : "redis";
     const char *login = needs_login ? LOGIN_FORM : "";
     if (r.status != 0)
         snprintf(words, NEW_ADDRESS_BYTES, "a leader port (%s status lists them)", t->cli);

@@ -25,8 +25,8 @@ void protection_check(struct steps *steps, const struct upstream_address *redis,
     if ((redis->password[0] == '\0' && redis->user[0] == '\0') ||
         protection_find(node, node_name) != PROTECTION_NONE)
         return;
-    if (node->password != NULL && node->password[0] != '\0')
-        steps_object(steps, STATUS_FAILED, NULL,
+    if (node->password != nullptr && node->password[0] != '\0')
+        steps_object(steps, STATUS_FAILED, nullptr,
                      "%s has a password, but %s runs without the one in KV_PASSWORD_FILE "
                      "(restart the nodes with that variable)",
                      redis->url, node_name);

@@ -44,7 +44,7 @@ static void print_address(struct bytes host, uint64_t port, char address[ADDRESS
     char plain[ADDRESS_HOST_BYTES + 1];
     snprintf(plain, sizeof plain, "%.*s", (int)host.size, host.data);
     for (char *at = plain; *at != '\0'; at++)
-        *at = isalnum((uint8_t)*at) || strchr(".:_-", *at) != NULL ? *at : '?';
+        *at = isalnum((uint8_t)*at) || strchr(".:_-", *at) != nullptr ? *at : '?';
     address_text(plain, (uint16_t)port, address);
 }
 
@@ -99,7 +99,7 @@ uint64_t redis_replicas_silent(const struct move *m, char *address)
     for (uint64_t i = 0; i < fields_number(info, "connected_slaves"); i++) {
         struct bytes line = listed_replica(info, i);
         count += info_text_pair(line, "lag") >= SILENT_S &&
-                 read_address(line, address != NULL ? address : own);
+                 read_address(line, address != nullptr ? address : own);
     }
     return count;
 }
@@ -132,7 +132,7 @@ static void object_to_lost_replicas(struct move *m)
         (note.process != move_process_of(&m->redis->info) &&
          !remote_field_is(m->node, "other", m->redis->name)))
         return;
-    for (char *at = note.seen, *end; (end = strchr(at, ',')) != NULL; at = end + 1) {
+    for (char *at = note.seen, *end; (end = strchr(at, ',')) != nullptr; at = end + 1) {
         *end = '\0';
         if (!has_address(listed, at))
             steps_object(&m->steps, STATUS_FAILED, m->redis->name,
@@ -170,7 +170,7 @@ bool redis_replicas_have_fenced_primary(const struct move *m, struct bytes info)
 static void connect_to_replica(struct move *m, struct remote *r, struct bytes address)
 {
     char url[UPSTREAM_TEXT_BYTES];
-    snprintf(url, sizeof url, "redis%s://%.*s", m->request.redis.ca != NULL ? "s" : "",
+    snprintf(url, sizeof url, "redis%s://%.*s", m->request.redis.ca != nullptr ? "s" : "",
              (int)address.size, address.data);
     remote_init(r, r->address.url, &m->allocator);
     if (upstream_parse_address(&r->io, url, &r->address) != 0 || m->request.skips_replicas)
@@ -259,7 +259,7 @@ void redis_replicas_check(struct move *m)
         return;
     struct walk w = {check_replica, .primary = remote_try(m->redis, "INFO replication").text};
     if (!walk_replicas(m, &w))
-        steps_object(&m->steps, STATUS_FAILED, NULL, REDIS_REPLICAS_UNFENCED);
+        steps_object(&m->steps, STATUS_FAILED, nullptr, REDIS_REPLICAS_UNFENCED);
 }
 
 bool redis_replicas_fence(struct move *m)

@@ -5,7 +5,7 @@
 void user_comparison_init(struct user_comparison *c, struct remote *redis)
 {
     command_index_init(&c->commands, command_tables);
-    remote_ask(redis, "COMMAND LIST", 0, NULL);
+    remote_ask(redis, "COMMAND LIST", 0, nullptr);
     struct upstream_reply a = remote_read_any(redis);
     for (size_t i = 0; i < COMMAND_COUNT_MAX; i++)
         c->is_in_redis[i] = a.kind != '*';
@@ -14,9 +14,9 @@ void user_comparison_init(struct user_comparison *c, struct remote *redis)
         struct bytes parent = bytes_take_until(&rest, '|');
         const struct command *row =
             command_find_original(&c->commands, parent.size > 0 ? parent : name);
-        if (row != NULL && row->subcommands != NULL)
+        if (row != nullptr && row->subcommands != nullptr)
             row = subcommand_find(row, rest);
-        if (row != NULL)
+        if (row != nullptr)
             c->is_in_redis[row->number] = true;
     }
     /* Its categories differ between the versions of Redis. */
@@ -25,7 +25,7 @@ void user_comparison_init(struct user_comparison *c, struct remote *redis)
 
 bool user_comparison_may_log_in(const struct user *u)
 {
-    return u != NULL && u->is_on && (u->nopass || user_password_count(u) > 0);
+    return u != nullptr && u->is_on && (u->nopass || user_password_count(u) > 0);
 }
 
 bool user_comparison_has_digest(const struct user *u, const uint8_t digest[USER_DIGEST_BYTES])
@@ -80,8 +80,8 @@ bool user_comparison_keeps_rights(const struct user_comparison *c, const struct 
                 keeps_patterns(from, to, i, SELECTOR_CHANNELS);
     for (size_t i = 0; keeps && i < c->commands.row_count; i++) {
         const struct command *row = &c->commands.rows[i];
-        keeps = row->name == NULL || !c->is_in_redis[row->number] || !user_has_command(from, row) ||
-                user_has_command(to, row);
+        keeps = row->name == nullptr || !c->is_in_redis[row->number] ||
+                !user_has_command(from, row) || user_has_command(to, row);
     }
     return keeps || to->unlimited;
 }

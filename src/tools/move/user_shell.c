@@ -16,7 +16,7 @@ static const char then_check_sh[] = {
 struct user_shell user_shell_of(const struct tool *t)
 {
     const char *text = getenv("SIMPLE_KV_SHELL");
-    bool is_outside = text != NULL && text[0] == ':';
+    bool is_outside = text != nullptr && text[0] == ':';
     return (struct user_shell){t, is_outside, bytes_text(is_outside ? text + 1 : "")};
 }
 
@@ -34,8 +34,8 @@ static int run_bash(const struct user_shell *s, char *script)
     posix_spawnattr_setsigdefault(&attributes, &ignored);
     posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSIGDEF);
     container_toggle_limits(s->tool);
-    int error = posix_spawnp(&child, name, NULL, &attributes,
-                             (char *[]){name, option, script, NULL}, environ);
+    int error = posix_spawnp(&child, name, nullptr, &attributes,
+                             (char *[]){name, option, script, nullptr}, environ);
     container_toggle_limits(s->tool);
     posix_spawnattr_destroy(&attributes);
     if (error != 0 || waitpid(child, &status, 0) != child)
@@ -49,8 +49,8 @@ static int leave_script(const struct user_shell *s, const char *script)
     char path[PATH_MAX];
     snprintf(path, sizeof path, "%s/script", tool_temporary_directory());
     FILE *file = fopen(path, "we");
-    bool is_written = file != NULL && fputs(script, file) >= 0;
-    if (file == NULL || fclose(file) != 0 || !is_written)
+    bool is_written = file != nullptr && fputs(script, file) >= 0;
+    if (file == nullptr || fclose(file) != 0 || !is_written)
         return tool_cannot_copy(s->tool, "the command of --then", errno, "");
     return USER_SHELL_PENDING;
 }

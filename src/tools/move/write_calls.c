@@ -13,7 +13,7 @@ struct write_calls write_calls_count(struct remote *redis)
 {
     struct write_calls calls = {0};
     remote_query(redis, "INFO commandstats");
-    remote_ask(redis, "ACL CAT write", 0, NULL);
+    remote_ask(redis, "ACL CAT write", 0, nullptr);
     struct upstream_reply list = remote_read_any(redis);
     calls.all = list.kind == '*' && redis->status == 0;
     for (int64_t i = 0; list.kind == '*' && i < list.number; i++) {

@@ -21,7 +21,7 @@ static int take_map_of_node(struct reshard *r, struct remote *node)
         return tool_complain(r->tool, r->tool->node, node);
     if (shard_text_take_map(&reply.text, &r->map))
         return 0;
-    return steps_object(&r->steps, STATUS_FAILED, NULL,
+    return steps_object(&r->steps, STATUS_FAILED, nullptr,
                         "%s is in no shard. First run `simple-kv init --shard HOST…` on each "
                         "member, and `simple-kv join` on these hosts. With --dir, also restart "
                         "each member",
@@ -84,7 +84,7 @@ int reshard_check_maps_agree(struct reshard *r)
     remote_query(n, "INFO everything");
     if (!has_grown && remote_number(n, "shards_nodes_disagreeing") == 0)
         return reshard_take_failure(r, n);
-    return steps_object(&r->steps, STATUS_FAILED, NULL,
+    return steps_object(&r->steps, STATUS_FAILED, nullptr,
                         "no slot has moved, but the nodes list different shards. After `simple-kv "
                         "init --shard`, first run `simple-kv join` on all new machines. Then "
                         "repeat this command on one of them. If you have given a shard up, run "

@@ -48,7 +48,7 @@ static void await_disk(struct remote *target)
     remote_query(target, "INFO"); /* CONFIG is often renamed */
     if (remote_number(target, "aof_enabled") == 0 || remote_field_is(target, "fsync", "no"))
         return;
-    remote_ask(target, "WAITAOF 1 0 30000", 0, NULL);
+    remote_ask(target, "WAITAOF 1 0 30000", 0, nullptr);
     remote_read(target, '*');
     if (remote_read(target, ':').number != 1)
         remote_fail(target, STATUS_SERVER, "its disk has not confirmed the copies within 30 s");
@@ -153,7 +153,7 @@ static bool pause_and_give(struct slot_move *move)
     mirror_last_round(m);
     follow_users(move);
     if (mirror_is_intact(m) && hold_other_shards(move, most_ms + HOLD_SPARE_MS)) {
-        remote_ask(&m->tracker, "RESHARD GIVE", 0, NULL);
+        remote_ask(&m->tracker, "RESHARD GIVE", 0, nullptr);
         if (remote_read(&m->tracker, ':').number == 1)
             return true;
     }
@@ -167,10 +167,10 @@ static int explain_long_pause(const struct slot_move *move)
 {
     const struct mirror *m = &move->mirror;
     if (m->copier.large.count > 0)
-        steps_object(&move->r->steps, STATUS_FAILED, NULL,
+        steps_object(&move->r->steps, STATUS_FAILED, nullptr,
                      "a key that changes is copied whole, and \"%s\" has %" PRIu64 " KiB",
                      m->copier.large.largest, m->copier.large.largest_bytes >> 10);
-    return steps_object(&move->r->steps, STATUS_FAILED, NULL,
+    return steps_object(&move->r->steps, STATUS_FAILED, nullptr,
                         "the writes of shard %s could wait for more than %" PRIu64
                         " ms: the last round took %" PRIu64 " ms for %" PRIu64
                         " keys. Raise --max-pause, or wait until clients write less",
@@ -229,7 +229,7 @@ static int hand_over(struct reshard *r, uint32_t first)
     copy_slots_once(&move);
     for (uint32_t i = 0; i < PAUSES_MAX && !given && catch_up_with_writes(&move); i++)
         given = pause_and_give(&move);
-    if (mirror_failure(m) != NULL)
+    if (mirror_failure(m) != nullptr)
         status = reshard_take_failure(r, mirror_failure(m));
     else if (!given && !m->is_void)
         status = explain_long_pause(&move);

@@ -22,7 +22,7 @@ static uint32_t index_of_removed(const struct reshard *r)
 static bool runs_in_chart(const struct reshard *r)
 {
     const char *service = strstr(r->map.nodes[0].host, "-nodes.");
-    return r->lacks_members_file && service != NULL && strstr(service, ".svc.") != NULL;
+    return r->lacks_members_file && service != nullptr && strstr(service, ".svc.") != nullptr;
 }
 
 /* A shard may be stopped after an earlier run, or may never have started. If the others then show that it has slots after all,
@@ -48,8 +48,9 @@ static int refuse_unknown_shard(struct reshard *r)
     buffer_truncate(&r->page, 0);
     for (uint32_t i = 0; i < r->map.shard_count; i++)
         buffer_printf(&r->page, "%s%s", i > 0 ? ", " : "", r->map.shards[i].name);
-    return steps_object(&r->steps, STATUS_USAGE, NULL, "there is no shard %s; expected one of %.*s",
-                        shown, (int)buffer_size(&r->page), buffer_bytes(&r->page).data);
+    return steps_object(&r->steps, STATUS_USAGE, nullptr,
+                        "there is no shard %s; expected one of %.*s", shown,
+                        (int)buffer_size(&r->page), buffer_bytes(&r->page).data);
 }
 
 /* Returns the shard with the fewest slots that may get some, or map.shard_count. */
@@ -93,7 +94,7 @@ static int check_other_databases(struct reshard *r, struct remote *n)
     for (struct bytes info = buffer_bytes(&n->info);
          info_text_take_database(&info, &database, &keys);) {
         if (database != 0 && keys > 0)
-            steps_object(&r->steps, STATUS_FAILED, NULL,
+            steps_object(&r->steps, STATUS_FAILED, nullptr,
                          "shard %s has %" PRIu64 " keys in database %" PRIu64
                          ", which cannot move; export or delete them at its local port",
                          n->name, keys, database);
@@ -112,12 +113,12 @@ int reshard_plan_removal(struct reshard *r)
     if (gone == r->map.shard_count)
         return 0;
     if (find_smallest_shard(r, none, gone) == r->map.shard_count)
-        return steps_object(&r->steps, STATUS_FAILED, NULL,
+        return steps_object(&r->steps, STATUS_FAILED, nullptr,
                             "shard %s is the last one, so its keys have nowhere to go; first add "
                             "another with `simple-kv init --shard HOST…`",
                             r->removed);
     if (runs_in_chart(r) && strcmp(r->removed, "a") == 0)
-        return steps_object(&r->steps, STATUS_FAILED, NULL,
+        return steps_object(&r->steps, STATUS_FAILED, nullptr,
                             "the chart needs shard a, because its Service and the sidecars lead "
                             "there; remove another shard instead");
     share_slots_of(r, gone);
@@ -142,7 +143,7 @@ int reshard_remove(struct reshard *r)
     const uint32_t gone = index_of_removed(r);
     int status = gone < r->map.shard_count ? reshard_sweep(r, gone) : 0;
     if (status == 0 && gone < r->map.shard_count && r->strays[gone] > 0)
-        return steps_object(&r->steps, STATUS_FAILED, NULL,
+        return steps_object(&r->steps, STATUS_FAILED, nullptr,
                             "clients still write to the local port of shard %s; stop them",
                             r->removed);
     for (struct remote *n = r->leaders; status == 0 && n < r->leaders + r->map.shard_count; n++) {

@@ -13,15 +13,15 @@ static bool is_on_member(struct reshard *r)
 {
     struct options o;
     return geteuid() == 0 && local_node_read_service_file(&o) &&
-           shard_map_find(&r->map, o.advertise.host, o.leader_port) != NULL;
+           shard_map_find(&r->map, o.advertise.host, o.leader_port) != nullptr;
 }
 
 static bool print_members_token(void)
 {
-    char *argv[] = {(char[]){"simple-kv"}, (char[]){"init"}, (char[]){"--token"}, NULL};
+    char *argv[] = {(char[]){"simple-kv"}, (char[]){"init"}, (char[]){"--token"}, nullptr};
     pid_t child;
     int result;
-    return posix_spawn(&child, "/proc/self/exe", NULL, NULL, argv, environ) == 0 &&
+    return posix_spawn(&child, "/proc/self/exe", nullptr, nullptr, argv, environ) == 0 &&
            waitpid(child, &result, 0) == child && result == 0;
 }
 

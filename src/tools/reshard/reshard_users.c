@@ -37,7 +37,7 @@ void reshard_check_users(struct reshard *r)
             if (moving.size > 0)
                 check_room_for_users(&r->leaders[to], &users[to]);
         } else if (node_users_differ(moving, buffer_bytes(&users[holders[to]].stored), names)) {
-            steps_object(&r->steps, STATUS_FAILED, NULL, USERS_DIFFER, r->map.shards[from].name,
+            steps_object(&r->steps, STATUS_FAILED, nullptr, USERS_DIFFER, r->map.shards[from].name,
                          r->map.shards[holders[to]].name, names);
         }
     }

@@ -62,7 +62,7 @@ uint64_t value_hash(struct bytes payload)
     struct small_value v = {.count = 0};
     struct rdb_sink sink = {.take = take_small_element, .context = &v};
     struct buffer sorted;
-    const char *why = NULL;
+    const char *why = nullptr;
     buffer_init(&v.texts, &allocator);
     buffer_init(&sorted, &allocator);
     if (rdb_read_payload(payload, &allocator, &sink, &why) == 0 && v.count > 1 &&

@@ -20,7 +20,7 @@ struct spool {
 static ssize_t write_spool(void *spool, const char *data, size_t size)
 {
     struct spool *s = spool;
-    if (s->file != NULL && s->error == 0 &&
+    if (s->file != nullptr && s->error == 0 &&
         (fwrite(data, 1, size, s->file) != size || fflush(s->file) != 0))
         s->error = errno;
     return s->error == 0 ? (ssize_t)size : 0;
@@ -33,7 +33,7 @@ static int pass_on_messages(const struct tool *t, const char *name, struct bytes
     struct bytes line = bytes_take_until(&lines, '\n');
     for (; lines.size > 0; line = bytes_take_until(&lines, '\n')) {
         /* If a packed file is damaged, the reader of its format only knows that it cannot read. */
-        if (memmem(line.data, line.size, UNREAD, strlen(UNREAD)) == NULL)
+        if (memmem(line.data, line.size, UNREAD, strlen(UNREAD)) == nullptr)
             fprintf(stderr, "%.*s\n", (int)line.size, line.data);
     }
     if (status == 0)
@@ -47,23 +47,23 @@ static int pass_on_messages(const struct tool *t, const char *name, struct bytes
 static int unpack_to_spool(struct tool *t, struct input *p, FILE *in, const struct unpacking *how,
                            struct spool *spool)
 {
-    char *text = NULL;
+    char *text = nullptr;
     size_t size = 0;
     int status = -1;
     struct options *o = calloc(1, sizeof *o);
     FILE *messages = open_memstream(&text, &size); /* the disk may be full */
     FILE *out = fopencookie(spool, "w", (cookie_io_functions_t){.write = write_spool});
-    if (o != NULL && messages != NULL && out != NULL) {
+    if (o != nullptr && messages != nullptr && out != nullptr) {
         o->import_json = how->takes_json;
         o->skip_unsupported = how->skips_unsupported;
         o->databases = how->databases;
         status = unpack_run(in, out, messages, o, &p->is_of_redis);
     }
-    if (out != NULL)
+    if (out != nullptr)
         fclose(out);
-    if (messages != NULL)
+    if (messages != nullptr)
         fclose(messages);
-    if (status < 0 || text == NULL)
+    if (status < 0 || text == nullptr)
         status = tool_fail(t, STATUS_FAILED, "out of memory");
     else if (spool->error != 0)
         status = tool_cannot_copy(t, p->name, spool->error, "; nothing was written");
@@ -77,7 +77,7 @@ static int unpack_to_spool(struct tool *t, struct input *p, FILE *in, const stru
 int input_convert(struct tool *t, FILE *in, const struct unpacking *how, struct input *p)
 {
     p->file = tool_temporary_file();
-    if (p->file == NULL)
+    if (p->file == nullptr)
         return tool_cannot_copy(t, p->name, errno, "; nothing was written");
     return unpack_to_spool(t, p, in, how, &(struct spool){.file = p->file});
 }
@@ -116,7 +116,7 @@ static int convert_stdin(struct tool *t, const struct unpacking *how, struct inp
 {
     struct waiting waiting = {0};
     FILE *in = fopencookie(&waiting, "r", (cookie_io_functions_t){.read = read_awaited_stdin});
-    if (in == NULL)
+    if (in == nullptr)
         return tool_fail(t, STATUS_FAILED, "out of memory");
     int status = input_convert(t, in, how, p);
     fclose(in);
@@ -129,8 +129,8 @@ int input_open(struct tool *t, const char *path, const struct unpacking *how, st
     if (strcmp(path, "-") == 0)
         return convert_stdin(t, how, p);
     int error = input_check_path(path);
-    FILE *in = error == 0 ? fopen(path, "rbe") : NULL;
-    if (in == NULL)
+    FILE *in = error == 0 ? fopen(path, "rbe") : nullptr;
+    if (in == nullptr)
         return tool_fail(t, STATUS_FAILED, "cannot read %s: %s", path,
                          strerror(error != 0 ? error : errno));
     if (!how->takes_json && begins_as_backup(in)) { /* it needs no room for a copy */
@@ -156,7 +156,7 @@ void input_tell_made(struct tool *t, const struct input *p)
 
 void input_close(struct input *p)
 {
-    if (p->file != NULL)
+    if (p->file != nullptr)
         fclose(p->file);
-    p->file = NULL;
+    p->file = nullptr;
 }

@@ -13,9 +13,9 @@ struct payload *payload_new(struct tool *t, const struct input *inputs, size_t c
 {
     struct payload *c = calloc(1, sizeof *c + count * sizeof *c->sources);
     bool is_intact = true;
-    if (c == NULL) {
-        steps_object(&t->steps, STATUS_FAILED, NULL, "out of memory");
-        return NULL;
+    if (c == nullptr) {
+        steps_object(&t->steps, STATUS_FAILED, nullptr, "out of memory");
+        return nullptr;
     }
     c->tool = t;
     c->plan.sources = c->sources;
@@ -30,13 +30,13 @@ struct payload *payload_new(struct tool *t, const struct input *inputs, size_t c
     }
     if (!is_intact)
         payload_free(c);
-    return is_intact ? c : NULL;
+    return is_intact ? c : nullptr;
 }
 
 void payload_free(struct payload *c)
 {
-    for (size_t i = 0; c != NULL && i < c->plan.source_count; i++) {
-        c->sources[i].file = NULL; /* it is the input's */
+    for (size_t i = 0; c != nullptr && i < c->plan.source_count; i++) {
+        c->sources[i].file = nullptr; /* it is the input's */
         copy_close(&c->sources[i]);
     }
     free(c);
@@ -46,7 +46,7 @@ void payload_free(struct payload *c)
 
 static void note_missing_slots(struct steps *steps, const struct plan *p)
 {
-    steps_object(steps, STATUS_FAILED, NULL,
+    steps_object(steps, STATUS_FAILED, nullptr,
                  "no file has the slots %s. Add the backups that have them%s. To write only what "
                  "the files have, add --partial",
                  backup_slots_text(p->missing, (char[BACKUP_SLOTS_TEXT_BYTES]){0}),
@@ -55,7 +55,7 @@ static void note_missing_slots(struct steps *steps, const struct plan *p)
 
 static void note_nothing_for_shard(struct steps *steps, const struct plan *p, const char *shard)
 {
-    steps_object(steps, STATUS_FAILED, NULL,
+    steps_object(steps, STATUS_FAILED, nullptr,
                  p->map->shards[shard_map_index(p->map, bytes_text(shard))].slot_count == 0
                      ? "shard %s has no slots, so it can get no keys; name another one"
                      : "no file has keys of shard %s; give a backup that has them",
@@ -134,10 +134,10 @@ void payload_plan(struct payload *c, const struct shard_map *map, bool has_shard
     plan_make(p);
     for (struct source *s = c->sources; s < c->sources + p->source_count; s++) {
         uint32_t home = plan_home(p, s);
-        s->home = home < map->shard_count ? &c->sinks[home] : NULL;
+        s->home = home < map->shard_count ? &c->sinks[home] : nullptr;
         if (plan_uses(s) && p->source_count > 1)
             tool_say("using %s", s->name);
-        if (plan_uses(s) && s->database != 0 && s->home == NULL && wishes->skips_unsupported)
+        if (plan_uses(s) && s->database != 0 && s->home == nullptr && wishes->skips_unsupported)
             tool_say("%s: skipping all databases but 0", s->name);
     }
     for (size_t i = 0; i < p->obstacle_count; i++)
@@ -180,16 +180,16 @@ static int write_joined(struct payload *c, FILE *out)
 int input_join(struct tool *t, const struct input *inputs, size_t count, bool is_partial, FILE *out)
 {
     struct shard_map *whole = calloc(1, sizeof *whole);
-    if (whole == NULL)
+    if (whole == nullptr)
         return tool_fail(t, STATUS_FAILED, "out of memory");
     shard_map_init_whole(whole, "-");
     struct payload *c = payload_new(t, inputs, count);
-    if (c != NULL)
+    if (c != nullptr)
         payload_plan(c, whole, false, &(struct delivery_wishes){.is_partial = is_partial});
     if (t->steps.status != 0)
-        steps_object(&t->steps, STATUS_FAILED, NULL, "nothing was written");
+        steps_object(&t->steps, STATUS_FAILED, nullptr, "nothing was written");
     int status = tool_go_ahead(t);
-    if (status == 0 && c != NULL)
+    if (status == 0 && c != nullptr)
         status = write_joined(c, out);
     payload_free(c);
     free(whole);

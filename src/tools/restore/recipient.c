@@ -37,7 +37,7 @@ static ssize_t send_piece(void *recipient, const char *data, size_t size)
     r->is_cut = upstream_send(io) != 0;
     if (r->is_cut && upstream_receive(io) && buffer_size(&io->replies) == io->parsed)
         r->remote->status = STATUS_CONNECT; /* it has neither answered nor hung up */
-    if (r->meter != NULL)
+    if (r->meter != nullptr)
         meter_add(r->meter, size);
     return (ssize_t)size;
 }
@@ -46,7 +46,7 @@ static void open_restore(struct recipient *r)
 {
     r->remote->io.is_working = answers_ping;
     if (!r->is_open)
-        remote_ask(r->remote, "RESTORE", 0, NULL);
+        remote_ask(r->remote, "RESTORE", 0, nullptr);
     r->is_open = true;
 }
 
@@ -60,11 +60,11 @@ void recipient_announce(struct recipient *r, const char *word)
 FILE *recipient_begin(struct recipient *r, bool is_trial)
 {
     if (r->remote->status != 0)
-        return NULL;
+        return nullptr;
     FILE *stream = fopencookie(r, "w", (cookie_io_functions_t){.write = send_piece});
-    if (stream == NULL) {
+    if (stream == nullptr) {
         remote_fail(r->remote, STATUS_FAILED, "this program is out of memory");
-        return NULL;
+        return nullptr;
     }
     open_restore(r);
     buffer_append_text(&r->remote->io.requests, is_trial ? "CHECK\n" : "");

@@ -109,7 +109,7 @@ static bool has_no_own_settings(struct remote *node, struct bytes setup)
 static void list_setting(struct buffer *list, const struct saved_setting *s)
 {
     const char *quote =
-        s->value.size == 0 || memchr(s->value.data, ' ', s->value.size) != NULL ? "\"" : "";
+        s->value.size == 0 || memchr(s->value.data, ' ', s->value.size) != nullptr ? "\"" : "";
     buffer_printf(list, "%s%.*s %s%.*s%s", buffer_size(list) > 0 ? ", " : "", (int)s->name.size,
                   (const char *)s->name.data, quote, (int)s->value.size,
                   (const char *)s->value.data, quote);
@@ -119,8 +119,8 @@ static void tell_settings(const struct visit *v, const char *fate, const struct 
                           const char *advice)
 {
     if (buffer_size(list) > 0)
-        tool_say("Settings%s%s that %s: %.*s%s", v->map != NULL ? " of " : "",
-                 v->map != NULL ? v->node->name : "", fate, (int)buffer_size(list),
+        tool_say("Settings%s%s that %s: %.*s%s", v->map != nullptr ? " of " : "",
+                 v->map != nullptr ? v->node->name : "", fate, (int)buffer_size(list),
                  (const char *)buffer_bytes(list).data, advice);
 }
 
@@ -242,7 +242,7 @@ static void write_early(struct saved_users *u, const struct visit *v, const stru
     leader_port_enter(v->node);
     const bool is_taken = write_setting(u, v->node, s);
     if (steps_take_failure(&u->tool->steps, v->node, "nothing was written") && is_taken &&
-        v->map == NULL)
+        v->map == nullptr)
         await_setting(u->tool, s);
 }
 

@@ -11,8 +11,8 @@
 
 static bool comes_before(const struct compared_key *a, const struct compared_key *b)
 {
-    if (b == NULL || a->database != b->database)
-        return b == NULL || a->database < b->database;
+    if (b == nullptr || a->database != b->database)
+        return b == nullptr || a->database < b->database;
     int order =
         memcmp(a->name, b->name, a->name_bytes < b->name_bytes ? a->name_bytes : b->name_bytes);
     return order != 0 ? order < 0 : a->name_bytes < b->name_bytes;
@@ -21,7 +21,7 @@ static bool comes_before(const struct compared_key *a, const struct compared_key
 static void count_fate(struct fate_count *f, const struct compared_key *k)
 {
     f->count++;
-    for (size_t i = 0; i < CHANGES_EXAMPLES && k != NULL; i++) {
+    for (size_t i = 0; i < CHANGES_EXAMPLES && k != nullptr; i++) {
         const struct compared_key *other = f->examples[i];
         if (comes_before(k, other)) {
             f->examples[i] = k;
@@ -73,7 +73,7 @@ static void print_fate(FILE *to, const char *what, const char *fate, const struc
 {
     char text[EXAMPLE_BYTES];
     fprintf(to, "%s %s: %" PRIu64, what, fate, f->count);
-    for (size_t i = 0; i < CHANGES_EXAMPLES && f->examples[i] != NULL; i++) {
+    for (size_t i = 0; i < CHANGES_EXAMPLES && f->examples[i] != nullptr; i++) {
         const struct compared_key *k = f->examples[i];
         escape_text(text, sizeof text, (const char *)k->name, k->name_bytes, ESCAPE_TEXT);
         fprintf(to, "%s\"%s\"", i == 0 ? " (" : ", ", text);

@@ -16,7 +16,7 @@ static int add_directories(struct rewinding *w)
         if (places_are_forbidden(q->from[i]))
             return tool_fail(
                 w->tool, STATUS_FAILED, "this user may not read %s; use sudo: %s", q->from[i],
-                target_sudo_command(w->tool, places_first_answering(&w->nodes, NULL) != NULL,
+                target_sudo_command(w->tool, places_first_answering(&w->nodes, nullptr) != nullptr,
                                     command));
         w->sources[w->source_count++] =
             (struct recall_place){.name = q->from[i], .directory = q->from[i]};
@@ -33,7 +33,7 @@ static void add_nodes(struct rewinding *w, bool running)
                 (struct recall_place){.name = p->node->name,
                                       .directory = p->directory,
                                       .shard = p->shard,
-                                      .elsewhere = other != NULL ? other->node->name : NULL,
+                                      .elsewhere = other != nullptr ? other->node->name : nullptr,
                                       .is_node = true,
                                       .lacks_majority = running && !p->is_current,
                                       .majority_lost_data = running && p->majority_lost_data};
@@ -59,7 +59,7 @@ static int require_all_shards(struct rewinding *w)
     char shard[SHARD_NAME_BYTES + 1], command[TOOL_COMMAND_BYTES];
     if (!places_miss_shard(&w->nodes, w->tool, shard))
         return 0;
-    const struct place *here = places_first_answering(&w->nodes, NULL);
+    const struct place *here = places_first_answering(&w->nodes, nullptr);
     if (w->request.when[0] == '\0') {
         tool_warn(w->tool, "this lacks shard %s; run it beside a node of each shard", shard);
         w->suggested_node = here->node->name;
@@ -77,12 +77,12 @@ int earlier_find(struct rewinding *w)
 {
     const struct rewind_request *q = &w->request;
     bool needs_places = !q->is_file && q->from_count == 0;
-    bool changes_cluster = q->when[0] != '\0' && q->output == NULL;
+    bool changes_cluster = q->when[0] != '\0' && q->output == nullptr;
     int status = needs_places || changes_cluster ? places_survey(&w->nodes, w->tool) : 0;
     if (status != 0 || q->is_file)
         return status;
     w->sources = calloc(w->nodes.count + q->from_count, sizeof *w->sources);
-    if (w->sources == NULL)
+    if (w->sources == nullptr)
         return tool_fail(w->tool, STATUS_FAILED, "out of memory");
     if (!needs_places)
         return add_directories(w);
@@ -101,9 +101,9 @@ static void print_suggestion(void *rewinding, const struct recall_command *comma
 {
     const struct rewinding *w = rewinding;
     struct recall_command c = *command;
-    bool is_for_shard = c.node == NULL && c.shard != NULL && c.shard[0] != '\0';
-    const struct place *p = is_for_shard ? places_first_answering(&w->nodes, c.shard) : NULL;
-    c.node = p != NULL ? p->node->name : c.node;
+    bool is_for_shard = c.node == nullptr && c.shard != nullptr && c.shard[0] != '\0';
+    const struct place *p = is_for_shard ? places_first_answering(&w->nodes, c.shard) : nullptr;
+    c.node = p != nullptr ? p->node->name : c.node;
     fputs(request_command(&w->request, w->tool, &c, (char[TOOL_COMMAND_BYTES]){0}), out);
 }
 
@@ -111,18 +111,18 @@ static struct recall_request request_of_recall(struct rewinding *w)
 {
     const struct rewind_request *q = &w->request;
     bool names_shard =
-        w->tool->named != NULL && w->nodes.count == 1 && w->nodes.all->shard[0] != '\0';
-    bool has_cluster = w->nodes.count > 0 || getenv("KV_NODES") != NULL;
+        w->tool->named != nullptr && w->nodes.count == 1 && w->nodes.all->shard[0] != '\0';
+    bool has_cluster = w->nodes.count > 0 || getenv("KV_NODES") != nullptr;
     return (struct recall_request){.places = w->sources,
                                    .place_count = w->source_count,
-                                   .cluster = has_cluster ? w->tool : NULL,
+                                   .cluster = has_cluster ? w->tool : nullptr,
                                    .when = q->when,
-                                   .shard = names_shard ? w->nodes.all->shard : NULL,
+                                   .shard = names_shard ? w->nodes.all->shard : nullptr,
                                    .databases = q->filter.databases,
                                    .inexact = q->is_inexact,
                                    .can_consent =
-                                       q->only_tries || (!q->agrees && q->output == NULL),
-                                   .is_for_file = q->output != NULL && w->tool->named != NULL,
+                                       q->only_tries || (!q->agrees && q->output == nullptr),
+                                   .is_for_file = q->output != nullptr && w->tool->named != nullptr,
                                    .print_command = print_suggestion,
                                    .owner = w};
 }
@@ -138,7 +138,7 @@ int earlier_list(struct rewinding *w)
                                   .when = has_flush                   ? "before-flush"
                                           : w->request.from_count > 0 ? "latest"
                                                                       : "10m"};
-    if (w->job == NULL)
+    if (w->job == nullptr)
         printf("\n%s The command shows what would change, and asks:\n  %s\n",
                has_flush ? "Go back to before the flush, or name a time such as 10m or 14:15."
                          : "Name a time before the accident, such as 90s, 10m or 14:15.",
@@ -209,7 +209,7 @@ const struct recall_shard *earlier_flushed_shard(const struct rewinding *w)
 {
     const struct recall_shard *s = w->recall.shards;
     if (w->recall.backup_count != 1 || !w->recall.undoes_flush)
-        return NULL;
+        return nullptr;
     while (s->fate != RECALL_REWOUND)
         s++;
     return s;
@@ -223,11 +223,11 @@ static void tell_comparing(FILE *messages, uint64_t done, uint64_t total)
 
 int earlier_compare(struct rewinding *w, FILE *present)
 {
-    const struct changes_filter filter = present != NULL ? flush_narrow(w) : w->request.filter;
+    const struct changes_filter filter = present != nullptr ? flush_narrow(w) : w->request.filter;
     changes_free(w->comparison);
     w->comparison = changes_new(&filter, stderr, tell_comparing);
     (void)fseeko(w->then, 0, SEEK_SET); /* a regular file, and flushed */
-    return w->comparison != NULL && changes_compare(w->comparison, present, w->then) == 0
+    return w->comparison != nullptr && changes_compare(w->comparison, present, w->then) == 0
                ? 0
                : STATUS_FAILED;
 }

@@ -33,7 +33,7 @@ static bool invent_name(char out[PATH_MAX], const char *directory)
     char stem[TOOL_NAME_BYTES / 2], name[TOOL_NAME_BYTES];
     struct tm local;
     strftime(stem, sizeof stem, "before-rewind-%Y%m%d-%H%M%S",
-             localtime_r(&(time_t){time(NULL)}, &local));
+             localtime_r(&(time_t){time(nullptr)}, &local));
     snprintf(name, sizeof name, "%s.backup", stem);
     for (unsigned n = 2; join_path(out, directory, name); n++) {
         if (!name_is_taken(out))
@@ -47,10 +47,11 @@ int saving_choose_name(struct rewinding *w)
 {
     char directory[PATH_MAX];
     const char *home = getenv("HOME"), *given = w->request.save;
-    const char *here = getcwd(directory, sizeof directory) != NULL ? directory : ".";
-    bool fits = given != NULL
-                    ? join_path(w->saved, here, given)
-                    : invent_name(w->saved, access(here, W_OK) == 0 || home == NULL ? here : home);
+    const char *here = getcwd(directory, sizeof directory) != nullptr ? directory : ".";
+    bool fits =
+        given != nullptr
+            ? join_path(w->saved, here, given)
+            : invent_name(w->saved, access(here, W_OK) == 0 || home == nullptr ? here : home);
     if (fits && name_is_taken(w->saved))
         return tool_fail(w->tool, STATUS_FAILED, "%s exists already, and rewind overwrites no file",
                          w->saved);
@@ -91,14 +92,14 @@ static bool reads_back(const struct output *o, FILE *present)
 {
     char block[SAVING_BLOCK_BYTES];
     FILE *saved = fopen(o->path, "re");
-    if (saved == NULL)
+    if (saved == nullptr)
         return false;
-    ZSTD_DCtx *zstd = o->zstd != NULL ? ZSTD_createDCtx() : NULL;
+    ZSTD_DCtx *zstd = o->zstd != nullptr ? ZSTD_createDCtx() : nullptr;
     bool is_equal = fseeko(present, 0, SEEK_SET) == 0;
     while (is_equal && !feof(saved)) {
         size_t size = fread(block, 1, sizeof block, saved);
         is_equal = !ferror(saved) &&
-                   (zstd != NULL
+                   (zstd != nullptr
                         ? file_continues_with_packed(present, zstd, (ZSTD_inBuffer){block, size, 0})
                         : file_continues_with(present, block, size));
     }

@@ -29,15 +29,15 @@ int scratch_begin(struct scratch *s, const struct tool *t, const char *what)
 {
     scratch_close(s);
     *s = (struct scratch){.what = what, .file = tool_temporary_file()};
-    if (s->file != NULL)
+    if (s->file != nullptr)
         s->writer = fopencookie(s, "w", (cookie_io_functions_t){.write = write_scratch});
-    return s->writer != NULL ? 0 : tool_cannot_copy(t, what, errno, "");
+    return s->writer != nullptr ? 0 : tool_cannot_copy(t, what, errno, "");
 }
 
 int scratch_end(struct scratch *s, const struct tool *t, int status)
 {
     fclose(s->writer); /* write_scratch() notes its errors */
-    s->writer = NULL;
+    s->writer = nullptr;
     if (s->error == 0 && fseeko(s->file, 0, SEEK_SET) != 0)
         s->error = errno;
     if (s->error == 0)
@@ -47,11 +47,11 @@ int scratch_end(struct scratch *s, const struct tool *t, int status)
 
 void scratch_close(struct scratch *s)
 {
-    if (s->writer != NULL)
+    if (s->writer != nullptr)
         fclose(s->writer);
-    if (s->file != NULL)
+    if (s->file != nullptr)
         fclose(s->file);
-    s->writer = s->file = NULL;
+    s->writer = s->file = nullptr;
 }
 
 int scratch_copy(FILE *file, FILE *out, const struct tool *t)

@@ -48,23 +48,23 @@ static void advise_on_moved_keys(const struct rewinding *w, const struct recall_
     struct rewind_request q = w->request;
     snprintf(file, sizeof file, "before-flush-%" PRIu64 ".backup", flushed->reached_ms);
     q.output = file;
-    q.save = NULL;
+    q.save = nullptr;
     q.only_tries = q.filter.keeps_new = q.filter.keeps_changed = false;
-    const char *restore[] = {"restore", "--partial", file, w->request.only_tries ? "--try" : NULL,
-                             NULL};
+    const char *restore[] = {"restore", "--partial", file,
+                             w->request.only_tries ? "--try" : nullptr, nullptr};
     struct recall_command c = {.when = q.when,
-                               .node = flushed->place->is_node ? flushed->place->name : NULL};
+                               .node = flushed->place->is_node ? flushed->place->name : nullptr};
     tool_say("Slots of shard %s have moved since the flush. To bring all its keys to their present "
              "shards, and delete none:\n  %s",
              flushed->name, request_command(&q, w->tool, &c, command));
-    tool_say("  %s", tool_command(w->tool, NULL, restore, command));
+    tool_say("  %s", tool_command(w->tool, nullptr, restore, command));
 }
 
 /* way: what names another place. */
 static void object_to_room(struct tool *t, const char *place, uint64_t needed, const struct room *r,
                            const char *way)
 {
-    steps_object(&t->steps, STATUS_FAILED, NULL,
+    steps_object(&t->steps, STATUS_FAILED, nullptr,
                  "no space left for %s: the rewind needs %" PRIu64 " MiB more, and %" PRIu64
                  " MiB are free; %s",
                  place, whole_mebibytes(needed), r->free_bytes >> 20, way);
@@ -78,18 +78,18 @@ int show_plan(struct rewinding *w, const struct rewind_facts *f, struct rewind_p
     target_tell(t, t->node);
     changes_print(w->comparison, stderr);
     flush_advise(w);
-    if (f->changes->keys[FATE_OUTSIDE] > 0 && earlier_flushed_shard(w) != NULL)
+    if (f->changes->keys[FATE_OUTSIDE] > 0 && earlier_flushed_shard(w) != nullptr)
         advise_on_moved_keys(w, earlier_flushed_shard(w));
     if (plan.obstacles & REWIND_LEAVES_MOVED_KEYS)
-        steps_object(&t->steps, STATUS_FAILED, NULL,
+        steps_object(&t->steps, STATUS_FAILED, nullptr,
                      "this would bring back only a part of the keys; use the commands above, or -n "
                      "%s for that part",
                      t->node->name);
     if (plan.obstacles & REWIND_NEEDS_YES)
-        steps_object(&t->steps, STATUS_USAGE, NULL,
+        steps_object(&t->steps, STATUS_USAGE, nullptr,
                      "rewind writes over what the cluster holds now; --yes says that it may");
     if (plan.obstacles & REWIND_NEEDS_FORCE)
-        steps_object(&t->steps, STATUS_FAILED, NULL,
+        steps_object(&t->steps, STATUS_FAILED, nullptr,
                      "this would delete keys (%" PRIu64
                      "), and leave almost none. If you mean that, add --force",
                      changes_deleted(f->changes));
@@ -132,7 +132,7 @@ void show_writing(struct rewinding *w)
 {
     const struct rewind_request *q = &w->request;
     char again[TOOL_COMMAND_BYTES], undo[TOOL_COMMAND_BYTES];
-    if (w->job != NULL) {
+    if (w->job != nullptr) {
         tool_say("%s", w->job);
         tool_last_words(
             w->tool, "The rewind may be incomplete. Run the job again, with the time %s.", q->when);
@@ -151,10 +151,10 @@ void show_writing(struct rewinding *w)
 void show_complete(struct rewinding *w)
 {
     char undo[TOOL_COMMAND_BYTES];
-    if (w->job == NULL && changes_undo_shrinks(changes_summary(w->comparison)))
+    if (w->job == nullptr && changes_undo_shrinks(changes_summary(w->comparison)))
         tool_say(
             "An undo would leave almost no keys. So it asks first, or needs --yes and --force.");
-    if (w->job != NULL)
+    if (w->job != nullptr)
         tool_last_words(w->tool, "%s", "");
     else
         tool_last_words(w->tool, "To undo the rewind: %s", undo_command(w, undo));

@@ -18,7 +18,7 @@ static bool is_running_source(const struct rewinding *w, const struct place *p)
     size_t size = strlen(p->directory);
     for (size_t i = 0; i < w->recall.shard_count && p->answers && size > 0; i++) {
         const struct recall_shard *s = &w->recall.shards[i];
-        if (s->fate == RECALL_REWOUND && realpath(s->place->directory, path) != NULL &&
+        if (s->fate == RECALL_REWOUND && realpath(s->place->directory, path) != nullptr &&
             strncmp(path, p->directory, size) == 0 && (path[size] == '\0' || path[size] == '/'))
             return true;
     }

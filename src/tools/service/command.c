@@ -40,14 +40,14 @@ static int read_service_options(struct tool *t, char *flag, size_t place, struct
 {
     char error[OPTIONS_ERROR_BYTES];
     size_t count = 0;
-    while (t->words[count] != NULL)
+    while (t->words[count] != nullptr)
         count++;
     if (count > 0 && (strcmp(t->words[0], "-h") == 0 || strcmp(t->words[0], "--help") == 0)) {
         o->show_help = true;
         return 0;
     }
     char **argv = (char **)calloc(count + 3, sizeof *argv);
-    if (argv == NULL)
+    if (argv == nullptr)
         return tool_fail(t, STATUS_FAILED, "out of memory");
     int argc = 0;
     argv[argc++] = (char[]){"simple-kv"};
@@ -68,10 +68,10 @@ static int read_service_options(struct tool *t, char *flag, size_t place, struct
 static size_t find_gateway_nodes(char *const *words)
 {
     bool is_value = false;
-    for (size_t i = 0; words[i] != NULL; i++) {
+    for (size_t i = 0; words[i] != nullptr; i++) {
         if (words[i][0] != '-' && !is_value)
             return i;
-        is_value = words[i][0] == '-' && strchr(words[i], '=') == NULL;
+        is_value = words[i][0] == '-' && strchr(words[i], '=') == nullptr;
     }
     return SIZE_MAX;
 }
@@ -109,7 +109,7 @@ static void take_gateway_of_service(struct tool *t)
 /* The node's command line or file can have moved its port. */
 static void aim_at_local_node(struct tool *t, struct options *o)
 {
-    if (t->words[0] != NULL || getenv("KV_PORT") != NULL || o->config_path[0] != '\0' ||
+    if (t->words[0] != nullptr || getenv("KV_PORT") != nullptr || o->config_path[0] != '\0' ||
         options_are_for_gateway(o))
         return;
     local_node_find(&t->local, &t->candidates);
@@ -118,7 +118,7 @@ static void aim_at_local_node(struct tool *t, struct options *o)
     if (t->local.port == 0)
         return;
     o->port = t->local.port;
-    if (getenv("KV_BIND") == NULL || strcmp(o->bind, "0.0.0.0") == 0)
+    if (getenv("KV_BIND") == nullptr || strcmp(o->bind, "0.0.0.0") == 0)
         memcpy(o->bind, t->local.ip, sizeof t->local.ip);
 }
 

@@ -78,7 +78,7 @@ static void relay_both_ways(struct remote *r)
             input = -1;
         }
         struct pollfd ready[] = {{.fd = unsent.size > 0 ? -1 : input, .events = POLLIN},
-                                 {.fd = (int)BIO_get_fd(r->io.in, NULL),
+                                 {.fd = (int)BIO_get_fd(r->io.in, nullptr),
                                   .events = unsent.size > 0 ? POLLIN | POLLOUT : POLLIN}};
         if (poll(ready, 2, -1) <= 0 || ready[0].revents == 0)
             continue;
@@ -105,13 +105,13 @@ static void relay_to(struct tool *t, struct remote *r)
 static int run_relay(struct tool *t)
 {
     struct remote r;
-    if (t->words[0] == NULL) {
+    if (t->words[0] == nullptr) {
         puts(t->local.address);
         return 0;
     }
     signal(SIGPIPE, SIG_IGN);
     remote_init(&r, t->words[0], &t->allocator);
-    r.io.name = NULL;
+    r.io.name = nullptr;
     r.io.timeout_s = RELAY_TIMEOUT_S;
     if (upstream_parse_node_address(&r.io, t->words[0], &r.address, t->password) != 0)
         r.status = STATUS_USAGE;

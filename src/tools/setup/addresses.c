@@ -28,7 +28,7 @@ static bool is_machine_name(const char *host)
     struct in6_addr ip;
     if (host[strspn(host, "0.:")] == '\0')
         return false;
-    if (strchr(host, ':') != NULL)
+    if (strchr(host, ':') != nullptr)
         return inet_pton(AF_INET6, host, &ip) == 1;
     if (host[strspn(host, "0123456789.")] == '\0')
         return inet_pton(AF_INET, host, &ip) == 1;
@@ -42,7 +42,7 @@ bool address_read(struct bytes text, struct options_address *a)
     if (text.size <= SETUP_HOST_BYTES_MAX)
         bytes_lower(text, word);
     char *colon = strrchr(word, ':');
-    if (colon != NULL && (colon == strchr(word, ':') || colon[-1] == ']')) {
+    if (colon != nullptr && (colon == strchr(word, ':') || colon[-1] == ']')) {
         *colon = '\0';
         if (!bytes_parse_u64(bytes_text(colon + 1), &port) || port == 0)
             port = UINT64_MAX;
@@ -68,8 +68,8 @@ struct bytes address_take(struct bytes *list)
 {
     const uint8_t *comma = memchr(list->data, ',', list->size);
     const struct bytes first =
-        bytes_of(list->data, comma != NULL ? (size_t)(comma - list->data) : list->size);
-    *list = bytes_after(*list, first.size + (comma != NULL));
+        bytes_of(list->data, comma != nullptr ? (size_t)(comma - list->data) : list->size);
+    *list = bytes_after(*list, first.size + (comma != nullptr));
     return first;
 }
 
@@ -77,9 +77,9 @@ static struct host_ips look_up_host(const char *host)
 {
     struct host_ips ips = {0};
     struct addrinfo *found;
-    if (getaddrinfo(host, NULL, &(struct addrinfo){.ai_socktype = SOCK_STREAM}, &found) != 0)
+    if (getaddrinfo(host, nullptr, &(struct addrinfo){.ai_socktype = SOCK_STREAM}, &found) != 0)
         return ips;
-    for (const struct addrinfo *a = found; a != NULL && ips.count < HOST_IPS_MAX; a = a->ai_next)
+    for (const struct addrinfo *a = found; a != nullptr && ips.count < HOST_IPS_MAX; a = a->ai_next)
         ips.count += uv_ip_name(a->ai_addr, ips.texts[ips.count], INET6_ADDRSTRLEN) == 0;
     freeaddrinfo(found);
     return ips;
@@ -125,7 +125,7 @@ bool address_has_only_ipv6(const char *host)
     const struct host_ips ips = look_up_host(host);
     bool is_only = ips.count > 0;
     for (size_t i = 0; i < ips.count; i++)
-        is_only &= strchr(ips.texts[i], ':') != NULL;
+        is_only &= strchr(ips.texts[i], ':') != nullptr;
     return is_only;
 }
 
@@ -140,13 +140,13 @@ static struct machine *find_as_written(struct setup *s, const struct options_add
         if (is_same_address(&s->machines[i].address, a))
             return &s->machines[i];
     }
-    return NULL;
+    return nullptr;
 }
 
 struct machine *setup_find_machine(struct setup *s, const struct options_address *a)
 {
     struct machine *found = find_as_written(s, a);
-    for (size_t i = 0; i < s->machine_count && found == NULL && a->host[0] != '\0'; i++) {
+    for (size_t i = 0; i < s->machine_count && found == nullptr && a->host[0] != '\0'; i++) {
         const struct options_address *listed = &s->machines[i].address;
         const struct host_ips ips = look_up_host(listed->host);
         if (has_ip(&ips, a->host) && (a->port == 0 || a->port == listed->port))
@@ -164,7 +164,7 @@ static int add_machines(struct setup *s, const char *list, uint16_t usual_port)
         struct options_address a = {.port = usual_port};
         if (setup_read_address(s, word, &a) != 0)
             return STATUS_USAGE;
-        if (find_as_written(s, &a) != NULL)
+        if (find_as_written(s, &a) != nullptr)
             return tool_misused(s->tool, "%s is listed twice; list each machine once", a.host);
         if (s->machine_count > 0 && options_is_loopback(a.host) != options_is_loopback(first))
             return tool_misused(s->tool,
@@ -189,7 +189,7 @@ int setup_add_token_machines(struct setup *s)
     if (!s->request.has_hosts)
         return status;
     s->machine_count = 0;
-    for (char **word = s->tool->words; *word != NULL && status == 0; word++)
+    for (char **word = s->tool->words; *word != nullptr && status == 0; word++)
         status = add_machines(s, *word, usual_port);
     return status;
 }
@@ -227,7 +227,7 @@ const char *setup_list_by_name(struct setup *s, const char *separator)
             continue;
         members[count++] =
             (struct listed_peer){m->name, setup_address_text(s, m->address.host, m->address.port)};
-        all_have_names &= m->name != NULL;
+        all_have_names &= m->name != nullptr;
     }
     if (all_have_names)
         qsort(members, count, sizeof members[0], compare_names);

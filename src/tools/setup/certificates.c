@@ -33,8 +33,8 @@ static int make_authority(struct setup *s)
     const char **fields = s->token.fields;
     fields[JOIN_CA_KEY] = x509_make_key(s);
     fields[JOIN_CERTIFICATE] =
-        fields[JOIN_CA_KEY] != NULL ? x509_make_authority(s, fields[JOIN_CA_KEY]) : NULL;
-    if (fields[JOIN_CERTIFICATE] != NULL)
+        fields[JOIN_CA_KEY] != nullptr ? x509_make_authority(s, fields[JOIN_CA_KEY]) : nullptr;
+    if (fields[JOIN_CERTIFICATE] != nullptr)
         return 0;
     return tool_fail(s->tool, STATUS_FAILED,
                      "OpenSSL cannot make the CA; set tls-cert and tls-key in %s", s->config);
@@ -114,8 +114,8 @@ static int plan_machine_certificate(struct setup *s, bool is_renewal)
     if ((is_renewal && is_foreign) || (keeps_key && is_good_certificate(s, certificate)))
         return 0;
     key = keeps_key ? key : x509_make_key(s);
-    certificate = key != NULL ? x509_sign(s, key) : NULL;
-    if (certificate == NULL)
+    certificate = key != nullptr ? x509_sign(s, key) : nullptr;
+    if (certificate == nullptr)
         return tool_fail(s->tool, STATUS_FAILED, "OpenSSL cannot sign %s; " CA_KEY_RULE, path);
     if (setup_plan_file(s, key_path, key, 0640) != 0)
         return STATUS_FAILED;
@@ -135,7 +135,7 @@ int setup_plan_lost_certificate(struct setup *s)
         (trusted[0] == '\0' || x509_is_signed_by(s->token.fields[JOIN_CERTIFICATE], trusted)) &&
         plan_machine_certificate(s, true) != 0)
         return STATUS_FAILED;
-    if (setup_planned_file(s, path) != NULL)
+    if (setup_planned_file(s, path) != nullptr)
         return 0;
     return tool_fail(s->tool, STATUS_FAILED,
                      "%s is missing, and this token lacks its CA; nothing was changed. Bring the "
@@ -197,7 +197,7 @@ int setup_plan_tls(struct setup *s)
         return plan_token_files(s);
     if (!has_tls || join_token_has_tls(&s->token))
         return 0;
-    config_set(s, "tls-cert", NULL);
-    config_set(s, "tls-key", NULL);
+    config_set(s, "tls-cert", nullptr);
+    config_set(s, "tls-key", nullptr);
     return plan_tls_removal(s);
 }

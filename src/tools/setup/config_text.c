@@ -18,9 +18,9 @@ static const char *end_of_setting(const char *start)
     const char *end = start + strcspn(start, "\r\n");
     for (const char *at = end; *at != '\0'; at += strcspn(at, "\r\n")) {
         at += strspn(at, " \t\r\n");
-        if (strchr("#;", *at) != NULL)
+        if (strchr("#;", *at) != nullptr)
             continue;
-        if (strchr(" \t", at[-1]) == NULL || at[strcspn(at, "=;\r\n")] == '=')
+        if (strchr(" \t", at[-1]) == nullptr || at[strcspn(at, "=;\r\n")] == '=')
             break;
         end = at + strcspn(at, "\r\n");
     }
@@ -33,7 +33,7 @@ static struct config_span find_setting(const char *at, const char *name)
     struct config_span found = {0};
     while (*(at += strspn(at, " \t\r\n\xef\xbb\xbf")) != '\0') { /* also a byte order mark */
         const char *end =
-            strchr("#;[", *at) != NULL ? at + strcspn(at, "\r\n") : end_of_setting(at);
+            strchr("#;[", *at) != nullptr ? at + strcspn(at, "\r\n") : end_of_setting(at);
         if (bytes_equal_ignoring_case(bytes_of(at, strcspn(at, " \t=:")), bytes_text(name)))
             found = (struct config_span){at, end};
         at = end;
@@ -46,7 +46,7 @@ static const char *spell_plainly(struct setup *s, const char *name, struct bytes
 {
     const char *text = setup_copy(s, value);
     char *lower = setup_allocate(s, value.size + 1);
-    if (value.size >= 2 && strchr("\"'", text[0]) != NULL && text[value.size - 1] == text[0] &&
+    if (value.size >= 2 && strchr("\"'", text[0]) != nullptr && text[value.size - 1] == text[0] &&
         strcspn(text + 1, "\"'#; \t") == value.size - 2)
         value = bytes_of(value.data + 1, value.size - 2);
     text = setup_copy(s, value);
@@ -61,14 +61,14 @@ const char *config_value(struct setup *s, const char *name)
 {
     const char *at = find_setting(s->text, name).start;
     size_t size = 0;
-    if (at == NULL)
-        return NULL;
+    if (at == nullptr)
+        return nullptr;
     at += strcspn(at, "=:") + 1;
     at += strspn(at, " \t");
-    for (size_t i = 0; strchr("\r\n", at[i]) == NULL; i++) {
-        if ((i > size || i == 0) && strchr("#;", at[i]) != NULL)
+    for (size_t i = 0; strchr("\r\n", at[i]) == nullptr; i++) {
+        if ((i > size || i == 0) && strchr("#;", at[i]) != nullptr)
             break;
-        size = strchr(" \t", at[i]) == NULL ? i + 1 : size;
+        size = strchr(" \t", at[i]) == nullptr ? i + 1 : size;
     }
     return spell_plainly(s, name, bytes_of(at, size));
 }
@@ -91,10 +91,10 @@ static void append_setting(struct setup *s, const char *mark, const char *name, 
 void config_set(struct setup *s, const char *name, const char *value)
 {
     struct config_span old = find_setting(s->text, name);
-    if (value == NULL) {
-        for (; old.start != NULL; old = find_setting(s->text, name))
+    if (value == nullptr) {
+        for (; old.start != nullptr; old = find_setting(s->text, name))
             replace_span(s, old, setup_text(s, "# %s = %s", name, config_value(s, name)));
-    } else if (old.start == NULL) {
+    } else if (old.start == nullptr) {
         append_setting(s, "", name, value);
     } else if (strcmp(config_value(s, name), value) != 0) {
         replace_span(s, old, setup_text(s, "%s = %s", name, value));
@@ -103,7 +103,7 @@ void config_set(struct setup *s, const char *name, const char *value)
 
 void config_add(struct setup *s, const char *name, const char *value)
 {
-    if (config_value(s, name) == NULL)
+    if (config_value(s, name) == nullptr)
         append_setting(s, "", name, value);
 }
 
@@ -111,9 +111,9 @@ bool config_inherit(struct setup *s, const char *name, const char *value)
 {
     const char *old = find_setting(s->text, name).start;
     const size_t mark_bytes = strlen(CONFIG_MARK);
-    if (old == NULL && value != NULL)
+    if (old == nullptr && value != nullptr)
         append_setting(s, CONFIG_MARK, name, value);
-    if (old == NULL)
+    if (old == nullptr)
         return true;
     const bool is_replaced = s->role == SETUP_DRAFT && (size_t)(old - s->text) >= mark_bytes &&
                              memcmp(old - mark_bytes, CONFIG_MARK, mark_bytes) == 0;

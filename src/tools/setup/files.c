@@ -20,7 +20,7 @@ int setup_read_file(struct setup *s, const char *path, const char **text)
 {
     FILE *file = fopen(path, "re");
     *text = "";
-    if (file == NULL)
+    if (file == nullptr)
         return errno == ENOENT ? 0 : setup_fail_at_path(s, "read", path);
     char *room = setup_allocate(s, ACCESS_FILE_BYTES_MAX + 2);
     errno = EFBIG;
@@ -39,11 +39,11 @@ const char *setup_path(struct setup *s, const char *name)
 const char *setup_parse_config(struct setup *s, const char *path, struct options *o)
 {
     char *error = setup_allocate(s, OPTIONS_ERROR_BYTES), flag[PATH_MAX];
-    char *argv[] = {(char[]){"simple-kv"}, path != NULL ? flag : NULL, NULL};
-    snprintf(flag, sizeof flag, "--config=%s", path != NULL ? path : "");
-    return options_parse(o, path != NULL ? 2 : 1, argv, (char *[]){NULL}, error,
+    char *argv[] = {(char[]){"simple-kv"}, path != nullptr ? flag : nullptr, nullptr};
+    snprintf(flag, sizeof flag, "--config=%s", path != nullptr ? path : "");
+    return options_parse(o, path != nullptr ? 2 : 1, argv, (char *[]){nullptr}, error,
                          OPTIONS_ERROR_BYTES) == 0
-               ? NULL
+               ? nullptr
                : error;
 }
 
@@ -55,7 +55,7 @@ const struct planned_file *setup_planned_file(const struct setup *s, const char 
         if (strcmp(s->files[i].path, path) == 0)
             return &s->files[i];
     }
-    return NULL;
+    return nullptr;
 }
 
 int setup_plan_file(struct setup *s, const char *path, const char *text, mode_t mode)
@@ -64,7 +64,7 @@ int setup_plan_file(struct setup *s, const char *path, const char *text, mode_t 
     if (setup_read_file(s, path, &file.old_text) != 0)
         return STATUS_FAILED;
     CHECK(s->file_count < SETUP_FILES_MAX);
-    if (strcmp(file.old_text, text) != 0 && setup_planned_file(s, path) == NULL)
+    if (strcmp(file.old_text, text) != 0 && setup_planned_file(s, path) == nullptr)
         s->files[s->file_count++] = file;
     return 0;
 }
@@ -73,7 +73,7 @@ int setup_plan_new_file(struct setup *s, const char *path, const char *text, mod
 {
     const int status = setup_plan_file(s, path, text, mode);
     const struct planned_file *file = setup_planned_file(s, path);
-    if (file != NULL && file->old_text[0] != '\0' && !setup_may_replace_files(s->role))
+    if (file != nullptr && file->old_text[0] != '\0' && !setup_may_replace_files(s->role))
         return tool_fail(s->tool, STATUS_FAILED, "%s is not this cluster's; move the file away",
                          path);
     return status;
@@ -82,7 +82,7 @@ int setup_plan_new_file(struct setup *s, const char *path, const char *text, mod
 /* A file that exists keeps its owner and mode. One that only its owner may read belongs to the operator. */
 static bool set_file_rights(const struct setup *s, int file, const char *path, mode_t mode)
 {
-    const struct group *service = s->request.dir == NULL ? getgrnam("simple-kv") : NULL;
+    const struct group *service = s->request.dir == nullptr ? getgrnam("simple-kv") : nullptr;
     struct stat model;
     if (path != s->planned.members_file && stat(path, &model) == 0)
         mode = model.st_mode & 0777;
@@ -90,7 +90,7 @@ static bool set_file_rights(const struct setup *s, int file, const char *path, m
         return fchmod(file, mode) == 0;
     else if (stat(s->home, &model) != 0)
         return false;
-    else if (service != NULL)
+    else if (service != nullptr)
         model.st_gid = service->gr_gid;
     return (geteuid() != 0 || fchown(file, model.st_uid, model.st_gid) == 0) &&
            fchmod(file, mode) == 0;
@@ -102,7 +102,7 @@ static int write_whole_file(const struct setup *s, const char *path, mode_t mode
     if (text[0] == '\0' && (path != s->config || s->task == SETUP_ADD_GATEWAY))
         return unlink(path) == 0 ? 0 : setup_fail_at_path(s, "remove", path);
     /* The service could have put a link there. */
-    if (path != s->planned.members_file && realpath(path, real) != NULL)
+    if (path != s->planned.members_file && realpath(path, real) != nullptr)
         path = real;
     snprintf(temporary, sizeof temporary, "%s.XXXXXX", path);
     const int file = mkstemp(temporary);
@@ -134,7 +134,7 @@ static bool make_home(const struct setup *s)
     if (mkdir(s->home, 0750) != 0 && errno != EEXIST)
         return false;
     /* systemd gives it to the service at the next start. */
-    if (s->request.dir == NULL && setup_planned_file(s, s->planned.members_file) != NULL)
+    if (s->request.dir == nullptr && setup_planned_file(s, s->planned.members_file) != nullptr)
         (void)mkdir(SETUP_MEMBERS_DIR, 0750);
     return s->task != SETUP_ADD_GATEWAY || s->role == SETUP_GATEWAY || chmod(s->home, 0755) == 0;
 }
@@ -173,7 +173,7 @@ static void show_plan(const struct setup *s)
 int setup_save(struct setup *s)
 {
     const char *error = setup_parse_config(s, setup_as_file(s, s->text), &s->planned);
-    if (error != NULL)
+    if (error != nullptr)
         return tool_fail(s->tool, STATUS_FAILED,
                          "the new settings do not fit into %s; nothing was changed: %s", s->config,
                          error);

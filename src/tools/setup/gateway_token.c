@@ -17,13 +17,13 @@
 static int choose_trusted(struct setup *s, struct join_token *token)
 {
     const char *given = getenv("KV_CA"), *text = s->token.fields[JOIN_CERTIFICATE];
-    const char *path = given != NULL && given[0] != '\0' ? given : s->old.tls_cert;
+    const char *path = given != nullptr && given[0] != '\0' ? given : s->old.tls_cert;
     if (!join_token_has_tls(&s->token))
         return 0;
     if (text[0] == '\0' && setup_read_file(s, path, &text) != 0)
         return STATUS_FAILED;
     token->fields[JOIN_CERTIFICATE] = x509_certificates(s, text);
-    if (token->fields[JOIN_CERTIFICATE] == NULL)
+    if (token->fields[JOIN_CERTIFICATE] == nullptr)
         return tool_fail(s->tool, STATUS_FAILED,
                          "%s has no certificate; set KV_CA to the file that clients trust", path);
     s->trusted = setup_as_file(s, token->fields[JOIN_CERTIFICATE]);
@@ -57,7 +57,7 @@ static bool may_be_listed(struct setup *s, struct machine *m)
     if (m->answer == MACHINE_SILENT)
         return true;
     struct remote *r = setup_prepare(s, m, m->address.port);
-    r->address.known_certificate = NULL;
+    r->address.known_certificate = nullptr;
     return upstream_connect(&r->io, &r->address) == 0 || !r->io.is_distrusted;
 }
 
@@ -137,8 +137,8 @@ static bool look_up_token_login(struct setup *s, struct bytes users, struct byte
     const char *line = setup_copy(s, stored_lines_find(users, bytes_text(login->name)).whole);
     login->is_stored = line[0] != '\0';
     login->has_other_password =
-        login->is_stored && (login->hash[0] == '\0' || strstr(line, login->hash) == NULL);
-    return login->is_stored ? strstr(line, " on ") != NULL
+        login->is_stored && (login->hash[0] == '\0' || strstr(line, login->hash) == nullptr);
+    return login->is_stored ? strstr(line, " on ") != nullptr
                             : !token_roll_has(roll, bytes_text(login->name));
 }
 
@@ -242,8 +242,8 @@ static uint64_t connect_to_shard(struct setup *s, const struct shard_map *map, u
 static int find_login_stores(struct setup *s, const struct shard_map *map,
                              struct login_store *stores, size_t *count)
 {
-    const uint32_t own = map != NULL ? shard_map_index(map, bytes_text(s->old.shard)) : 0;
-    if (map != NULL && own < map->shard_count && map->shards[own].slot_count == 0)
+    const uint32_t own = map != nullptr ? shard_map_index(map, bytes_text(s->old.shard)) : 0;
+    if (map != nullptr && own < map->shard_count && map->shards[own].slot_count == 0)
         return tool_fail(s->tool, STATUS_FAILED,
                          "shard %s has no slots. First run `simple-kv reshard --even`, or run this "
                          "command in another shard",
@@ -252,7 +252,7 @@ static int find_login_stores(struct setup *s, const struct shard_map *map,
     struct remote *r = setup_prepare(s, s->self, s->old.leader_port);
     remote_connect(r);
     r->io.is_known = true;
-    for (uint32_t i = 0; map != NULL && i < map->shard_count; i++) {
+    for (uint32_t i = 0; map != nullptr && i < map->shard_count; i++) {
         if (i == own)
             continue;
         struct machine *m = (void *)setup_allocate(s, sizeof *m);
@@ -350,7 +350,7 @@ static const char *find_gateway_obstacle(const struct options *o)
         return "the nodes demand client certificates, and a token has no key; see "
                "docs/guide/gateway.md#tls-to-the-nodes";
     return o->leader_port == 0 ? "a gateway needs leader ports; set leader-port on all nodes"
-                               : NULL;
+                               : nullptr;
 }
 
 int setup_print_gateway_token(struct setup *s)
@@ -359,14 +359,14 @@ int setup_print_gateway_token(struct setup *s)
     struct join_token token; /* s->token has the secrets of members */
     int status = choose_token_logins(s, &token);
     status = status != 0 ? status : setup_recall_cluster(s);
-    if (status == 0 && obstacle != NULL)
+    if (status == 0 && obstacle != nullptr)
         return tool_fail(s->tool, STATUS_FAILED, "%s", obstacle);
     token.fields[JOIN_SCHEME] = s->token.fields[JOIN_SCHEME];
     status = status != 0 ? status : setup_find_self(s);
     status = status != 0 ? status : choose_trusted(s, &token);
     status = status != 0 ? status : setup_ask_own_node(s);
     status = status != 0 ? status : await_leader(s);
-    const struct shard_map *map = status == 0 ? setup_ask_for_map(s, s->self) : NULL;
+    const struct shard_map *map = status == 0 ? setup_ask_for_map(s, s->self) : nullptr;
     status = status != 0 ? status : list_leader_ports(s, &token);
     status = status != 0 ? status : store_logins(s, &token, map);
     return status != 0 || s->request.is_trial ? status : join_token_print(s->tool, &token);

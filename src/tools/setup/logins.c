@@ -9,7 +9,7 @@
 static struct bytes carried_file(const struct setup *s, const char *name)
 {
     const struct join_setting *setting = join_token_setting(&s->token, name);
-    return bytes_text(setting != NULL ? setting->content : "");
+    return bytes_text(setting != nullptr ? setting->content : "");
 }
 
 /* Reads the files as a node with a cluster password does. */
@@ -25,7 +25,7 @@ static bool read_carried_users(struct setup *s, const struct command_index *comm
         !acl_read_file(&reader, carried_file(s, "acl-file")))
         return false;
     struct user *standard = user_table_find(&users->of_files, bytes_text(USER_DEFAULT));
-    if (standard != NULL && standard->is_on)
+    if (standard != nullptr && standard->is_on)
         standard->nopass = false;
     return users_finish(users, allocator, &cluster, &clients);
 }
@@ -33,13 +33,13 @@ static bool read_carried_users(struct setup *s, const struct command_index *comm
 /* Marks the users that a command has changed: there, the file does not count. A joining member answers with an error. */
 static void mark_changed_users(struct remote *member, struct users *users)
 {
-    remote_ask(member, "ACL STORED", 0, NULL);
+    remote_ask(member, "ACL STORED", 0, nullptr);
     const struct upstream_reply list = remote_read_any(member);
     for (int64_t i = 0; list.kind == '*' && i < list.number; i++) {
         struct bytes line = remote_read(member, '$').text;
         bytes_take_word(&line);
         struct user *u = user_table_find(&users->of_files, bytes_take_word(&line));
-        if (u != NULL)
+        if (u != nullptr)
             u->yields = true;
     }
 }
@@ -49,12 +49,12 @@ static size_t count_equal_users(struct setup *s, struct remote *member, const st
     struct buffer rules;
     size_t count = 0;
     buffer_init(&rules, &s->tool->allocator);
-    remote_ask(member, "ACL LIST", 0, NULL);
+    remote_ask(member, "ACL LIST", 0, nullptr);
     for (int64_t left = remote_read(member, '*').number; left > 0; left--) {
         struct bytes line = remote_read(member, '$').text;
         bytes_take_until(&line, ' ');
         const struct user *u = user_table_find(&users->of_files, bytes_take_until(&line, ' '));
-        if (u == NULL)
+        if (u == nullptr)
             continue;
         buffer_truncate(&rules, 0);
         user_describe(u, &rules);
@@ -69,7 +69,7 @@ bool setup_has_logins_of(struct setup *s, struct remote *member)
 {
     struct command_index *commands = malloc(sizeof *commands);
     struct users users = {0};
-    if (commands == NULL)
+    if (commands == nullptr)
         return false;
     command_index_init(commands, command_tables);
     bool is_same = read_carried_users(s, commands, &users);

@@ -55,7 +55,7 @@ int setup_check_ports(struct setup *s)
     } ports[] = {{"port", o->bind, o->port},
                  {"leader-port", o->bind, o->leader_port},
                  {"http-port", o->http_bind, o->http_port}};
-    if (s->request.dir != NULL && s->self != NULL && !address_is_local(s->self->address.host))
+    if (s->request.dir != nullptr && s->self != nullptr && !address_is_local(s->self->address.host))
         return 0; /* the files are for another machine, or for a container */
     for (size_t i = 0; i < sizeof ports / sizeof ports[0]; i++) {
         if (is_taken_on_bridge(s, ports[i].number) ||

@@ -22,7 +22,7 @@ static const char *describe_order(struct setup *s, const struct shard_map *map)
 
 static int read_listed(struct setup *s, struct relocation *r)
 {
-    for (char **word = s->tool->words; *word != NULL; word++) {
+    for (char **word = s->tool->words; *word != nullptr; word++) {
         for (struct bytes rest = bytes_text(*word); rest.size > 0; r->count++) {
             if (r->count == SHARD_MAP_NODES_MAX)
                 return tool_misused(s->tool, "too many hosts. %s", describe_order(s, r->old));
@@ -64,7 +64,7 @@ static int make_new_map(struct setup *s, const struct relocation *r, struct shar
     for (uint32_t i = 0; i < r->count; i++)
         memcpy(changed->nodes[i].host, r->listed[i].host, sizeof changed->nodes[i].host);
     *map = setup_parse_map(s, setup_map_text(s, changed), &error);
-    return *map != NULL
+    return *map != nullptr
                ? 0
                : tool_misused(s->tool, "these machines do not fit into the map of the shards: %s",
                               error);
@@ -74,7 +74,7 @@ static int make_new_map(struct setup *s, const struct relocation *r, struct shar
 static int check_machines(struct setup *s, const struct relocation *r, struct shard_map *map)
 {
     for (const struct shard_node *n = r->old->nodes; n < r->old->nodes + r->count; n++) {
-        if (shard_map_find(map, n->host, n->port) == NULL && shard_node_runs(s, n))
+        if (shard_map_find(map, n->host, n->port) == nullptr && shard_node_runs(s, n))
             return tool_fail(s->tool, STATUS_FAILED,
                              "the token's cluster still runs at %s; nothing was changed.\nIf its "
                              "shard has survived, list that machine in its place. Otherwise, first "
@@ -95,8 +95,8 @@ static int check_machines(struct setup *s, const struct relocation *r, struct sh
 int setup_relocate_shards(struct setup *s)
 {
     const struct shard_map *carried = setup_carried_map(s);
-    if (!s->request.has_hosts || s->request.replaced != NULL || s->request.is_added ||
-        carried == NULL || carried->shard_count <= 1)
+    if (!s->request.has_hosts || s->request.replaced != nullptr || s->request.is_added ||
+        carried == nullptr || carried->shard_count <= 1)
         return 0;
     struct relocation *r = (void *)setup_allocate(s, sizeof *r);
     struct shard_map *map;
@@ -110,7 +110,7 @@ int setup_relocate_shards(struct setup *s)
         return status;
     const struct shard *shard = setup_find_own_shard(s, map);
     const char *peers = "";
-    if (shard == NULL)
+    if (shard == nullptr)
         return tool_misused(s->tool,
                             "this machine has none of these addresses; say which one leads to it: "
                             "--address HOST");
@@ -136,7 +136,7 @@ static bool has_same_machines(struct shard_map *map, const struct shard_map *oth
     for (uint32_t i = 0; is_same && i < of_other->node_count; i++) {
         const struct shard_node *wanted = &other->nodes[of_other->first_node + i];
         const struct shard_node *n = shard_map_find(map, wanted->host, wanted->port);
-        is_same = n != NULL && n->shard == shard;
+        is_same = n != nullptr && n->shard == shard;
     }
     return is_same;
 }
@@ -146,7 +146,7 @@ static bool runs_elsewhere(struct setup *s, const struct shard_map *present, uin
 {
     for (const struct shard_node *n = present->nodes; n < present->nodes + present->node_count;
          n++) {
-        if (n->shard == shard && shard_map_find(s->listed_map, n->host, n->port) == NULL &&
+        if (n->shard == shard && shard_map_find(s->listed_map, n->host, n->port) == nullptr &&
             shard_node_runs(s, n))
             return true;
     }
@@ -157,7 +157,7 @@ static bool runs_elsewhere(struct setup *s, const struct shard_map *present, uin
 static bool runs_as_listed(struct setup *s, const struct shard *shard)
 {
     struct shard_map *theirs = setup_ask_shard_for_map(s, s->listed_map, shard);
-    return theirs != NULL && has_same_machines(theirs, s->listed_map, shard);
+    return theirs != nullptr && has_same_machines(theirs, s->listed_map, shard);
 }
 
 int setup_plan_relocation(struct setup *s, bool *has_moved)
@@ -165,14 +165,15 @@ int setup_plan_relocation(struct setup *s, bool *has_moved)
     const struct shard_map *listed = s->listed_map;
     const char *text;
     *has_moved = false;
-    if (listed == NULL || s->old.shards_file[0] == '\0')
+    if (listed == nullptr || s->old.shards_file[0] == '\0')
         return 0;
     if (setup_read_file(s, s->old.shards_file, &text) != 0)
         return STATUS_FAILED;
     if (s->node_runs && s->self->answer == MACHINE_SILENT)
         setup_ask(s, s->self);
     struct shard_map *present = setup_ask_for_map(s, s->self);
-    if (present == NULL && (present = setup_parse_map(s, setup_present_map(s, text), NULL)) == NULL)
+    if (present == nullptr &&
+        (present = setup_parse_map(s, setup_present_map(s, text), nullptr)) == nullptr)
         return 0;
     for (const struct shard *shard = listed->shards; shard < listed->shards + listed->shard_count;
          shard++) {

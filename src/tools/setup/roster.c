@@ -12,23 +12,23 @@
 static const char *variable_or(const char *name, const char *usual)
 {
     const char *value = getenv(name);
-    return value != NULL && value[0] != '\0' ? value : usual;
+    return value != nullptr && value[0] != '\0' ? value : usual;
 }
 
 /* With the operator's own certificates, the tool has only this machine's files, and the usual variables. */
 static void choose_trust(struct setup *s, struct upstream_address *a)
 {
     const struct options *o = &s->old;
-    if (s->trusted == NULL && join_token_has(&s->token, JOIN_CERTIFICATE))
+    if (s->trusted == nullptr && join_token_has(&s->token, JOIN_CERTIFICATE))
         s->trusted = setup_as_file(s, s->token.fields[JOIN_CERTIFICATE]);
-    a->known_certificate = s->trusted != NULL ? s->trusted : o->tls_cert;
-    a->ca = s->trusted != NULL
+    a->known_certificate = s->trusted != nullptr ? s->trusted : o->tls_cert;
+    a->ca = s->trusted != nullptr
                 ? s->trusted
                 : variable_or("KV_CA", o->tls_ca[0] != '\0' ? o->tls_ca : o->tls_cert);
     a->certificate = variable_or("KV_CERT", o->tls_cert);
     a->key =
         a->certificate == o->tls_cert ? o->tls_key : variable_or("KV_CERT_KEY", a->certificate);
-    if (o->tls_ca[0] == '\0' && join_token_setting(&s->token, "tls-ca") == NULL)
+    if (o->tls_ca[0] == '\0' && join_token_setting(&s->token, "tls-ca") == nullptr)
         a->certificate = "";
 }
 
@@ -47,8 +47,8 @@ struct remote *setup_prepare(struct setup *s, struct machine *m, uint16_t port)
     a->password = s->token.fields[JOIN_PASSWORD];
     /* Behind NAT, a machine may not reach its own address. */
     const char *bind = s->planned.bind[0] != '\0' ? s->planned.bind : s->old.bind;
-    if (m == s->self && s->request.dir == NULL && bind[strspn(bind, "0.:")] == '\0')
-        a->ip = strchr(bind, ':') != NULL ? "::1" : "127.0.0.1";
+    if (m == s->self && s->request.dir == nullptr && bind[strspn(bind, "0.:")] == '\0')
+        a->ip = strchr(bind, ':') != nullptr ? "::1" : "127.0.0.1";
     if (join_token_has_tls(&s->token))
         choose_trust(s, a);
     if (m != s->self)
@@ -60,7 +60,7 @@ struct remote *setup_prepare(struct setup *s, struct machine *m, uint16_t port)
 static bool is_of_other_cluster(struct setup *s, struct machine *m)
 {
     struct remote *r = setup_prepare(s, m, m->address.port);
-    r->address.ca = NULL;
+    r->address.ca = nullptr;
     r->address.password = "";
     remote_connect(r);
     remote_query(r, "INFO everything");
@@ -79,7 +79,7 @@ static enum machine_answer demand_proof(struct setup *s, struct machine *m)
     if (strcmp(c->cluster, s->token.fields[JOIN_CLUSTER]) != 0) /* the key depends on the name */
         c->of_peers = (struct tls_key){0};
     snprintf(c->cluster, sizeof c->cluster, "%s", s->token.fields[JOIN_CLUSTER]);
-    r->address.ca = NULL;
+    r->address.ca = nullptr;
     r->address.challenge = c;
     const int error = challenge_connect(&r->io, &r->address);
     if (error == 0)
@@ -91,14 +91,14 @@ static enum machine_answer demand_proof(struct setup *s, struct machine *m)
 static enum machine_answer log_in_at_member(struct setup *s, struct machine *m)
 {
     struct remote *r = setup_prepare(s, m, m->address.port);
-    r->address.ca = r->address.ip != NULL ? NULL : r->address.ca;
+    r->address.ca = r->address.ip != nullptr ? nullptr : r->address.ca;
     r->address.password = "";
     remote_connect(r);
     const struct upstream_reply pong = remote_try(r, "PING");
-    const bool needs_tls = pong.kind == '-' && strstr(setup_copy(s, pong.text), "TLS") != NULL;
+    const bool needs_tls = pong.kind == '-' && strstr(setup_copy(s, pong.text), "TLS") != nullptr;
     if (needs_tls)
         remote_check(r, pong);
-    if (needs_tls || (r->io.is_distrusted && s->trusted != NULL))
+    if (needs_tls || (r->io.is_distrusted && s->trusted != nullptr))
         return s->old.tls_cert[0] == '\0' || s->role == SETUP_DRAFT ? MACHINE_OUTDATES_TOKEN
                                                                     : MACHINE_PROVED;
     r->address.password = s->token.fields[JOIN_PASSWORD];
@@ -152,10 +152,10 @@ static const char *find_unsettled_member(struct setup *s, struct remote *r)
         const struct bytes line = bytes_take_until(&lines, '\n');
         const char *name = setup_copy(s, info_text_word(line, "name"));
         if (strcmp(name, "?") != 0 && !peer_word_is(line, "state", "forgotten") &&
-            strstr(voters, setup_text(s, ",%s,", name)) == NULL)
+            strstr(voters, setup_text(s, ",%s,", name)) == nullptr)
             return name;
     }
-    return NULL;
+    return nullptr;
 }
 
 void setup_await_settled(struct setup *s, struct remote *member)
@@ -163,9 +163,9 @@ void setup_await_settled(struct setup *s, struct remote *member)
     const uint64_t end_ms = upstream_clock_ms() + ROSTER_SETTLE_MS;
     struct waiting waiting = {0};
     const char *name;
-    while ((name = find_unsettled_member(s, member)) != NULL && upstream_clock_ms() < end_ms)
+    while ((name = find_unsettled_member(s, member)) != nullptr && upstream_clock_ms() < end_ms)
         waiting_sleep(&waiting, SETUP_POLL_MS, name, "it is joining or leaving");
-    if (name != NULL)
+    if (name != nullptr)
         tool_warn(s->tool,
                   "%s does not vote, but stays in the list. If you have forgotten it, stop it, and "
                   "repeat this command",
@@ -180,19 +180,19 @@ static struct machine *learn_peer(struct setup *s, struct bytes line)
     const bool has_name = !peer_word_is(line, "name", "?");
     const bool is_forgotten = peer_word_is(line, "state", "forgotten");
     if (!address_read(info_text_word(line, "address"), &a))
-        return NULL;
+        return nullptr;
     struct machine *m = setup_find_machine(s, &a);
-    if (m == NULL && has_name && s->machine_count < OPTIONS_PEERS_MAX) {
+    if (m == nullptr && has_name && s->machine_count < OPTIONS_PEERS_MAX) {
         m = &s->machines[s->machine_count++];
         m->address = a;
     }
     /* Several nodes can have had one address. */
-    if (m == NULL || (m->name != NULL && (!has_name || is_forgotten || m == s->informant)))
+    if (m == nullptr || (m->name != nullptr && (!has_name || is_forgotten || m == s->informant)))
         return m;
     const bool is_heard = info_text_word(line, "round_trip_ms").size > 0 &&
                           bytes_parse_u64(info_text_word(line, "last_seen_ms"), &silent_ms) &&
                           silent_ms < ROSTER_SILENCE_MS;
-    if (has_name && (m->name == NULL || m->is_gone || is_heard))
+    if (has_name && (m->name == nullptr || m->is_gone || is_heard))
         m->name = setup_copy(s, info_text_word(line, "name"));
     m->is_gone = is_forgotten;
     m->runs |= is_heard;
@@ -207,7 +207,7 @@ void setup_learn_members(struct setup *s, struct machine *informant)
     struct remote *r = &informant->remote;
     const size_t listed = s->machine_count;
     size_t named = 0;
-    remote_ask(r, "PEERS", 0, NULL);
+    remote_ask(r, "PEERS", 0, nullptr);
     struct bytes lines = remote_read(r, '$').text;
     if (r->status != 0)
         return;
@@ -215,33 +215,33 @@ void setup_learn_members(struct setup *s, struct machine *informant)
     informant->name = setup_copy(s, remote_field(r, "name"));
     while (lines.size > 0) {
         const struct machine *m = learn_peer(s, bytes_take_until(&lines, '\n'));
-        if (m != NULL)
+        if (m != nullptr)
             is_expected[m - s->machines] = true;
     }
     for (size_t i = 0; i < s->machine_count; i++)
-        named += s->machines[i].name != NULL;
+        named += s->machines[i].name != nullptr;
     const bool works = named > 1 && remote_number(r, "voters_count") > 1;
     for (size_t i = 0; i < listed; i++)
         s->machines[i].is_gone |=
-            s->machines[i].name == NULL && (named >= listed || (works && !is_expected[i]));
+            s->machines[i].name == nullptr && (named >= listed || (works && !is_expected[i]));
 }
 
 /* A member that is cut off may have missed a change. */
 void setup_ask_all(struct setup *s)
 {
     const struct machine *own =
-        s->role == SETUP_MEMBER ? NULL : setup_find_machine(s, &s->old.advertise);
+        s->role == SETUP_MEMBER ? nullptr : setup_find_machine(s, &s->old.advertise);
     const size_t listed = s->machine_count;
-    struct machine *best = NULL;
+    struct machine *best = nullptr;
     for (struct machine *m = s->machines; m < s->machines + listed; m++) {
         if (m != own || !s->node_runs)
             setup_ask(s, m);
         if (m->answer == MACHINE_READY &&
-            (best == NULL || remote_number(&m->remote, "peers_linked") >
-                                 remote_number(&best->remote, "peers_linked")))
+            (best == nullptr || remote_number(&m->remote, "peers_linked") >
+                                    remote_number(&best->remote, "peers_linked")))
             best = m;
     }
-    if (best != NULL)
+    if (best != nullptr)
         setup_learn_members(s, best);
     for (struct machine *m = s->machines + listed; m < s->machines + s->machine_count; m++) {
         if (m->runs)

@@ -13,7 +13,7 @@ static void generate_setting(struct setup *s, const char *name, const char *valu
                              const char *earlier)
 {
     const char *old = config_value(s, name);
-    if (old == NULL || (s->role == SETUP_DRAFT && strcmp(old, earlier) == 0))
+    if (old == nullptr || (s->role == SETUP_DRAFT && strcmp(old, earlier) == 0))
         config_set(s, name, value);
 }
 
@@ -22,7 +22,7 @@ static void warn_of_vacant_addresses(struct setup *s)
 {
     for (const struct machine *m = s->machines; m < s->machines + s->machine_count; m++) {
         const char *address = setup_address_text(s, m->address.host, m->address.port);
-        if (m->name == NULL && !m->is_gone)
+        if (m->name == nullptr && !m->is_gone)
             tool_warn(s->tool,
                       "%s stays in the list, because it may have yet to join. If it has left, run "
                       "`simple-kv forget %s`, and repeat this command",
@@ -57,11 +57,12 @@ static int plan_name(struct setup *s)
 {
     const char *old = s->old.name;
     const struct machine *owner = setup_find_name(s, old);
-    const bool is_outdated = owner != NULL || s->self->name != NULL || !setup_has_same_list(s) ||
+    const bool is_outdated = owner != nullptr || s->self->name != nullptr ||
+                             !setup_has_same_list(s) ||
                              setup_find_machine(s, &s->old.advertise) != s->self;
     if (old[0] == '\0' || (s->role == SETUP_DRAFT && setup_has_numbered_name(s) && is_outdated))
         config_set(s, "name", setup_choose_name(s));
-    else if (owner != NULL && owner != s->self && owner->runs)
+    else if (owner != nullptr && owner != s->self && owner->runs)
         return tool_fail(s->tool, STATUS_FAILED,
                          "the member at %s has the name %s; remove `name` from %s",
                          owner->address.host, old, s->config);
@@ -89,7 +90,7 @@ static void plan_storage(struct setup *s)
 {
     config_add(s, "data-dir", s->data_dir);
     config_add(s, "backup-dir", setup_text(s, "%s/backups", s->data_dir));
-    if (config_value(s, "backup-interval") == NULL)
+    if (config_value(s, "backup-interval") == nullptr)
         config_add(s, "backup-at", "03:00");
 }
 
@@ -97,11 +98,11 @@ static void plan_storage(struct setup *s)
 static bool limit_could_harm(struct setup *s, uint64_t mib)
 {
     const char *policy = config_value(s, "max-memory-policy");
-    if (s->request.dir != NULL || (policy != NULL && strstr(policy, "noeviction") == NULL) ||
-        setup_has_writes(s))
+    if (s->request.dir != nullptr ||
+        (policy != nullptr && strstr(policy, "noeviction") == nullptr) || setup_has_writes(s))
         return true;
-    if (s->informant == NULL)
-        return s->request.replaced != NULL || s->request.is_added;
+    if (s->informant == nullptr)
+        return s->request.replaced != nullptr || s->request.is_added;
     const struct remote *r = &s->informant->remote;
     const uint64_t room_mib = mib * 9 / 10 + (remote_number(r, "used_memory_cache") >> 20);
     return !remote_field_is(r, "maxmemory_policy", "noeviction") ||
@@ -114,8 +115,8 @@ static void plan_memory(struct setup *s)
 {
     const uint64_t ram_mib = memory_limit_bytes() >> 20, mib = (ram_mib - SETUP_BASE_MIB) * 4 / 5;
     const uint64_t theirs =
-        s->informant != NULL ? remote_number(&s->informant->remote, "maxmemory") >> 20 : 0;
-    if (config_value(s, "max-memory") != NULL || ram_mib <= SETUP_BASE_MIB + 1)
+        s->informant != nullptr ? remote_number(&s->informant->remote, "maxmemory") >> 20 : 0;
+    if (config_value(s, "max-memory") != nullptr || ram_mib <= SETUP_BASE_MIB + 1)
         return;
     if (s->old.peer_count > 0 || limit_could_harm(s, mib))
         tool_say("This node has no memory limit. If it has the machine to itself, set `max-memory "
@@ -133,7 +134,7 @@ static void plan_memory(struct setup *s)
 static bool lists_port(const struct setup *s, const char *port)
 {
     for (size_t i = 0; i < s->machine_count; i++) {
-        if (s->machines[i].address.port == strtol(port, NULL, 10))
+        if (s->machines[i].address.port == strtol(port, nullptr, 10))
             return true;
     }
     return false;
@@ -145,19 +146,19 @@ static const char *find_obstacle(struct setup *s)
     const struct options *o = &s->old;
     const struct options_address *self = &s->self->address;
     const char *leader_port = config_value(s, "leader-port");
-    if (config_value(s, "bind") != NULL && options_is_loopback(o->bind) &&
+    if (config_value(s, "bind") != nullptr && options_is_loopback(o->bind) &&
         !options_is_loopback(self->host) &&
         !(s->role == SETUP_DRAFT && strcmp(o->bind, o->advertise.host) == 0))
         return "bind";
-    if (config_value(s, "port") != NULL && o->port != self->port &&
+    if (config_value(s, "port") != nullptr && o->port != self->port &&
         !(s->role == SETUP_DRAFT && o->port == o->advertise.port))
         return "port";
-    if (leader_port != NULL && leader_port[strspn(leader_port, "0\"'")] == '\0')
+    if (leader_port != nullptr && leader_port[strspn(leader_port, "0\"'")] == '\0')
         return "leader-port";
-    if (config_value(s, "bootstrap-expect") != NULL && o->peer_count == 0 &&
+    if (config_value(s, "bootstrap-expect") != nullptr && o->peer_count == 0 &&
         o->bootstrap_expect != setup_member_count(s))
         return "bootstrap-expect";
-    return NULL;
+    return nullptr;
 }
 
 static int refuse_obstacle(struct setup *s, const char *name)
@@ -179,7 +180,7 @@ static int plan_password(struct setup *s)
 int setup_check_address(struct setup *s)
 {
     const struct machine *advertised = setup_find_machine(s, &s->old.advertise);
-    if (advertised != NULL && advertised != s->self && s->role != SETUP_DRAFT)
+    if (advertised != nullptr && advertised != s->self && s->role != SETUP_DRAFT)
         return tool_fail(
             s->tool, STATUS_FAILED,
             "this machine was set up as %s; to correct that, change `advertise` and `name` in %s",
@@ -194,7 +195,7 @@ int setup_plan_member(struct setup *s)
     const struct machine *advertised = setup_find_machine(s, &s->old.advertise);
     if (setup_check_address(s) != 0)
         return STATUS_FAILED;
-    if (obstacle != NULL)
+    if (obstacle != nullptr)
         return refuse_obstacle(s, obstacle);
     if (strcmp(s->old.cluster, cluster) != 0 && !config_inherit(s, "cluster", cluster))
         return refuse_obstacle(s, "cluster");
@@ -205,7 +206,7 @@ int setup_plan_member(struct setup *s)
                          leader_port, s->config);
     /* A member keeps even its default name. */
     if (s->old.peer_count > 0 &&
-        (s->role == SETUP_MEMBER || (advertised != NULL && s->role != SETUP_DRAFT)))
+        (s->role == SETUP_MEMBER || (advertised != nullptr && s->role != SETUP_DRAFT)))
         config_add(s, "bootstrap-expect", setup_text(s, "%zu", setup_member_count(s)));
     else if (plan_network(s) != 0)
         return STATUS_FAILED;

@@ -20,7 +20,7 @@ static _Noreturn void give_up_setup(const struct setup *s, const char *lack)
 char *setup_allocate(struct setup *s, size_t bytes)
 {
     struct setup_block *block = calloc(1, sizeof *block + bytes);
-    if (block == NULL)
+    if (block == nullptr)
         give_up_setup(s, "memory");
     block->next = s->blocks;
     s->blocks = block;
@@ -31,7 +31,7 @@ const char *setup_text(struct setup *s, const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);
-    const size_t bytes = (size_t)vsnprintf(NULL, 0, format, arguments) + 1;
+    const size_t bytes = (size_t)vsnprintf(nullptr, 0, format, arguments) + 1;
     va_end(arguments);
     char *text = setup_allocate(s, bytes);
     va_start(arguments, format);
@@ -67,7 +67,7 @@ const char *setup_as_file(struct setup *s, const char *text)
 
 void setup_free_texts(struct setup *s)
 {
-    while (s->blocks != NULL) {
+    while (s->blocks != nullptr) {
         struct setup_block *block = s->blocks;
         s->blocks = block->next;
         free(block);

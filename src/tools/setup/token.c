@@ -28,7 +28,7 @@ const struct join_setting *join_token_setting(const struct join_token *token, co
         if (strcmp(token->settings[i].name, name) == 0)
             return &token->settings[i];
     }
-    return NULL;
+    return nullptr;
 }
 
 static void put_token_text(struct buffer *plain, const char *text)
@@ -94,7 +94,7 @@ static bool read_pasted_text(char text[JOIN_INPUT_BYTES])
             if (isgraph((unsigned char)block[i]) && block[i] != '\\')
                 text[size++] = block[i];
         }
-        has_end |= strstr(unsearched, JOIN_END) != NULL;
+        has_end |= strstr(unsearched, JOIN_END) != nullptr;
         const bool may_end = block[count - 1] == '\n' && (has_end || (is_typed && count == 1));
         if (may_end && poll(&input, 1, JOIN_PASTE_MS) <= 0)
             break;
@@ -109,7 +109,7 @@ static const char *take_token_text(struct setup *s, struct bytes *plain)
 
 static bool is_one_line(const char *text)
 {
-    return strpbrk(text, "\r\n") == NULL;
+    return strpbrk(text, "\r\n") == nullptr;
 }
 
 static bool take_token(struct setup *s, struct bytes plain)
@@ -135,7 +135,7 @@ static bool take_token(struct setup *s, struct bytes plain)
     const bool has_password = join_token_has(token, JOIN_PASSWORD);
     return is_valid && plain.size == 0 &&
            (has_password != join_token_has(token, JOIN_LOGIN) ||
-            (!has_password && join_token_setting(token, JOIN_ROTATION) != NULL));
+            (!has_password && join_token_setting(token, JOIN_ROTATION) != nullptr));
 }
 
 static int refuse_token(const struct tool *t, const char *reason)
@@ -155,12 +155,13 @@ int join_token_read(struct setup *s)
     if (!read_pasted_text(text))
         return refuse_token(t, "the standard input is longer than any token");
     const char *begin = strstr(text, JOIN_BEGIN);
-    if (begin == NULL)
-        return refuse_token(t, strstr(text, JOIN_END) != NULL ? "the token's beginning is cut off"
-                                                              : "the standard input has no token");
+    if (begin == nullptr)
+        return refuse_token(t, strstr(text, JOIN_END) != nullptr
+                                   ? "the token's beginning is cut off"
+                                   : "the standard input has no token");
     begin += strlen(JOIN_BEGIN);
     const char *end = strstr(begin, JOIN_END);
-    if (end == NULL)
+    if (end == nullptr)
         return refuse_token(t, "the token's end is cut off");
     buffer_init(&plain, &t->allocator);
     const bool is_whole = base64_decode(bytes_of(begin, (size_t)(end - begin)), &plain) == 0 &&
@@ -173,5 +174,5 @@ int join_token_read(struct setup *s)
 bool join_token_is_in(const char *word)
 {
     const char *begin = strstr(word, JOIN_BEGIN);
-    return begin != NULL && strcspn(begin, ".") > JOIN_HOST_LABEL_BYTES;
+    return begin != nullptr && strcspn(begin, ".") > JOIN_HOST_LABEL_BYTES;
 }

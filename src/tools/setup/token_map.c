@@ -16,9 +16,9 @@ struct shard_map *setup_parse_map(struct setup *s, const char *text, const char 
 {
     struct shard_map *map = setup_allocate_map(s);
     char *reason = setup_allocate(s, SHARDS_FILE_ERROR_BYTES);
-    if (error != NULL)
+    if (error != nullptr)
         *error = reason;
-    return shards_file_read(map, bytes_text(text), NULL, reason) ? map : NULL;
+    return shards_file_read(map, bytes_text(text), nullptr, reason) ? map : nullptr;
 }
 
 struct shard_map *setup_allocate_map(struct setup *s)
@@ -30,20 +30,20 @@ struct shard_map *setup_allocate_map(struct setup *s)
 struct shard_map *setup_ask_for_map(struct setup *s, struct machine *m)
 {
     if (m->answer != MACHINE_READY || remote_field(&m->remote, "shard").size == 0)
-        return NULL;
+        return nullptr;
     struct shard_map *map = setup_allocate_map(s);
     struct upstream_reply reply = remote_try(&m->remote, "RESHARD MAP");
-    return reply.kind == '$' && shard_text_take_map(&reply.text, map) ? map : NULL;
+    return reply.kind == '$' && shard_text_take_map(&reply.text, map) ? map : nullptr;
 }
 
 const char *setup_map_line(struct setup *s, const struct shard_map *map, uint32_t shard)
 {
-    char *text = NULL;
+    char *text = nullptr;
     size_t size = 0;
     FILE *out = open_memstream(&text, &size);
-    if (out != NULL)
+    if (out != nullptr)
         shards_file_print_line(out, map, shard);
-    if (out == NULL || fclose(out) != 0)
+    if (out == nullptr || fclose(out) != 0)
         _exit(tool_fail(s->tool, STATUS_FAILED, "out of memory"));
     const char *copy = setup_copy(s, bytes_of(text, size));
     free(text);
@@ -83,13 +83,13 @@ const char *setup_set_shard_line(struct setup *s, const char *text, const char *
 struct shard_map *setup_carried_map(struct setup *s)
 {
     const struct join_setting *file = join_token_setting(&s->token, "shards");
-    return file != NULL ? setup_parse_map(s, file->content, NULL) : NULL;
+    return file != nullptr ? setup_parse_map(s, file->content, nullptr) : nullptr;
 }
 
 static void put_token_setting(struct join_token *token, struct join_setting setting)
 {
     const struct join_setting *old = join_token_setting(token, setting.name);
-    if (old != NULL)
+    if (old != nullptr)
         token->settings[old - token->settings] = setting;
     else if (token->setting_count < JOIN_SETTINGS_MAX)
         token->settings[token->setting_count++] = setting;
@@ -99,20 +99,20 @@ void setup_put_map(struct setup *s, const struct shard_map *map, const char *sha
 {
     const struct join_setting *old = join_token_setting(&s->token, "shards");
     const struct shard_map *carried = setup_carried_map(s);
-    if (carried == NULL || carried->digest != map->digest) /* otherwise, its comments stay */
-        put_token_setting(
-            &s->token, (struct join_setting){"shards", old != NULL ? old->value : SETUP_SHARDS_FILE,
-                                             setup_map_text(s, map)});
+    if (carried == nullptr || carried->digest != map->digest) /* otherwise, its comments stay */
+        put_token_setting(&s->token, (struct join_setting){
+                                         "shards", old != nullptr ? old->value : SETUP_SHARDS_FILE,
+                                         setup_map_text(s, map)});
     put_token_setting(&s->token, (struct join_setting){"shard", shard, ""});
 }
 
 /* While the members restart for their first shard, only some have a map. A member that is cut off may have an old one. */
 void setup_take_map_of_members(struct setup *s)
 {
-    const struct shard_map *newest = NULL;
+    const struct shard_map *newest = nullptr;
     for (struct machine *m = s->machines; m < s->machines + s->machine_count; m++) {
         const struct shard_map *map = setup_ask_for_map(s, m);
-        if (map == NULL || (newest != NULL && map->version.epoch <= newest->version.epoch))
+        if (map == nullptr || (newest != nullptr && map->version.epoch <= newest->version.epoch))
             continue;
         newest = map;
         setup_put_map(s, map, setup_copy(s, remote_field(&m->remote, "shard")));
@@ -125,7 +125,7 @@ static bool runs_without_shards(struct setup *s, const struct shard_map *map, st
     struct machine *m = (void *)setup_allocate(s, sizeof *m);
     memcpy(m->address.host, n->host, sizeof n->host);
     struct remote *r = setup_prepare(s, m, n->port);
-    r->address.ca = NULL;
+    r->address.ca = nullptr;
     r->io.timeout_s = PROBE_TIMEOUT_S;
     buffer_append(&r->io.requests, bytes_of(PROBE_MAGIC, FRAME_MAGIC_BYTES));
     const bool answers = upstream_connect(&r->io, &r->address) == 0 &&
@@ -138,9 +138,9 @@ static bool runs_without_shards(struct setup *s, const struct shard_map *map, st
 void setup_advise_new_shard(struct setup *s)
 {
     struct shard_map *map = setup_carried_map(s);
-    const uint32_t own = map != NULL ? shard_map_index(map, bytes_text(s->planned.shard)) : 0;
+    const uint32_t own = map != nullptr ? shard_map_index(map, bytes_text(s->planned.shard)) : 0;
     const char *missing = "";
-    if (map == NULL || own == map->shard_count || map->shards[own].slot_count > 0)
+    if (map == nullptr || own == map->shard_count || map->shards[own].slot_count > 0)
         return;
     for (struct shard_node *n = map->nodes; n < map->nodes + map->node_count; n++) {
         if (map->shards[n->shard].slot_count == SHARD_SLOTS && runs_without_shards(s, map, n))

@@ -13,7 +13,7 @@ void age_init(struct age *a, struct allocator *allocator)
 
 void age_close(struct age *a)
 {
-    if (a->seen.allocator == NULL)
+    if (a->seen.allocator == nullptr)
         return;
     vector_close(&a->written);
     vector_close(&a->seen);

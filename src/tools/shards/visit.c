@@ -7,7 +7,7 @@
 static void visit_leaders(struct fanout *r, shard_visitor *visit, void *owner)
 {
     for (uint32_t i = 0; i < r->map.shard_count; i++) {
-        if (memchr(r->map.owners, (int)i, SHARD_SLOTS) == NULL)
+        if (memchr(r->map.owners, (int)i, SHARD_SLOTS) == nullptr)
             continue;
         visit(owner, &(struct visit){.node = fanout_open_shard(r, i), .map = &r->map, .shard = i});
         remote_close(&r->leaders[i]);
@@ -17,7 +17,7 @@ static void visit_leaders(struct fanout *r, shard_visitor *visit, void *owner)
 int visit_shards(struct tool *t, bool of_all_shards, shard_visitor *visit, void *owner)
 {
     struct fanout *r = calloc(1, sizeof *r);
-    if (r == NULL)
+    if (r == nullptr)
         return tool_fail(t, STATUS_FAILED, "out of memory");
     r->allocator = t->allocator;
     r->entrance = t->node->address;

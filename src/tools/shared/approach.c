@@ -66,28 +66,28 @@ static bool approach_keeps_shard(struct approach *a)
 static bool approach_stand_in(struct approach *a)
 {
     const struct tool *t = a->tool;
-    const struct tool_node *other = NULL;
+    const struct tool_node *other = nullptr;
     for (const struct tool_node *node = t->nodes; node < t->nodes + t->node_count; node++) {
         if (node == t->node || approach_ask(a, node) != 0 || approach_is_unrelated(a))
             continue;
         if (approach_keeps_shard(a))
             return true;
-        other = other != NULL ? other : node;
+        other = other != nullptr ? other : node;
     }
     a->may_be_other_shard = true;
-    return other != NULL && approach_ask(a, other) == 0;
+    return other != nullptr && approach_ask(a, other) == 0;
 }
 
 int approach_any_node(struct approach *a)
 {
     const int status = approach_ask(a, a->tool->node);
-    return status == 0 || (a->tool->named == NULL && approach_stand_in(a)) ? 0 : status;
+    return status == 0 || (a->tool->named == nullptr && approach_stand_in(a)) ? 0 : status;
 }
 
 int approach_choose_node(struct tool *t)
 {
     struct approach a = {.tool = t, .question = "INFO default", .takes_any_shard = true};
-    if (t->named != NULL || t->node_count == 1)
+    if (t->named != nullptr || t->node_count == 1)
         return 0;
     const int status = approach_any_node(&a);
     remote_close(&a.remote);

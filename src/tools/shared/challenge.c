@@ -51,16 +51,16 @@ static enum challenge_result challenge_with(struct challenge_run *run, const cha
     buffer_append(&io.requests, bytes_of(magic, FRAME_MAGIC_BYTES));
     run->tls.keys[0] = *key; /* so tls_derive() need not repeat its work */
     run->tls.key_count = 1;
-    struct tls *tls = tls_new(allocator, &run->tls, TLS_DIALLED_PEER, NULL);
+    struct tls *tls = tls_new(allocator, &run->tls, TLS_DIALLED_PEER, nullptr);
     struct tls_key derived;
-    if (tls != NULL && tls_derive(&run->tls, bytes_text(run->password), name, &derived)) {
+    if (tls != nullptr && tls_derive(&run->tls, bytes_text(run->password), name, &derived)) {
         run->tls.keys[0] = *key = derived;
         if (upstream_connect(&io, &run->server) == 0)
             result = challenge_shake_hands(&io, tls);
     }
     if (result == CHALLENGE_BROKEN)
         upstream_fail(run->client, "%s", io.reason);
-    if (tls != NULL)
+    if (tls != nullptr)
         tls_free(tls);
     upstream_close(&io);
     buffer_close(&io.requests);
@@ -74,7 +74,7 @@ static bool challenge_find_server(const struct upstream *c, struct upstream_addr
     struct sockaddr_storage address;
     socklen_t size = sizeof address;
     server->ip = server->host;
-    return getpeername((int)BIO_get_fd(c->in, NULL), (struct sockaddr *)&address, &size) == 0 &&
+    return getpeername((int)BIO_get_fd(c->in, nullptr), (struct sockaddr *)&address, &size) == 0 &&
            getnameinfo((struct sockaddr *)&address, size, server->host, sizeof server->host,
                        server->port, sizeof server->port, NI_NUMERICHOST | NI_NUMERICSERV) == 0;
 }
@@ -109,10 +109,10 @@ int challenge_connect(struct upstream *c, struct upstream_address *a)
 {
     if (upstream_connect(c, a) != 0)
         return -1;
-    if (a->challenge == NULL || a->password[0] == '\0' || is_port_of_running_node(a))
+    if (a->challenge == nullptr || a->password[0] == '\0' || is_port_of_running_node(a))
         return 0;
     struct challenge_run *run = calloc(1, sizeof *run);
-    if (run == NULL)
+    if (run == nullptr)
         return upstream_fail(c, "this program is out of memory");
     run->client = c;
     run->password = a->password;

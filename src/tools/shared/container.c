@@ -37,8 +37,8 @@ static const char *container_read(uint64_t pid, const char *name, char text[CONT
 {
     (void)snprintf(text, CONTAINER_TEXT_BYTES, "/proc/%" PRIu64 "/%s", pid, name);
     FILE *file = fopen(text, "re");
-    text[file == NULL ? 0 : fread(text, 1, CONTAINER_TEXT_BYTES - 1, file)] = '\0';
-    if (file != NULL)
+    text[file == nullptr ? 0 : fread(text, 1, CONTAINER_TEXT_BYTES - 1, file)] = '\0';
+    if (file != nullptr)
         (void)fclose(file);
     return text;
 }
@@ -48,7 +48,7 @@ static uint64_t container_status_bytes(uint64_t pid, const char *field)
 {
     char text[CONTAINER_TEXT_BYTES];
     const char *line = strstr(container_read(pid, "status", text), field);
-    return line == NULL ? 0 : strtoull(line + strlen(field), NULL, 10) << 10;
+    return line == nullptr ? 0 : strtoull(line + strlen(field), nullptr, 10) << 10;
 }
 
 uint64_t container_room_bytes(void)
@@ -66,20 +66,21 @@ static struct container_limits container_read_limits(void)
     struct container_limits limits = {0};
     (void)getrlimit(RLIMIT_DATA, &limits.data);
     (void)getrlimit(RLIMIT_STACK, &limits.stack);
-    limits.oom_score = strtol(container_read((uint64_t)getpid(), "oom_score_adj", text), NULL, 10);
+    limits.oom_score =
+        strtol(container_read((uint64_t)getpid(), "oom_score_adj", text), nullptr, 10);
     return limits;
 }
 
 void container_toggle_limits(const struct tool *t)
 {
-    if (t->other_limits == NULL)
+    if (t->other_limits == nullptr)
         return;
     const struct container_limits wanted = *t->other_limits;
     *t->other_limits = container_read_limits();
     (void)setrlimit(RLIMIT_DATA, &wanted.data);
     (void)setrlimit(RLIMIT_STACK, &wanted.stack);
     FILE *file = fopen("/proc/self/oom_score_adj", "we");
-    if (file == NULL)
+    if (file == nullptr)
         return;
     (void)fprintf(file, "%ld", wanted.oom_score);
     (void)fclose(file);
@@ -113,7 +114,7 @@ int container_run(struct tool *t)
     container_toggle_limits(t);
     int status = command->run(t);
     container_toggle_limits(t);
-    t->other_limits = NULL;
+    t->other_limits = nullptr;
     /* `check` exits with 2 if it cannot read the data. */
     bool has_failed = status == STATUS_FAILED || (status != 0 && command->ignores_nodes);
     /* A buffer that doubles can fail when a third of the room is in use. */
@@ -131,7 +132,7 @@ static bool container_has_node(uint64_t pid)
     uint64_t self = (uint64_t)getpid();
     container_read(pid, "comm", theirs);
     return pid != self &&
-           (strstr(theirs, "simple-kv") != NULL || strstr(theirs, "-server") != NULL) &&
+           (strstr(theirs, "simple-kv") != nullptr || strstr(theirs, "-server") != nullptr) &&
            strcmp(container_read(pid, "cgroup", theirs), container_read(self, "cgroup", ours)) == 0;
 }
 

@@ -30,7 +30,7 @@ static struct upstream_reply copier_read_about(struct copier *c, struct remote *
 {
     char shown[COPIER_SHOWN_BYTES];
     struct upstream_reply a = remote_read_any(r);
-    if (a.kind == '-' && c->target != NULL) {
+    if (a.kind == '-' && c->target != nullptr) {
         show(shown, key->name);
         remote_fail(r, STATUS_SERVER, "it refused the key \"%s\" of database %" PRIu64 ": %.*s%s",
                     shown, r->database, (int)a.text.size, a.text.data,
@@ -87,7 +87,7 @@ static void restore_at_target(struct copier *c, struct key *key, uint64_t expire
                                 rewrites ? buffer_bytes(&rewritten) : payload,
                                 bytes_text("REPLACE"), bytes_text("ABSTTL")});
     buffer_close(&rewritten);
-    if (c->streams != NULL && may_be_stream(payload) && key_names_add(c->streams, key->name) < 0)
+    if (c->streams != nullptr && may_be_stream(payload) && key_names_add(c->streams, key->name) < 0)
         remote_fail(c->source, STATUS_FAILED, "this program is out of memory");
 }
 
@@ -103,11 +103,11 @@ static void pass_on(struct copier *c, struct key *key, uint64_t base_ms)
     bool exists = expiry != NO_SUCH_KEY && value.number >= 0;
     expires_ms = expires_ms < INT64_MAX ? expires_ms : INT64_MAX;
     ++*(exists ? &c->copied : &c->deleted);
-    if (exists && c->target == NULL)
+    if (exists && c->target == nullptr)
         c->take(c, key->name, expires_ms, value.text);
     else if (exists)
         restore_at_target(c, key, expires_ms, value.text);
-    else if (c->target != NULL)
+    else if (c->target != nullptr)
         remote_ask(c->target, "DEL", 1, &key->name);
 }
 
@@ -124,9 +124,9 @@ static void copy_batch(struct copier *c, struct key *keys, size_t count)
     uv_timeval64_t now;
     uv_gettimeofday(&now); /* without a target, the user may only read, and has no right to TIME */
     uint64_t own_ms = (uint64_t)(now.tv_sec * 1000 + now.tv_usec / 1000);
-    uint64_t base_ms = c->has_expiretime   ? 0
-                       : c->target != NULL ? remote_time_ms(c->source)
-                                           : own_ms;
+    uint64_t base_ms = c->has_expiretime      ? 0
+                       : c->target != nullptr ? remote_time_ms(c->source)
+                                              : own_ms;
     uint64_t begun_ms = upstream_clock_ms();
     for (size_t i = 0; i < count; i++) {
         if (!keys[i].exists)
@@ -141,9 +141,9 @@ static void copy_batch(struct copier *c, struct key *keys, size_t count)
             show(c->failed_key, keys[i].name);
     }
     begun_ms = copier_note_wait(c, begun_ms);
-    if (c->target != NULL && c->source->status != 0) /* the caller may still need the target */
+    if (c->target != nullptr && c->source->status != 0) /* the caller may still need the target */
         buffer_truncate(&c->target->io.requests, 0);
-    for (size_t i = 0; i < count && c->target != NULL && c->source->status == 0; i++)
+    for (size_t i = 0; i < count && c->target != nullptr && c->source->status == 0; i++)
         copier_read_about(c, c->target, &keys[i]);
     copier_note_wait(c, begun_ms);
 }
@@ -152,7 +152,7 @@ void copier_copy_some(struct copier *c, const struct key_name **at)
 {
     struct key keys[WINDOW_KEYS];
     size_t count = 0;
-    for (size_t bytes = 0; *at != NULL && count < WINDOW_KEYS; count++) {
+    for (size_t bytes = 0; *at != nullptr && count < WINDOW_KEYS; count++) {
         const struct key_name *next = *at;
         keys[count] = (struct key){.name = key_names_next(&next)};
         bytes += keys[count].name.size;
@@ -162,8 +162,8 @@ void copier_copy_some(struct copier *c, const struct key_name **at)
     }
     copier_measure(c, keys, count);
     /* Redis evicts only when a command begins. So a value above the limit does no harm if no request follows its DUMP. */
-    for (size_t first = 0, end = 0; first < count && (c->target == NULL || c->target->status == 0);
-         first = end) {
+    for (size_t first = 0, end = 0;
+         first < count && (c->target == nullptr || c->target->status == 0); first = end) {
         uint64_t bytes = keys[end++].bytes;
         while (end < count && bytes + keys[end].bytes <= c->room_bytes)
             bytes += keys[end++].bytes;

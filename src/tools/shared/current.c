@@ -55,7 +55,7 @@ static enum currency catch_up_without_info(struct tool *t)
     struct remote r;
     tool_connect(t, t->node, &r);
     r.io.timeout_s *= DOWNLOAD_PATIENCE;
-    remote_ask(&r, "TRANSFER CONFIRM", 0, NULL);
+    remote_ask(&r, "TRANSFER CONFIRM", 0, nullptr);
     bool has_lost = bytes_equal(remote_read(&r, '+').text, bytes_text("OK majority_lost_data"));
     bool is_cut_off = r.status != 0 && !remote_refused_with(&r, "NOPERM") &&
                       !remote_refused_with(&r, "ERR unknown");
@@ -147,7 +147,7 @@ static bool can_stand_in(const struct kin *k, const struct tool_node *node, cons
 {
     return tool_has_all_writes(r) && remote_number(r, "peers_linked") > 0 &&
            bytes_equal(remote_field(r, "shard"), bytes_text(k->shard)) &&
-           (k->peers == NULL ||
+           (k->peers == nullptr ||
             lists_peer(buffer_bytes(k->peers), remote_field(r, "name"), node->address));
 }
 
@@ -198,12 +198,12 @@ struct current current_choose_node(struct tool *t)
         remote_query(&r, "PEERS");
         k.peers = &r.info;
     }
-    if (t->named == NULL && is_down && !current_ask_others_for_shard(t, k.shard))
+    if (t->named == nullptr && is_down && !current_ask_others_for_shard(t, k.shard))
         tool_say(
             "%s does not answer, and its shard is unknown, because no shard or several have a peer "
             "at %s. Name a node of the shard that you want with -n NODE.",
             t->node->name, t->node->address);
-    else if (t->named == NULL && (answers ? c.is_stale : is_down))
+    else if (t->named == nullptr && (answers ? c.is_stale : is_down))
         choose_stand_in(t, &k, &c);
     remote_close(&r);
     return c;
@@ -266,15 +266,15 @@ bool current_find_slots(struct tool *t, uint8_t slots[SHARD_SLOTS])
 {
     struct remote r;
     struct current_shard s = ask_for_shard(t, &r);
-    struct shard_map *map = s.count > 0 ? calloc(1, sizeof *map) : NULL;
+    struct shard_map *map = s.count > 0 ? calloc(1, sizeof *map) : nullptr;
     struct bytes text = buffer_bytes(&r.info);
-    bool is_known = map != NULL && shard_text_take_map(&text, map);
+    bool is_known = map != nullptr && shard_text_take_map(&text, map);
     uint32_t own = is_known ? shard_map_index(map, bytes_text(s.name)) : 0;
     for (uint32_t slot = 0; slot < SHARD_SLOTS; slot++)
         slots[slot] = !is_known || map->owners[slot] == own;
     free(map);
     remote_close(&r);
-    return memchr(slots, 0, SHARD_SLOTS) != NULL;
+    return memchr(slots, 0, SHARD_SLOTS) != nullptr;
 }
 
 int current_require_shard(struct tool *t, bool insists, struct current_shard *s)

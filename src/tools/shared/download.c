@@ -25,7 +25,7 @@ static int64_t verify_arrived(struct segment_reader *reader, struct bytes in,
         bool is_header = reader->offset == 0;
         size = is_header ? segment_reader_begin(reader, rest, false)
                          : segment_reader_next(reader, rest, false, &e);
-        if (size > 0 && !is_header && to.visit != NULL)
+        if (size > 0 && !is_header && to.visit != nullptr)
             to.visit(to.owner, &e);
         verified += size;
     }
@@ -49,12 +49,12 @@ static enum download_end download_rest(struct upstream *io, struct download_sink
         if (size < 0)
             return download_broken(
                 io, &reader, size == -EBADMSG ? "is damaged" : "is of another format version");
-        if (to.out != NULL && fwrite(in.data, 1, (size_t)size, to.out) != (size_t)size)
+        if (to.out != nullptr && fwrite(in.data, 1, (size_t)size, to.out) != (size_t)size)
             return DOWNLOAD_UNWRITTEN;
         buffer_consume(&io->replies, (size_t)size);
         meter_add(meter, (size_t)size);
-        if (reader.complete || (to.has_enough != NULL && *to.has_enough))
-            return to.out == NULL || fflush(to.out) == 0 ? DOWNLOAD_WHOLE : DOWNLOAD_UNWRITTEN;
+        if (reader.complete || (to.has_enough != nullptr && *to.has_enough))
+            return to.out == nullptr || fflush(to.out) == 0 ? DOWNLOAD_WHOLE : DOWNLOAD_UNWRITTEN;
         if (upstream_read_more(io) != 0)
             return BIO_should_retry(io->in) ? DOWNLOAD_SILENT
                                             : download_broken(io, &reader, "is cut off");
@@ -69,7 +69,7 @@ static enum download_end download_to(struct remote *node, struct download_sink t
     io->parsed = 0;
     io->is_known = false;
     io->timeout_s = DOWNLOAD_PATIENCE * upstream_timeout_s();
-    remote_ask(node, "BACKUP", 0, NULL);
+    remote_ask(node, "BACKUP", 0, nullptr);
     if (node->status == 0 && upstream_read_more(io) != 0)
         node->status = STATUS_CONNECT;
     if (node->status == 0 && buffer_bytes(&io->replies).data[0] != (uint8_t)SEGMENT_MAGIC[0])

@@ -41,7 +41,7 @@ static sigset_t watched_signals(void)
     sigaddset(&set, STOP_WATCHING);
     for (size_t i = 0; i < sizeof ENDINGS / sizeof *ENDINGS; i++) {
         struct sigaction action;
-        if (sigaction(ENDINGS[i], NULL, &action) == 0 && action.sa_handler != SIG_IGN)
+        if (sigaction(ENDINGS[i], nullptr, &action) == 0 && action.sa_handler != SIG_IGN)
             sigaddset(&set, ENDINGS[i]);
     }
     return set;
@@ -77,11 +77,11 @@ void tool_begin(struct tool *t)
     if (t->command->handles_signals)
         return;
     sigset_t set = watched_signals();
-    pthread_sigmask(SIG_BLOCK, &set, NULL);
+    pthread_sigmask(SIG_BLOCK, &set, nullptr);
     t->end.is_watched = true;
     if (uv_thread_create(&t->end.watcher, watch_signals, t) != 0) {
         t->end.is_watched = false;
-        pthread_sigmask(SIG_UNBLOCK, &set, NULL);
+        pthread_sigmask(SIG_UNBLOCK, &set, nullptr);
     }
 }
 

@@ -17,12 +17,12 @@ static struct flag_spelling spell_flag(const struct flag *f)
 {
     struct flag_spelling s = {0};
     const char *name = strstr(f->label, "--");
-    const char *last = name != NULL ? name : f->label;
+    const char *last = name != nullptr ? name : f->label;
     if (name != f->label)
         memcpy(s.letter, f->label, 2);
-    if (name != NULL)
+    if (name != nullptr)
         (void)snprintf(s.name, sizeof s.name, "%.*s", (int)strcspn(name, " "), name);
-    s.takes_value = strchr(last, ' ') != NULL;
+    s.takes_value = strchr(last, ' ') != nullptr;
     return s;
 }
 
@@ -36,26 +36,27 @@ static bool spells_flag(const char *word, const struct flag_spelling *s)
 
 static const char *take_flag_value(const struct flag_spelling *s, char ***at)
 {
-    const struct option options[] = {{s->name + 2, required_argument, NULL, 0}, {NULL, 0, NULL, 0}};
+    const struct option options[] = {{s->name + 2, required_argument, nullptr, 0},
+                                     {nullptr, 0, nullptr, 0}};
     const char letters[] = {'+', ':', s->letter[1], ':', '\0'};
-    char *words[] = {(char[]){""}, (*at)[0], (*at)[1], NULL};
+    char *words[] = {(char[]){""}, (*at)[0], (*at)[1], nullptr};
     optind = 0; /* begins anew */
-    if (getopt_long(words[2] != NULL ? 3 : 2, words, letters, options, NULL) == ':')
-        return NULL;
+    if (getopt_long(words[2] != nullptr ? 3 : 2, words, letters, options, nullptr) == ':')
+        return nullptr;
     *at += optind - 2;
     return optarg == words[1] + 2 ? optarg + 1 : optarg; /* -n=NODE */
 }
 
 const struct flag *flags_match(const struct flag *table, char ***at, const char **value)
 {
-    for (const struct flag *f = table; f->label != NULL; f++) {
+    for (const struct flag *f = table; f->label != nullptr; f++) {
         const struct flag_spelling s = spell_flag(f);
         if (f->label[0] != '-' || !spells_flag(**at, &s))
             continue;
-        *value = s.takes_value ? take_flag_value(&s, at) : NULL;
+        *value = s.takes_value ? take_flag_value(&s, at) : nullptr;
         return f;
     }
-    return NULL;
+    return nullptr;
 }
 
 int flags_turn_on(const struct flag_use *use)
@@ -75,8 +76,8 @@ static int apply_flag(const struct tool *t, const struct flag *f, const char *va
     const struct flag_spelling s = spell_flag(f);
     return f->take(&(struct flag_use){.tool = t,
                                       .name = s.name[0] != '\0' ? s.name : s.letter,
-                                      .value = value != NULL ? value : "",
-                                      .lacks_value = s.takes_value && value == NULL,
+                                      .value = value != nullptr ? value : "",
+                                      .lacks_value = s.takes_value && value == nullptr,
                                       .target = (char *)request + f->offset});
 }
 
@@ -84,18 +85,18 @@ int flags_read(struct tool *t, void *request)
 {
     char **kept = t->words;
     int status = 0;
-    for (char **at = t->words; *at != NULL && status == 0; at++) {
+    for (char **at = t->words; *at != nullptr && status == 0; at++) {
         char *word = *at;
         const char *value;
         const struct flag *f = flags_match(t->command->flags, &at, &value);
-        if (f != NULL && f->take != NULL)
+        if (f != nullptr && f->take != nullptr)
             status = apply_flag(t, f, value, request);
-        else if (f == NULL && is_operand(t->command->dash_operands, word))
+        else if (f == nullptr && is_operand(t->command->dash_operands, word))
             *kept++ = word;
         else
             status = tool_unknown_word(t, word);
     }
-    *kept = NULL;
+    *kept = nullptr;
     return status;
 }
 
@@ -114,8 +115,8 @@ static void print_wrapped(const char *text, int indent)
 void flags_print_help(const struct flag *table)
 {
     size_t width = 0;
-    for (const struct flag *f = table; f->label != NULL; f++)
+    for (const struct flag *f = table; f->label != nullptr; f++)
         width = strlen(f->label) > width ? strlen(f->label) : width;
-    for (const struct flag *f = table; f->label != NULL; f++)
+    for (const struct flag *f = table; f->label != nullptr; f++)
         print_wrapped(f->help, printf("  %-*s  ", (int)width, f->label));
 }

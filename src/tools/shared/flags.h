@@ -27,14 +27,14 @@ struct flag {
 /* clang-format off */
 /* Sets a bool of the request. */
 #define FLAG_SWITCH(label, type, member, help) \
-    {label, help, _Generic(((type *)NULL)->member, bool: offsetof(type, member)), flags_turn_on}
+    {label, help, _Generic(((type *)nullptr)->member, bool: offsetof(type, member)), flags_turn_on}
 /* Calls `take` for a member of the request. */
 #define FLAG_FIELD(label, type, member, take, help) {label, help, offsetof(type, member), take}
 /* Calls `take` for the whole request. */
 #define FLAG_CALL(label, take, help) {label, help, 0, take}
 /* Only explains a word. */
-#define FLAG_NOTE(label, help) {label, help, 0, NULL}
-#define FLAGS_END {NULL, NULL, 0, NULL}
+#define FLAG_NOTE(label, help) {label, help, 0, nullptr}
+#define FLAGS_END {nullptr, nullptr, 0, nullptr}
 /* clang-format on */
 
 /* Says what -n, which all subcommands with nodes take, means for this one. */

@@ -8,8 +8,9 @@
 /* Returns the whole text if it has no `end`. */
 static struct bytes before(struct bytes text, char end)
 {
-    return text.size > 0 && memchr(text.data, end, text.size) != NULL ? bytes_take_until(&text, end)
-                                                                      : text;
+    return text.size > 0 && memchr(text.data, end, text.size) != nullptr
+               ? bytes_take_until(&text, end)
+               : text;
 }
 
 static uint64_t first_number(struct bytes pairs)

@@ -15,13 +15,13 @@ int key_names_add(struct key_names *set, struct bytes name)
 {
     struct key_name *known, *added = malloc(sizeof *added + name.size);
     bool oom = false;
-    if (added == NULL)
+    if (added == nullptr)
         return -ENOMEM;
     bytes_copy(name, added->bytes);
     HASH_FIND(hh, set->first, added->bytes, (unsigned)name.size, known);
-    if (known == NULL)
+    if (known == nullptr)
         HASH_ADD_KEYPTR(hh, set->first, added->bytes, (unsigned)name.size, added);
-    if (known == NULL && !oom)
+    if (known == nullptr && !oom)
         return 1;
     free(added);
     return oom ? -ENOMEM : 0;
@@ -31,7 +31,7 @@ bool key_names_has(const struct key_names *set, struct bytes name)
 {
     struct key_name *known;
     HASH_FIND(hh, set->first, name.data, (unsigned)name.size, known);
-    return known != NULL;
+    return known != nullptr;
 }
 
 size_t key_names_count(const struct key_names *set)
@@ -50,7 +50,7 @@ void key_names_clear(struct key_names *set)
 {
     struct key_name *name = set->first;
     HASH_CLEAR(hh, set->first);
-    while (name != NULL) {
+    while (name != nullptr) {
         struct key_name *next = name->hh.next;
         free(name);
         name = next;

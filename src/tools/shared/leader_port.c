@@ -46,7 +46,7 @@ enum leader_port_way leader_port_way_of(struct remote *node)
             return LEADER_PORT_FORWARDED;
         if (!bytes_equal(field, bytes_text("laddr")))
             continue;
-        while (value.size > 0 && memchr(value.data, ':', value.size) != NULL)
+        while (value.size > 0 && memchr(value.data, ':', value.size) != nullptr)
             bytes_take_until(&value, ':');
         if (bytes_equal(value, remote_field(node, "leader_port")))
             way = LEADER_PORT_DIRECT;

@@ -10,9 +10,9 @@ const char *made_text(uint64_t created_ms, char text[MADE_TEXT_BYTES])
         const char *name;
         uint64_t seconds;
     } UNITS[] = {{"days", 86400}, {"hours", 3600}, {"minutes", 60}, {"seconds", 1}};
-    const time_t created = (time_t)(created_ms / 1000), now = time(NULL);
+    const time_t created = (time_t)(created_ms / 1000), now = time(nullptr);
     struct tm utc;
-    if (created_ms == 0 || gmtime_r(&created, &utc) == NULL) {
+    if (created_ms == 0 || gmtime_r(&created, &utc) == nullptr) {
         snprintf(text, MADE_TEXT_BYTES, "an unknown time");
         return text;
     }

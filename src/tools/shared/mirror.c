@@ -14,17 +14,17 @@ struct remote *mirror_failure(struct mirror *m)
 {
     if (m->source.status != 0)
         return &m->source;
-    return m->tracker.status != 0 ? &m->tracker : m->target.status != 0 ? &m->target : NULL;
+    return m->tracker.status != 0 ? &m->tracker : m->target.status != 0 ? &m->target : nullptr;
 }
 
 bool mirror_is_intact(struct mirror *m)
 {
-    return !m->is_void && mirror_failure(m) == NULL;
+    return !m->is_void && mirror_failure(m) == nullptr;
 }
 
 static void add_name(struct mirror *m, struct key_names *set, struct bytes name)
 {
-    if ((m->wants == NULL || m->wants(m->context, name)) && key_names_add(set, name) < 0)
+    if ((m->wants == nullptr || m->wants(m->context, name)) && key_names_add(set, name) < 0)
         remote_fail(&m->source, STATUS_FAILED, "this program is out of memory");
 }
 
@@ -68,7 +68,7 @@ static void look_at_source(struct mirror *m)
                         "it has keys in database %" PRIu64
                         ", but simple-kv has at most %u databases",
                         database, STORE_DATABASES);
-        else if (m->wants == NULL)
+        else if (m->wants == nullptr)
             m->databases[database] = true;
     }
 }
@@ -105,7 +105,7 @@ void mirror_begin(struct mirror *m)
     struct copier *c = &m->copier;
     c->source = &m->source;
     c->target = &m->target;
-    c->streams = m->from_redis ? &m->streams : NULL;
+    c->streams = m->from_redis ? &m->streams : nullptr;
     c->has_expiretime = remote_try(&m->source, "PEXPIRETIME key").kind == ':';
     c->to_valkey =
         fields_text(remote_try(&m->target, "INFO server").text, "valkey_version").size > 0;
@@ -121,12 +121,12 @@ void mirror_begin(struct mirror *m)
 
 static void copy_names(struct mirror *m, uint32_t database, const struct key_names *names)
 {
-    for (const struct key_name *at = names->first; at != NULL && mirror_is_intact(m);) {
+    for (const struct key_name *at = names->first; at != nullptr && mirror_is_intact(m);) {
         remote_select(&m->source, database);
         remote_select(&m->target, database);
         copier_copy_some(&m->copier, &at);
         remote_take_pushes(&m->tracker);
-        if (m->on_progress != NULL)
+        if (m->on_progress != nullptr)
             m->on_progress(m);
     }
 }
@@ -141,7 +141,7 @@ static void copy_libraries(struct mirror *m)
     if (!m->copier.has_libraries || a.kind != '$')
         return;
     remote_ask(&m->target, "FUNCTION RESTORE", 2,
-               (struct bytes[]){a.text, bytes_text(m->wants == NULL ? "FLUSH" : "REPLACE")});
+               (struct bytes[]){a.text, bytes_text(m->wants == nullptr ? "FLUSH" : "REPLACE")});
     a = remote_read_any(&m->target);
     if (a.kind == '-')
         remote_fail(&m->target, STATUS_SERVER, "it refused the functions of %s: %.*s",
@@ -189,7 +189,7 @@ void mirror_round(struct mirror *m)
 
 void mirror_last_round(struct mirror *m)
 {
-    for (const struct key_name *at = m->streams.first; at != NULL;)
+    for (const struct key_name *at = m->streams.first; at != nullptr;)
         add_name(m, &m->changed, key_names_next(&at));
     key_names_clear(&m->streams);
     copy_libraries(m);
@@ -200,7 +200,7 @@ void mirror_rest(struct mirror *m, uint64_t duration_ms)
 {
     for (uint64_t end_ms = upstream_clock_ms() + duration_ms;
          upstream_clock_ms() < end_ms && mirror_is_intact(m);) {
-        poll(NULL, 0, REST_STEP_MS);
+        poll(nullptr, 0, REST_STEP_MS);
         remote_take_pushes(&m->tracker);
     }
 }

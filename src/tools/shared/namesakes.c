@@ -71,7 +71,7 @@ static void tour_ask(struct shard_tour *tour, const struct tool_node *node, stru
     if (r.status == 0 && !tour_has_seen(tour, shard) && tour->answered_count < SHARDS_MAX) {
         copy_told_text(tour->answered[tour->answered_count++], sizeof tour->answered[0], shard);
         tour_read_members(tour, node, &r);
-        if (info != NULL && shard.size > 0)
+        if (info != nullptr && shard.size > 0)
             buffer_move(info, &r.info);
     }
     remote_close(&r);
@@ -86,7 +86,7 @@ static void tour_other_shards(struct shard_tour *tour, struct bytes info)
             continue;
         copy_told_text(node.name, sizeof node.name, entry);
         copy_told_text(node.address, sizeof node.address, entry);
-        tour_ask(tour, &node, NULL);
+        tour_ask(tour, &node, nullptr);
     }
     for (unsigned i = 0; (entry = description_item(info, "shard_node", i)).size > 0; i++) {
         const struct bytes shard = bytes_take_until(&entry, ' ');
@@ -127,7 +127,7 @@ int namesakes_refuse_several(const struct namesakes *n, const struct tool *t, co
 const struct tool_node *namesakes_name_uniquely(struct tool *t, const struct tool_node *node,
                                                 struct tool_node *room)
 {
-    if (node == NULL || !node->is_unnamed)
+    if (node == nullptr || !node->is_unnamed)
         return node;
     struct namesakes all = {0};
     struct shard_tour tour = {.tool = t, .word = node->name, .found = &all};

@@ -47,7 +47,7 @@ static void output_pack(struct output *o, const char *data, size_t size, ZSTD_En
 static ssize_t output_write(void *output, const char *data, size_t size)
 {
     struct output *o = output;
-    if (o->zstd != NULL)
+    if (o->zstd != nullptr)
         output_pack(o, data, size, ZSTD_e_continue);
     else
         output_put(o, data, size);
@@ -115,9 +115,9 @@ static int output_count_packers(void)
 static int output_begin_packing(struct output *o)
 {
     const char *suffix = strrchr(o->path, '.');
-    if (suffix == NULL || strcmp(suffix, ".zst") != 0)
+    if (suffix == nullptr || strcmp(suffix, ".zst") != 0)
         return 0;
-    if ((o->zstd = ZSTD_createCCtx()) == NULL)
+    if ((o->zstd = ZSTD_createCCtx()) == nullptr)
         return ENOMEM;
     ZSTD_CCtx_setParameter(o->zstd, ZSTD_c_checksumFlag, 1);
     ZSTD_CCtx_setParameter(o->zstd, ZSTD_c_nbWorkers, output_count_packers());
@@ -151,7 +151,7 @@ int output_open(struct output *o, struct tool *t, const char *path, enum output_
     if (status != 0)
         return status;
     o->file = fopencookie(o, "w", (cookie_io_functions_t){.write = output_write});
-    if (o->file == NULL)
+    if (o->file == nullptr)
         return tool_fail(t, STATUS_FAILED, "out of memory");
     (void)setvbuf(o->file, o->buffer, _IOFBF, sizeof o->buffer);
     return 0;
@@ -161,11 +161,11 @@ int output_open(struct output *o, struct tool *t, const char *path, enum output_
 
 int output_sync(struct output *o)
 {
-    if (o->file != NULL) {
+    if (o->file != nullptr) {
         fclose(o->file); /* output_write() notes its errors */
-        o->file = NULL;
-        if (o->zstd != NULL)
-            output_pack(o, NULL, 0, ZSTD_e_end);
+        o->file = nullptr;
+        if (o->zstd != nullptr)
+            output_pack(o, nullptr, 0, ZSTD_e_end);
         if (o->error == 0 && !o->is_stdout && fsync(o->fd) != 0)
             o->error = errno;
     }
@@ -216,9 +216,9 @@ int output_finish(struct output *o)
 
 void output_close(struct output *o)
 {
-    if (o->tool == NULL)
+    if (o->tool == nullptr)
         return;
-    if (o->file != NULL) {
+    if (o->file != nullptr) {
         o->error = ECANCELED; /* so that nothing more is written */
         fclose(o->file);
     }
@@ -228,5 +228,5 @@ void output_close(struct output *o)
     if (o->has_part)
         unlink(o->part);
     tool_unfinished(o->tool, "");
-    o->tool = NULL;
+    o->tool = nullptr;
 }

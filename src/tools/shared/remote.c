@@ -42,8 +42,8 @@ void remote_require_node(struct remote *r)
 void remote_connect(struct remote *r)
 {
     const struct upstream_address *a = &r->address;
-    if (r->status == 0 && a->is_hearsay && a->password[0] != '\0' && a->ca == NULL &&
-        a->challenge == NULL && a->process == 0)
+    if (r->status == 0 && a->is_hearsay && a->password[0] != '\0' && a->ca == nullptr &&
+        a->challenge == nullptr && a->process == 0)
         remote_require_node(r);
     int error = r->status == 0 ? challenge_connect(&r->io, &r->address) : 0;
     if (error != 0)
@@ -56,25 +56,25 @@ void remote_connect(struct remote *r)
 void remote_log_in(struct remote *r)
 {
     struct bytes login[] = {bytes_text(r->address.user),
-                            bytes_text(r->address.password != NULL ? r->address.password : "")};
+                            bytes_text(r->address.password != nullptr ? r->address.password : "")};
     if (r->status != 0 || login[0].size + login[1].size == 0)
         return;
     remote_ask(r, "AUTH", login[0].size > 0 ? 2 : 1, login[0].size > 0 ? login : login + 1);
     remote_check(r, remote_read_any(r));
     /* A server that does not know AUTH repeats the password. */
-    if (strstr(r->io.reason, "unknown command") != NULL)
+    if (strstr(r->io.reason, "unknown command") != nullptr)
         upstream_fail(&r->io, REMOTE_REFUSAL "ERR unknown command 'AUTH'");
 }
 
 void remote_close(struct remote *r)
 {
-    if (r->name == NULL)
+    if (r->name == nullptr)
         return;
     upstream_close(&r->io);
     buffer_close(&r->io.requests);
     buffer_close(&r->io.replies);
     buffer_close(&r->info);
-    r->name = NULL;
+    r->name = nullptr;
 }
 
 void remote_fail(struct remote *r, int status, const char *format, ...)
@@ -122,7 +122,7 @@ static struct upstream_reply read_reply_or_push(struct remote *r)
     struct upstream_reply a = {0};
     if (r->status == 0 && upstream_read(&r->io, &a) != 0)
         r->status = STATUS_CONNECT;
-    else if (a.kind == '>' && r->on_push != NULL)
+    else if (a.kind == '>' && r->on_push != nullptr)
         r->on_push(r, a.number);
     return r->status == 0 ? a : (struct upstream_reply){0};
 }
@@ -184,7 +184,7 @@ exchange(struct remote *r, const char *format, va_list arguments)
 {
     char text[2 * UPSTREAM_TEXT_BYTES];
     vsnprintf(text, sizeof text, format, arguments);
-    remote_ask(r, text, 0, NULL);
+    remote_ask(r, text, 0, nullptr);
     struct upstream_reply a = remote_read_any(r);
     for (uint64_t left = count_items(a); left > 0 && r->status == 0; left--)
         left += count_items(remote_read_any(r));
@@ -211,7 +211,7 @@ bool remote_run(struct remote *r, const char *format, ...)
 
 void remote_query(struct remote *r, const char *text)
 {
-    remote_ask(r, text, 0, NULL);
+    remote_ask(r, text, 0, nullptr);
     buffer_truncate(&r->info, 0);
     buffer_append(&r->info, remote_read(r, '$').text);
     if (buffer_failed(&r->info))
@@ -249,7 +249,7 @@ void remote_select(struct remote *r, uint64_t database)
 uint64_t remote_time_ms(struct remote *r)
 {
     uint64_t seconds = 0, microseconds = 0;
-    remote_ask(r, "TIME", 0, NULL);
+    remote_ask(r, "TIME", 0, nullptr);
     remote_read(r, '*');
     if (!bytes_parse_u64(remote_read(r, '$').text, &seconds) ||
         !bytes_parse_u64(remote_read(r, '$').text, &microseconds))
@@ -271,7 +271,7 @@ int64_t remote_scan(struct remote *r, const char *command, uint64_t *cursor)
     char text[UPSTREAM_TEXT_BYTES];
     snprintf(text, sizeof text, "%s %" PRIu64 " COUNT %u", command, *cursor, SCAN_COUNT);
     *cursor = 0;
-    remote_ask(r, text, 0, NULL);
+    remote_ask(r, text, 0, nullptr);
     remote_read(r, '*');
     if (!bytes_parse_u64(remote_read(r, '$').text, cursor))
         remote_fail(r, STATUS_SERVER, "its answer to SCAN has no cursor");
@@ -280,7 +280,7 @@ int64_t remote_scan(struct remote *r, const char *command, uint64_t *cursor)
 
 bool remote_read_map(struct remote *node, struct shard_map *map)
 {
-    remote_ask(node, "RESHARD MAP", 0, NULL);
+    remote_ask(node, "RESHARD MAP", 0, nullptr);
     struct bytes text = remote_read(node, '$').text;
     if (!shard_text_take_map(&text, map))
         remote_fail(node, STATUS_SERVER, "its answer to RESHARD MAP is no map");

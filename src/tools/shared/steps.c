@@ -15,11 +15,12 @@
 static void add_line(char lines[STEPS_TEXT_BYTES], const char *who, const char *text)
 {
     char line[LINE_BYTES], shown[LINE_BYTES + 1];
-    snprintf(line, sizeof line, "%s%s%s", who != NULL ? who : "", who != NULL ? ": " : "", text);
+    snprintf(line, sizeof line, "%s%s%s", who != nullptr ? who : "", who != nullptr ? ": " : "",
+             text);
     escape_text(shown, LINE_BYTES, line, strlen(line), ESCAPE_TEXT);
     size_t used = strlen(lines), size = strlen(shown);
     memcpy(shown + size, "\n", 2);
-    if (strstr(lines, shown) == NULL && used + size + 2 <= STEPS_TEXT_BYTES)
+    if (strstr(lines, shown) == nullptr && used + size + 2 <= STEPS_TEXT_BYTES)
         memcpy(lines + used, shown, size + 2);
 }
 
@@ -44,7 +45,7 @@ void steps_add(struct steps *s, const struct steps *more)
 
 bool steps_take_failure(struct steps *s, const struct remote *r, const char *advice)
 {
-    if (r->status != 0 && advice != NULL)
+    if (r->status != 0 && advice != nullptr)
         steps_object(s, r->status, r->name, "%s (%s)", r->io.reason, advice);
     else if (r->status != 0)
         steps_object(s, r->status, r->name, "%s", r->io.reason);
@@ -66,11 +67,11 @@ void steps_would_delete(struct steps *s, const struct deletion *d)
                      "it would lose its data (keys: %" PRIu64
                      "), and get almost none (keys: %" PRIu64 "). %s",
                      d->keys, d->replacements,
-                     d->way != NULL ? d->way
-                                    : "Are FROM and TO swapped? If not, send it FLUSHALL first");
+                     d->way != nullptr ? d->way
+                                       : "Are FROM and TO swapped? If not, send it FLUSHALL first");
     } else if (!d->has_consent) {
         steps_object(s, STATUS_FAILED, d->who, "%s (keys: %" PRIu64 "). To delete them, add %s",
-                     d->doubt != NULL ? d->doubt : "it is not empty", d->keys, d->consent);
+                     d->doubt != nullptr ? d->doubt : "it is not empty", d->keys, d->consent);
     } else {
         snprintf(text, sizeof text, "%s deletes its data (keys: %" PRIu64 ")", d->consent, d->keys);
         add_line(s->deletions, d->who, text);

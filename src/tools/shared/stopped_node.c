@@ -16,7 +16,7 @@ static bool is_own_address(const struct options *o, const struct options_address
 static void take_present_peers(struct options *o)
 {
     struct present_file *f = malloc(sizeof *f);
-    if (f != NULL && present_file_load(f, o->members_file) == NULL &&
+    if (f != nullptr && present_file_load(f, o->members_file) == nullptr &&
         present_choose(f, o, true).file_wins) {
         memcpy(o->peers, f->peers, sizeof o->peers);
         o->peer_count = f->peer_count;

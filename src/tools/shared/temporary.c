@@ -8,7 +8,7 @@
 const char *tool_temporary_directory(void)
 {
     const char *given = getenv("TMPDIR");
-    return given != NULL && given[0] != '\0' ? given : "/tmp";
+    return given != nullptr && given[0] != '\0' ? given : "/tmp";
 }
 
 void tool_choose_temporary_directory(const struct tool *t)
@@ -24,11 +24,11 @@ FILE *tool_temporary_file(void)
     if (fd < 0) { /* some file systems need a name, at least for a moment */
         snprintf(path, sizeof path, "%s/simple-kv-XXXXXX", tool_temporary_directory());
         if ((fd = mkostemp(path, O_CLOEXEC)) < 0)
-            return NULL;
+            return nullptr;
         unlink(path);
     }
     FILE *file = fdopen(fd, "w+");
-    if (file == NULL)
+    if (file == nullptr)
         close(fd);
     return file;
 }

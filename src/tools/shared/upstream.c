@@ -36,7 +36,7 @@ static void keep(void *context)
 {
     struct upstream *c = context;
     uv_mutex_lock(&c->keeper.lock);
-    struct pollfd room = {.fd = (int)BIO_get_fd(c->out, NULL), .events = POLLOUT};
+    struct pollfd room = {.fd = (int)BIO_get_fd(c->out, nullptr), .events = POLLOUT};
     for (; c->keeper.runs; uv_cond_timedwait(&c->keeper.stop, &c->keeper.lock, KEEPER_TICK_NS)) {
         /* OpenSSL would insist on repeating a write that finds no room. The next read reports a failure. */
         if (!c->keeper.has_sent && !c->keeper.is_cut && poll(&room, 1, 0) == 1 &&
@@ -76,10 +76,10 @@ static void stop_keeper(struct upstream *c)
 static int fail_in_openssl(struct upstream *c)
 {
     const char *detail = "";
-    SSL *ssl = NULL;
-    unsigned long error = ERR_peek_error_data(&detail, NULL);
+    SSL *ssl = nullptr;
+    unsigned long error = ERR_peek_error_data(&detail, nullptr);
     BIO_get_ssl(c->in, &ssl);
-    c->is_distrusted = ssl != NULL && SSL_get_verify_result(ssl) != X509_V_OK;
+    c->is_distrusted = ssl != nullptr && SSL_get_verify_result(ssl) != X509_V_OK;
     if (c->is_distrusted)
         return upstream_fail(c, "its certificate is not valid here: %s",
                              X509_verify_cert_error_string(SSL_get_verify_result(ssl)));
@@ -87,7 +87,7 @@ static int fail_in_openssl(struct upstream *c)
         return upstream_fail(c, "%s", strerror(ERR_GET_REASON(error)));
     const char *text =
         ERR_GET_REASON(error) == ERR_R_SYS_LIB ? detail : ERR_reason_error_string(error);
-    if (error != 0 && text != NULL)
+    if (error != 0 && text != nullptr)
         return upstream_fail(c, "%s", text);
     return upstream_fail(c, c->is_known ? "the connection ended early"
                                         : "the connection ended before the answer was complete");
@@ -103,11 +103,11 @@ bool upstream_receive(struct upstream *c)
     size_t size;
     uint8_t *room = buffer_reserve(&c->replies, READ_BYTES);
     uv_mutex_lock(&c->keeper.lock);
-    for (; room != NULL && BIO_read_ex(c->in, room, READ_BYTES, &size) == 1;
+    for (; room != nullptr && BIO_read_ex(c->in, room, READ_BYTES, &size) == 1;
          room = buffer_reserve(&c->replies, READ_BYTES))
         buffer_added(&c->replies, size);
     ERR_clear_error();
-    bool is_open = room != NULL && BIO_should_retry(c->in);
+    bool is_open = room != nullptr && BIO_should_retry(c->in);
     uv_mutex_unlock(&c->keeper.lock);
     return is_open;
 }
@@ -131,7 +131,7 @@ static void tell_silence(struct upstream *c)
                  ? "; if writes are paused, CLIENT UNPAUSE lets it go on"
              : strcmp(c->command, "TRANSFER") == 0 ? "; it may wait for its peers"
                                                    : "; it may be busy or paused");
-    if (c->name != NULL)
+    if (c->name != nullptr)
         waiting_tell(&c->waiting, c->name,
                      c->command[0] != '\0' ? why : "there is no connection yet");
 }
@@ -140,8 +140,9 @@ static bool is_ready_within(struct upstream *c, BIO *bio, short events, double l
                             uint64_t tell_ms)
 {
     struct pollfd ready[] = {
-        {.fd = (int)BIO_get_fd(bio, NULL), .events = events},
-        {.fd = c->beside == NULL ? -1 : (int)BIO_get_fd(c->beside->in, NULL), .events = POLLIN}};
+        {.fd = (int)BIO_get_fd(bio, nullptr), .events = events},
+        {.fd = c->beside == nullptr ? -1 : (int)BIO_get_fd(c->beside->in, nullptr),
+         .events = POLLIN}};
     uint64_t now_ms = upstream_clock_ms(), end_ms = now_ms + (uint64_t)(limit_s * 1000);
     for (; now_ms < end_ms; now_ms = upstream_clock_ms()) {
         if (now_ms >= tell_ms)
@@ -149,7 +150,7 @@ static bool is_ready_within(struct upstream *c, BIO *bio, short events, double l
         uint64_t wake_ms = now_ms < tell_ms && tell_ms < end_ms ? tell_ms : end_ms;
         if (poll(ready, 2, (int)(wake_ms - now_ms)) < 0 || ready[0].revents != 0)
             return true;
-        if (c->beside != NULL && !upstream_receive(c->beside))
+        if (c->beside != nullptr && !upstream_receive(c->beside))
             ready[1].fd = -1;
     }
     return false;
@@ -157,13 +158,13 @@ static bool is_ready_within(struct upstream *c, BIO *bio, short events, double l
 
 static int await(struct upstream *c, BIO *bio, short events)
 {
-    bool is_fixed = c->is_known && c->is_working == NULL;
+    bool is_fixed = c->is_known && c->is_working == nullptr;
     double limit_s = is_fixed ? UPSTREAM_SILENCE_S : c->timeout_s;
     uint64_t begin_ms = upstream_clock_ms();
     while (!is_ready_within(c, bio, events, limit_s, begin_ms + WAITING_QUIET_MS)) {
-        if (c->is_working != NULL && c->is_working(c, upstream_clock_ms() - begin_ms))
+        if (c->is_working != nullptr && c->is_working(c, upstream_clock_ms() - begin_ms))
             continue;
-        if (c->is_working != NULL)
+        if (c->is_working != nullptr)
             limit_s = (double)(upstream_clock_ms() - begin_ms) / 1000;
         return upstream_fail(c, "no answer within %g s%s", limit_s,
                              is_fixed ? "" : "; KV_TIMEOUT changes that");
@@ -184,7 +185,7 @@ static int send_requests(struct upstream *c)
     size_t sent;
     c->keeper.has_sent |= buffer_size(&c->requests) > 0;
     struct bytes rest = buffer_bytes(&c->requests);
-    while (c->out != NULL && rest.size > 0) {
+    while (c->out != nullptr && rest.size > 0) {
         if (BIO_write_ex(c->out, rest.data, rest.size, &sent) == 1)
             rest = bytes_after(rest, sent);
         else if (await_retry(c, c->out) != 0)
@@ -203,7 +204,7 @@ static int read_more(struct upstream *c)
         return upstream_fail(c, "its answer exceeds %u MiB; check that this is the port of a node",
                              (unsigned)(c->read_bytes_max >> 20));
     uint8_t *room = buffer_reserve(&c->replies, READ_BYTES);
-    if (room == NULL || buffer_failed(&c->requests))
+    if (room == nullptr || buffer_failed(&c->requests))
         return upstream_fail(c, "out of memory");
     uv_mutex_lock(&c->keeper.lock);
     send_requests(c); /* if the server has refused the connection, the read gets its reason */
@@ -239,8 +240,8 @@ int upstream_read_more(struct upstream *c)
 static bool is_certificate_of_file(const X509 *certificate, const char *path)
 {
     BIO *file = BIO_new_file(path, "r");
-    X509 *known = file != NULL ? PEM_read_bio_X509(file, NULL, NULL, NULL) : NULL;
-    const bool is_same = known != NULL && X509_cmp(known, certificate) == 0;
+    X509 *known = file != nullptr ? PEM_read_bio_X509(file, nullptr, nullptr, nullptr) : nullptr;
+    const bool is_same = known != nullptr && X509_cmp(known, certificate) == 0;
     X509_free(known);
     BIO_free(file);
     return is_same;
@@ -251,12 +252,12 @@ static int verify_server(X509_STORE_CTX *chain, void *address)
 {
     const struct upstream_address *a = address;
     X509 *shown = X509_STORE_CTX_get0_cert(chain);
-    if (a->known_certificate != NULL && is_certificate_of_file(shown, a->known_certificate))
+    if (a->known_certificate != nullptr && is_certificate_of_file(shown, a->known_certificate))
         return 1;
-    if (a->other_host != NULL && (X509_check_host(shown, a->other_host, 0, 0, NULL) == 1 ||
-                                  X509_check_ip_asc(shown, a->other_host, 0) == 1)) {
-        X509_VERIFY_PARAM_set1_host(X509_STORE_CTX_get0_param(chain), NULL, 0);
-        X509_VERIFY_PARAM_set1_ip(X509_STORE_CTX_get0_param(chain), NULL, 0);
+    if (a->other_host != nullptr && (X509_check_host(shown, a->other_host, 0, 0, nullptr) == 1 ||
+                                     X509_check_ip_asc(shown, a->other_host, 0) == 1)) {
+        X509_VERIFY_PARAM_set1_host(X509_STORE_CTX_get0_param(chain), nullptr, 0);
+        X509_VERIFY_PARAM_set1_ip(X509_STORE_CTX_get0_param(chain), nullptr, 0);
     }
     return X509_verify_cert(chain) > 0;
 }
@@ -265,27 +266,27 @@ static int verify_server(X509_STORE_CTX *chain, void *address)
 static int add_tls(struct upstream *c, struct upstream_address *a)
 {
     const char *prefix = a->is_node ? "KV" : "REDIS";
-    SSL *ssl = NULL;
+    SSL *ssl = nullptr;
     SSL_CTX *context = SSL_CTX_new(TLS_client_method());
-    bool is_loaded = context != NULL && SSL_CTX_load_verify_file(context, a->ca) == 1 &&
+    bool is_loaded = context != nullptr && SSL_CTX_load_verify_file(context, a->ca) == 1 &&
                      (a->certificate[0] == '\0' ||
                       (SSL_CTX_use_certificate_chain_file(context, a->certificate) == 1 &&
                        SSL_CTX_use_PrivateKey_file(context, a->key, SSL_FILETYPE_PEM) == 1));
-    if (is_loaded && a->known_certificate != NULL &&
+    if (is_loaded && a->known_certificate != nullptr &&
         SSL_CTX_load_verify_file(context, a->known_certificate) != 1)
         ERR_clear_error();
     if (is_loaded)
         SSL_CTX_set_cert_verify_callback(context, verify_server, a);
-    BIO *tls = is_loaded ? BIO_new_ssl(context, 1) : NULL;
+    BIO *tls = is_loaded ? BIO_new_ssl(context, 1) : nullptr;
     SSL_CTX_free(context);
-    if (tls == NULL)
+    if (tls == nullptr)
         return upstream_fail(c,
                              "%s_CA must name certificates, and %s_CERT a certificate with "
                              "its key, unless %s_CERT_KEY names the key; all in PEM",
                              prefix, prefix, prefix);
     c->in = c->out = BIO_push(tls, c->in);
     BIO_get_ssl(tls, &ssl);
-    SSL_set_verify(ssl, SSL_VERIFY_PEER, NULL);
+    SSL_set_verify(ssl, SSL_VERIFY_PEER, nullptr);
     SSL_set_options(ssl, SSL_OP_IGNORE_UNEXPECTED_EOF); /* a reply says itself where it ends */
     if (X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(ssl), a->host) == 1)
         return 0;
@@ -300,9 +301,9 @@ static int connect_to_socket(struct upstream *c, const char *path)
     struct sockaddr_un address = {.sun_family = AF_UNIX};
     snprintf(address.sun_path, sizeof address.sun_path, "%s", path);
     int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-    c->in = c->out = fd < 0 ? NULL : BIO_new_socket(fd, BIO_CLOSE);
+    c->in = c->out = fd < 0 ? nullptr : BIO_new_socket(fd, BIO_CLOSE);
     c->is_connected =
-        c->in != NULL && connect(fd, (struct sockaddr *)&address, sizeof address) == 0;
+        c->in != nullptr && connect(fd, (struct sockaddr *)&address, sizeof address) == 0;
     return c->is_connected ? 0 : upstream_fail(c, "%s: %s", path, strerror(errno));
 }
 
@@ -330,17 +331,17 @@ int upstream_connect(struct upstream *c, struct upstream_address *a)
 {
     char exact[UPSTREAM_TEXT_BYTES];
     ERR_clear_error(); /* or a failure gets the reason of an earlier connection */
-    if (a->socket != NULL)
+    if (a->socket != nullptr)
         return connect_to_socket(c, a->socket);
-    if (a->ip != NULL)
+    if (a->ip != nullptr)
         snprintf(exact, sizeof exact, "[%s]:%s", a->ip, a->port);
-    c->in = c->out = BIO_new_connect(a->ip != NULL ? exact : strstr(a->url, "://") + 3);
-    if (c->in == NULL)
+    c->in = c->out = BIO_new_connect(a->ip != nullptr ? exact : strstr(a->url, "://") + 3);
+    if (c->in == nullptr)
         return upstream_fail(c, "out of memory");
     BIO_set_conn_mode(c->in, BIO_SOCK_NONBLOCK | BIO_SOCK_NODELAY);
     if (a->is_only_port && announce_tool(c) != 0)
         return -1;
-    if (a->ca != NULL && add_tls(c, a) != 0)
+    if (a->ca != nullptr && add_tls(c, a) != 0)
         return -1;
     c->is_connected = await_connection(c) == 0;
     return c->is_connected ? 0 : -1;
@@ -350,7 +351,7 @@ int upstream_attach(struct upstream *c, FILE *replies)
 {
     c->is_known = true;
     c->in = BIO_new_fd(fileno(replies), BIO_NOCLOSE);
-    return c->in == NULL ? upstream_fail(c, "out of memory") : 0;
+    return c->in == nullptr ? upstream_fail(c, "out of memory") : 0;
 }
 
 void upstream_close(struct upstream *c)
@@ -365,13 +366,13 @@ static int read_first_line(struct upstream *c, struct bytes *line)
 {
     for (;;) {
         struct bytes input = buffer_bytes(&c->replies);
-        const uint8_t *end = input.size == 0 ? NULL : memchr(input.data, '\n', input.size);
-        if (end != NULL && end - input.data >= 2) {
+        const uint8_t *end = input.size == 0 ? nullptr : memchr(input.data, '\n', input.size);
+        if (end != nullptr && end - input.data >= 2) {
             c->parsed = (size_t)(end - input.data) + 1;
             *line = bytes_of(input.data, c->parsed);
             return 0;
         }
-        if (end != NULL || input.size > LINE_BYTES_MAX)
+        if (end != nullptr || input.size > LINE_BYTES_MAX)
             return upstream_fail(c, UPSTREAM_NOT_PROTOCOL);
         if (read_more(c) != 0)
             return -1;

@@ -25,7 +25,7 @@ static void decode(char *out, const char *text, regmatch_t part)
         bool is_code =
             text[i] == '%' && isxdigit((uint8_t)text[i + 1]) && isxdigit((uint8_t)text[i + 2]);
         *out++ =
-            (char)(is_code ? strtol((char[]){text[i + 1], text[i + 2], 0}, NULL, 16) : text[i]);
+            (char)(is_code ? strtol((char[]){text[i + 1], text[i + 2], 0}, nullptr, 16) : text[i]);
         i += is_code ? 2 : 0;
     }
     *out = '\0';
@@ -34,12 +34,12 @@ static void decode(char *out, const char *text, regmatch_t part)
 static const char *variable(const char *name, const char *otherwise)
 {
     const char *value = getenv(name);
-    return value != NULL && value[0] != '\0' ? value : otherwise;
+    return value != nullptr && value[0] != '\0' ? value : otherwise;
 }
 
 double upstream_timeout_s(void)
 {
-    double timeout_s = strtod(variable("KV_TIMEOUT", "0"), NULL);
+    double timeout_s = strtod(variable("KV_TIMEOUT", "0"), nullptr);
     return timeout_s > TIMEOUT_S_MAX ? TIMEOUT_S_MAX : timeout_s > 0 ? timeout_s : TIMEOUT_S;
 }
 
@@ -66,7 +66,7 @@ static int parse_url(struct upstream *c, const char *text, struct upstream_addre
     decode(a->user, text, at[AT_USER]);
     if (at[AT_PORT].rm_so >= 0)
         decode(a->port, text, at[AT_PORT]);
-    long port = strtol(a->port, NULL, 10);
+    long port = strtol(a->port, nullptr, 10);
     if (port < 1 || port > UINT16_MAX)
         return upstream_fail(c, "the port should be from 1 to 65535, not %s", a->port);
     regmatch_t host = at[AT_HOST];
@@ -76,8 +76,8 @@ static int parse_url(struct upstream *c, const char *text, struct upstream_addre
            text[host.rm_so] == '[' ? (regmatch_t){host.rm_so + 1, host.rm_eo - 1} : host);
     a->has_database = at[AT_DATABASE].rm_eo - at[AT_DATABASE].rm_so > 1;
     if (a->has_database)
-        a->database = strtoull(text + at[AT_DATABASE].rm_so + 1, NULL, 10);
-    a->ca = at[AT_TLS].rm_so != at[AT_TLS].rm_eo ? SYSTEM_CA : NULL;
+        a->database = strtoull(text + at[AT_DATABASE].rm_so + 1, nullptr, 10);
+    a->ca = at[AT_TLS].rm_so != at[AT_TLS].rm_eo ? SYSTEM_CA : nullptr;
     return 0;
 }
 
@@ -93,7 +93,7 @@ int upstream_adopt_url(struct upstream *c, const char *text, uint64_t *database)
         failed |= setenv("KV_USER", a.user, 1);
     if (password[0] != '\0')
         failed |= setenv(UPSTREAM_URL_PASSWORD, password, 1) | unsetenv("KV_PASSWORD_FILE");
-    if (a.ca != NULL && variable("KV_CA", NULL) == NULL)
+    if (a.ca != nullptr && variable("KV_CA", nullptr) == nullptr)
         failed |= setenv("KV_CA", a.ca, 1);
     return failed != 0 ? upstream_fail(c, "out of memory") : 0;
 }
@@ -103,7 +103,7 @@ int upstream_parse_login_address(struct upstream *c, const char *text, struct up
 {
     if (parse_url(c, text, a, password) != 0)
         return -1;
-    if (a->ca == NULL)
+    if (a->ca == nullptr)
         return 0;
     a->ca = variable("REDIS_CA", SYSTEM_CA);
     a->certificate = variable("REDIS_CERT", "");
@@ -134,9 +134,9 @@ bool upstream_read_password_file(const char *path, char password[UPSTREAM_PASSWO
 {
     FILE *file = fopen(path, "re");
     password[0] = '\0';
-    if (file == NULL)
+    if (file == nullptr)
         return false;
-    while (password[0] == '\0' && fgets(password, UPSTREAM_PASSWORD_BYTES, file) != NULL) {
+    while (password[0] == '\0' && fgets(password, UPSTREAM_PASSWORD_BYTES, file) != nullptr) {
         password[strcspn(password, "\r\n")] = '\0';
         if (password[strspn(password, " \t")] == '\0' || strcmp(password, "none") == 0)
             password[0] = '\0';
@@ -159,7 +159,7 @@ int upstream_parse_node_address(struct upstream *c, const char *text, struct ups
 {
     char url[UPSTREAM_TEXT_BYTES];
     snprintf(url, sizeof url, "redis://%s", text);
-    if (strchr(text, ':') == NULL || strpbrk(text, "@/") != NULL ||
+    if (strchr(text, ':') == nullptr || strpbrk(text, "@/") != nullptr ||
         upstream_parse_address(c, url, a) != 0)
         return upstream_fail(c, "the address of a node should be HOST:PORT");
     if (upstream_read_password(c, password) != 0)
@@ -167,7 +167,7 @@ int upstream_parse_node_address(struct upstream *c, const char *text, struct ups
     snprintf(a->user, sizeof a->user, "%s", password[0] == '\0' ? "" : variable("KV_USER", ""));
     a->password = password;
     a->is_node = true;
-    a->ca = variable("KV_CA", NULL);
+    a->ca = variable("KV_CA", nullptr);
     a->certificate = variable("KV_CERT", "");
     a->key = variable("KV_CERT_KEY", a->certificate);
     return 0;
@@ -176,7 +176,7 @@ int upstream_parse_node_address(struct upstream *c, const char *text, struct ups
 /* A row has words of a reason, and their advice. The last one is all NULL. */
 static const char *find_advice(const char *const (*row)[2], const char *reason)
 {
-    while ((*row)[0] != NULL && strstr(reason, (*row)[0]) == NULL)
+    while ((*row)[0] != nullptr && strstr(reason, (*row)[0]) == nullptr)
         row++;
     return (*row)[1];
 }
@@ -199,7 +199,7 @@ const char *upstream_advice(const char *reason)
         {"wrong version", OTHER_SCHEME},
         {"no connection", OTHER_SCHEME},
         {UPSTREAM_NOT_PROTOCOL, OTHER_SCHEME},
-        {NULL, NULL}};
+        {nullptr, nullptr}};
     return find_advice(ADVICE, reason);
 }
 
@@ -210,6 +210,6 @@ const char *upstream_node_advice(const char *reason)
         {"NOPERM", "KV_USER must name a user with all rights"},
         {"certificate required", "KV_CERT names the certificate, and KV_CERT_KEY its key"},
         {"certificate is not valid", "KV_CA names the authority that has signed it"},
-        {NULL, NULL}};
+        {nullptr, nullptr}};
     return find_advice(ADVICE, reason);
 }

@@ -17,7 +17,7 @@ void waiting_tell(struct waiting *w, const char *whom, const char *why)
     char text[WAITING_TEXT_BYTES], shown[WAITING_TEXT_BYTES];
     (void)snprintf(text, sizeof text, "Waiting for %s: %s", whom, why);
     escape_text(shown, sizeof shown, text, strlen(text), ESCAPE_TEXT);
-    if (!w->has_told && getenv(WAITING_SILENCE) == NULL)
+    if (!w->has_told && getenv(WAITING_SILENCE) == nullptr)
         (void)fprintf(stderr, "%s\n", shown);
     w->has_told = true;
 }

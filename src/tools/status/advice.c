@@ -69,7 +69,7 @@ static void advise_to_forget(const struct tool *t, const struct absentees *a)
         "To get a leader, start the missing nodes, or repair the network. If they are switched "
         "off for good, remove them, and then replace them. This command removes them, and loses "
         "the writes that only they have:");
-    tool_say("  %s", tool_command(t, NULL, words, command));
+    tool_say("  %s", tool_command(t, nullptr, words, command));
 }
 
 static bool lacks_voters(struct bytes m)

@@ -90,7 +90,7 @@ bool overview_print_json(const struct overview *s)
         overview_has_equal_data(s), "members", members, "gateways",
         status_gateways_as_json(buffer_bytes(&gateways)), "shard_differences", differences);
     buffer_close(&gateways);
-    bool is_whole = error == 0 && all != NULL;
+    bool is_whole = error == 0 && all != nullptr;
     if (is_whole) {
         json_dumpf(all, stdout, JSON_INDENT(2));
         putchar('\n');

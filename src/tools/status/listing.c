@@ -69,14 +69,14 @@ int status_list_shards(struct status_listing *l, struct tool *t)
     struct buffer map;
     buffer_init(&map, &t->allocator);
     int status = approach_own_shard(&a);
-    if (status == 0 && t->named == NULL && remote_field(&a.remote, "shard").size > 0) {
+    if (status == 0 && t->named == nullptr && remote_field(&a.remote, "shard").size > 0) {
         buffer_append(&map, remote_try(&a.remote, "INFO members").text);
         if (buffer_failed(&map))
             remote_fail(&a.remote, STATUS_FAILED, "this program is out of memory");
         status = a.remote.status != 0 ? approach_complain(&a) : 0;
     }
     const bool has_others = fields_text(buffer_bytes(&map), "shard_node0").size > 0;
-    if (status == 0 && l->go_on != NULL)
+    if (status == 0 && l->go_on != nullptr)
         status = l->go_on(&a);
     if (status == 0)
         status = listing_take(l, &a, has_others);

@@ -55,7 +55,7 @@ static void read_shard_setup(struct shard_comparison *c, uint32_t shard, struct 
 
 static void close_shard_setup(struct shard_setup *setup)
 {
-    if (setup->name == NULL)
+    if (setup->name == nullptr)
         return;
     node_users_close(&setup->users);
     buffer_close(&setup->settings);
@@ -100,11 +100,11 @@ static void compare_all_shards(struct shard_comparison *c, struct overview *s)
     struct shard_setup first = {0};
     for (uint32_t i = 0; i < c->map.shard_count; i++) {
         struct shard_setup other = {0};
-        if (memchr(c->map.owners, (int)i, SHARD_SLOTS) == NULL ||
+        if (memchr(c->map.owners, (int)i, SHARD_SLOTS) == nullptr ||
             !is_compared_shard(s, bytes_text(c->map.shards[i].name)))
             continue;
-        read_shard_setup(c, i, first.name == NULL ? &first : &other);
-        if (other.name != NULL)
+        read_shard_setup(c, i, first.name == nullptr ? &first : &other);
+        if (other.name != nullptr)
             compare_shard_setups(&first, &other, &s->differences);
         close_shard_setup(&other);
     }
@@ -113,8 +113,8 @@ static void compare_all_shards(struct shard_comparison *c, struct overview *s)
 
 void shard_differences_find(struct overview *s, struct tool *t)
 {
-    struct shard_comparison *c = s->map_source != NULL ? calloc(1, sizeof *c) : NULL;
-    if (c == NULL)
+    struct shard_comparison *c = s->map_source != nullptr ? calloc(1, sizeof *c) : nullptr;
+    if (c == nullptr)
         return;
     c->shards.tool = t;
     c->shards.allocator = &t->allocator;

@@ -90,7 +90,7 @@ static void print_member_lines(const struct overview *s, struct bytes member)
 
 static void print_age(uint64_t then_s)
 {
-    uint64_t now_s = (uint64_t)time(NULL), age_s = now_s > then_s ? now_s - then_s : 0;
+    uint64_t now_s = (uint64_t)time(nullptr), age_s = now_s > then_s ? now_s - then_s : 0;
     if (age_s < 600)
         printf("%" PRIu64 " s", age_s);
     else if (age_s < 36000)

@@ -46,7 +46,7 @@ static void make_frame(struct buffer *frame, const struct tool *t, struct look *
 static void draw_frame(struct screen *s, const struct buffer *frame)
 {
     char clock[16], footer[64];
-    const time_t now = time(NULL);
+    const time_t now = time(nullptr);
     strftime(clock, sizeof clock, "%T", localtime_r(&now, &(struct tm){0}));
     snprintf(footer, sizeof footer, "%s  every %u s, q quits", clock, TOP_REDRAW_S);
     screen_draw(s, buffer_bytes(frame), footer);
@@ -66,7 +66,7 @@ static _Noreturn void keep_redrawing(struct screen *s, struct tool *t, struct bu
             measured_ms = upstream_clock_ms();
         }
         buffer_truncate(frame, 0);
-        if (look_take(&l, t, measures ? memory : NULL) == 0)
+        if (look_take(&l, t, measures ? memory : nullptr) == 0)
             make_frame(frame, t, &l, memory, screen_height());
         else
             buffer_append_text(frame, "No answer. `simple-kv status` says why.\n");
@@ -80,9 +80,9 @@ static int run_top(struct tool *t)
     struct screen screen;
     struct buffer frame;
     struct look l;
-    if (flags_read(t, NULL) != 0)
+    if (flags_read(t, nullptr) != 0)
         return STATUS_USAGE;
-    for (char **word = t->words; *word != NULL; word++) {
+    for (char **word = t->words; *word != nullptr; word++) {
         if (tool_is_address(*word))
             return tool_unknown_word(t, *word);
     }

@@ -32,7 +32,7 @@ static uint64_t median_amount(const struct sums *keys, enum amount amount)
 {
     uint64_t *all = sums_allocate(sums_count(keys) * sizeof *all);
     size_t count = 0;
-    for (const struct sums_row *row = NULL; (row = sums_next(keys, row)) != NULL;)
+    for (const struct sums_row *row = nullptr; (row = sums_next(keys, row)) != nullptr;)
         all[count++] = amount_of(row->load, amount);
     qsort(all, count, sizeof *all, compare_amounts);
     const uint64_t median = count < 2 ? 0 : all[(count - 1) / 2];
@@ -46,7 +46,7 @@ static void rank_hot_keys(struct look *l, enum amount amount)
     const double usual = HOT_TIMES * (double)median_amount(&l->keys, amount);
     const double least =
         fmax(fmax(usual, total * LEAST_SHARE / 2), (double)amount_of(HOT_LEAST, amount));
-    for (struct sums_row *row = NULL; (row = sums_next(&l->keys, row)) != NULL;) {
+    for (struct sums_row *row = nullptr; (row = sums_next(&l->keys, row)) != nullptr;) {
         const double own = (double)amount_of(row->load, amount);
         if (own - HOT_DEVIATIONS * sqrt(row->variances[amount]) >= least &&
             own >= total * LEAST_SHARE)
@@ -56,7 +56,7 @@ static void rank_hot_keys(struct look *l, enum amount amount)
 
 static void rank_by_share(struct sums *t, struct call_load total)
 {
-    for (struct sums_row *row = NULL; (row = sums_next(t, row)) != NULL;) {
+    for (struct sums_row *row = nullptr; (row = sums_next(t, row)) != nullptr;) {
         const double share = call_load_share(row->load, total);
         row->rank = share >= LEAST_SHARE ? share : 0;
     }
@@ -75,12 +75,12 @@ void culprits_rank(struct look *l)
 const char *culprits_partner(const struct look *l, const struct sums_row *row)
 {
     const double share = call_load_share(row->load, l->total);
-    const char *found = NULL;
-    for (const struct sums_row *p = NULL; (p = sums_next(&row->partners, p)) != NULL;) {
+    const char *found = nullptr;
+    for (const struct sums_row *p = nullptr; (p = sums_next(&row->partners, p)) != nullptr;) {
         if (call_load_share(p->load, l->total) <= 0.6 * share)
             continue;
-        if (found != NULL) /* for example, one has most of the calls, and one most of the time */
-            return NULL;
+        if (found != nullptr) /* for example, one has most of the calls, and one most of the time */
+            return nullptr;
         found = p->label;
     }
     return found;

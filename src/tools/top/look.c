@@ -104,7 +104,7 @@ static void read_waits(struct member_visit *v)
 void look_read_samples(struct member_visit *v)
 {
     struct remote *r = &v->remote;
-    remote_ask(r, "HOTKEYS SAMPLES", 0, NULL);
+    remote_ask(r, "HOTKEYS SAMPLES", 0, nullptr);
     remote_read(r, '*');
     v->shows_keys = read_amount(r) != 0;
     read_waits(v);
@@ -182,7 +182,7 @@ static bool visit_member(struct look *l, struct tool *t, size_t index, struct me
     snprintf(at.name, sizeof at.name, "%.*s", (int)sizeof at.name - 1, at.address);
     connect_to_member(&v, t, &at);
     look_read_samples(&v);
-    const bool measures = memory != NULL && v.shows_keys && fields_is(v.member, "state", "up") &&
+    const bool measures = memory != nullptr && v.shows_keys && fields_is(v.member, "state", "up") &&
                           buffer_size(&v.remote.info) > 0;
     if (measures)
         memory_use_add(memory, &v.remote, &v.busy);
@@ -206,7 +206,7 @@ static void visit_shard(struct look *l, struct tool *t, size_t first, size_t end
                                                            : 2;
             if (own == turn && l->nodes[i].is_chosen && !fields_is(m, "state", "down") &&
                 visit_member(l, t, i, memory))
-                memory = NULL;
+                memory = nullptr;
         }
     }
 }
@@ -219,7 +219,7 @@ static bool is_member_called(struct bytes member, const struct tool *t, const ch
     return fields_is(member, "member", word) || fields_is(member, "address", word) ||
            (bytes_equal(fields_text(member, "shard"), shard) &&
             bytes_equal(fields_text(member, "member"), name)) ||
-           (listed != NULL && !listed->is_unnamed &&
+           (listed != nullptr && !listed->is_unnamed &&
             fields_is(member, "reached_at", listed->address));
 }
 
@@ -245,16 +245,16 @@ static int choose_members(struct look *l, const struct tool *t)
 {
     for (size_t i = 0; i < l->members.count; i++) {
         const struct bytes m = overview_member(&l->members, i);
-        l->nodes[i].is_chosen =
-            t->named != NULL ? fields_is(m, "reached_at", t->named->address) : t->words[0] == NULL;
+        l->nodes[i].is_chosen = t->named != nullptr ? fields_is(m, "reached_at", t->named->address)
+                                                    : t->words[0] == nullptr;
     }
-    for (char **word = t->words; *word != NULL; word++) {
+    for (char **word = t->words; *word != nullptr; word++) {
         bool exists = false;
         for (size_t i = 0; i < l->members.count; i++) {
             if (is_member_called(overview_member(&l->members, i), t, *word))
                 exists = l->nodes[i].is_chosen = true;
         }
-        if (!exists && (l->members.count > 0 || tool_find_node(t, *word) == NULL))
+        if (!exists && (l->members.count > 0 || tool_find_node(t, *word) == nullptr))
             return refuse_unknown_member(l, t, *word);
     }
     return l->members.count == 0 ? l->members.status : 0;

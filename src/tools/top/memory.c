@@ -67,7 +67,7 @@ static void add_prefixes(struct database_scan *d, enum key_class which, struct b
     for (size_t i = 0; i < key.size && i < PREFIX_BYTES_MAX && depth < PREFIX_DEPTH_MAX; i++) {
         if (depth > 0 && key.data[i] >= '0' && key.data[i] <= '9')
             break;
-        if (key.data[i] == 0 || strchr(separators, key.data[i]) == NULL)
+        if (key.data[i] == 0 || strchr(separators, key.data[i]) == nullptr)
             continue;
         top_key_label(label, d->number, bytes_of(key.data, i + 1));
         sums_add(&d->prefixes[which], label, load);
@@ -80,8 +80,8 @@ static void add_giant(struct shard_scan *s, enum key_class which, uint64_t datab
 {
     char label[TOP_LABEL_BYTES];
     top_key_label(label, database, key);
-    if (sums_find(&s->giants[KEYS_OTHER], bytes_text(label)) != NULL ||
-        sums_find(&s->giants[KEYS_CACHE], bytes_text(label)) != NULL)
+    if (sums_find(&s->giants[KEYS_OTHER], bytes_text(label)) != nullptr ||
+        sums_find(&s->giants[KEYS_CACHE], bytes_text(label)) != nullptr)
         return;
     sums_add(&s->giants[which], label, (struct call_load){.calls = 1, .bytes = bytes});
     s->giant_bytes += bytes;
@@ -92,14 +92,14 @@ static void measure_keys(struct shard_scan *s, struct database_scan *d,
                          const struct key_names *names, bool is_fair)
 {
     remote_select(s->remote, d->number);
-    for (const struct key_name *at = names->first; at != NULL;) {
+    for (const struct key_name *at = names->first; at != nullptr;) {
         const struct bytes name = key_names_next(&at), key = bytes_after(name, 1);
         if (name.data[0] != d->number)
             continue;
         cache_marks_ask(&s->marks, s->remote, name.data[0], key);
         remote_ask(s->remote, "MEMORY USAGE", 1, &key);
     }
-    for (const struct key_name *at = names->first; at != NULL;) {
+    for (const struct key_name *at = names->first; at != nullptr;) {
         const struct bytes name = key_names_next(&at), key = bytes_after(name, 1);
         if (name.data[0] != d->number)
             continue;
@@ -183,11 +183,11 @@ static void scan_shard(struct shard_scan *s)
 
 static void keep_class(struct memory_use *m, const struct shard_scan *s, enum key_class which)
 {
-    const struct sums_row *row = NULL;
-    while ((row = sums_next(&s->giants[which], row)) != NULL)
+    const struct sums_row *row = nullptr;
+    while ((row = sums_next(&s->giants[which], row)) != nullptr)
         sums_add(&m->giants[which], row->label, row->load);
     for (const struct database_scan *d = s->databases; d < s->databases + s->count; d++) {
-        while ((row = sums_next(&d->prefixes[which], row)) != NULL) {
+        while ((row = sums_next(&d->prefixes[which], row)) != nullptr) {
             if (row->load.calls >= PREFIX_KEYS_MIN || row->label[0] == '\0')
                 sums_add(&m->prefixes[which], row->label, scale_to_database(d, row->load));
         }
@@ -236,8 +236,8 @@ void memory_use_add(struct memory_use *m, struct remote *r, const struct key_nam
 /* Returns the longest prefix in `t` that is shorter than `row`; NULL for the empty one. */
 static struct sums_row *outer_prefix(const struct sums *t, const struct sums_row *row)
 {
-    struct sums_row *outer = NULL;
-    for (size_t size = strlen(row->label); outer == NULL && size > 0; size--)
+    struct sums_row *outer = nullptr;
+    for (size_t size = strlen(row->label); outer == nullptr && size > 0; size--)
         outer = sums_find(t, bytes_of(row->label, size - 1));
     return outer;
 }
@@ -252,20 +252,21 @@ static void explain_prefixes(struct sums *rest, uint64_t total_bytes, const char
                              struct sums *rows)
 {
     char label[TOP_LABEL_BYTES];
-    for (struct sums_row *row = NULL; (row = sums_next(rest, row)) != NULL;) {
+    for (struct sums_row *row = nullptr; (row = sums_next(rest, row)) != nullptr;) {
         struct sums_row *outer = outer_prefix(rest, row);
-        const bool is_inner = outer != NULL && outer->label[0] != '\0';
+        const bool is_inner = outer != nullptr && outer->label[0] != '\0';
         const uint64_t percent = is_inner ? INNER_PREFIX_PERCENT : PREFIX_PERCENT;
         if (row->load.bytes == 0 || row->load.bytes * 100 < total_bytes * percent)
             continue;
-        if (outer == NULL && mark[0] != '\0') /* "other keys" then means those outside the cache */
+        if (outer == nullptr &&
+            mark[0] != '\0') /* "other keys" then means those outside the cache */
             (void)snprintf(label, sizeof label, "%s(no common prefix)", mark);
-        else if (outer == NULL)
+        else if (outer == nullptr)
             snprintf(label, sizeof label, sums_count(rows) > 0 ? "(other keys)" : "*");
         else
             snprintf(label, sizeof label, "%s%s*", mark, row->label);
         sums_add(rows, label, row->load);
-        for (; outer != NULL; outer = outer_prefix(rest, outer)) {
+        for (; outer != nullptr; outer = outer_prefix(rest, outer)) {
             outer->load.calls = less_by(outer->load.calls, row->load.calls);
             outer->load.bytes = less_by(outer->load.bytes, row->load.bytes);
         }
@@ -278,12 +279,12 @@ static void explain_class(const struct memory_use *m, enum key_class which, stru
     const char *mark = m->has_marks ? MARKS[which] : "";
     char label[TOP_LABEL_BYTES];
     struct sums rest = {0};
-    struct sums_row *row = NULL;
-    while ((row = sums_next(&m->giants[which], row)) != NULL) {
+    struct sums_row *row = nullptr;
+    while ((row = sums_next(&m->giants[which], row)) != nullptr) {
         (void)snprintf(label, sizeof label, "%s%s", mark, row->label);
         sums_add(rows, label, row->load);
     }
-    while ((row = sums_next(&m->prefixes[which], row)) != NULL)
+    while ((row = sums_next(&m->prefixes[which], row)) != nullptr)
         sums_add(&rest, row->label, row->load)->rank = (double)strlen(row->label);
     sums_sort(&rest);
     explain_prefixes(&rest, m->data_bytes, mark, rows);
@@ -292,10 +293,10 @@ static void explain_class(const struct memory_use *m, enum key_class which, stru
 
 void memory_use_explain(const struct memory_use *m, struct sums *rows)
 {
-    struct sums_row *row = NULL;
+    struct sums_row *row = nullptr;
     explain_class(m, KEYS_OTHER, rows);
     explain_class(m, KEYS_CACHE, rows);
-    while ((row = sums_next(rows, row)) != NULL)
+    while ((row = sums_next(rows, row)) != nullptr)
         row->rank = (double)row->load.bytes;
     sums_sort(rows);
 }

@@ -14,7 +14,7 @@ struct cell {
 static struct cell short_cell(uint64_t number, uint64_t factor, const char *const *units)
 {
     struct cell c;
-    for (; number >= 10 * factor && units[1] != NULL; units++)
+    for (; number >= 10 * factor && units[1] != nullptr; units++)
         number /= factor;
     snprintf(c.text, sizeof c.text, "%" PRIu64 "%s", number, *units);
     return c;
@@ -22,19 +22,19 @@ static struct cell short_cell(uint64_t number, uint64_t factor, const char *cons
 
 static struct cell count_cell(uint64_t count)
 {
-    return short_cell(count, 1000, (const char *[]){"", "k", "M", NULL});
+    return short_cell(count, 1000, (const char *[]){"", "k", "M", nullptr});
 }
 
 static struct cell bytes_cell(uint64_t bytes)
 {
-    return short_cell(bytes, 1024, (const char *[]){"B", "K", "M", "G", NULL});
+    return short_cell(bytes, 1024, (const char *[]){"B", "K", "M", "G", nullptr});
 }
 
 /* 0 = there were no requests. */
 static struct cell time_cell(uint64_t us)
 {
     return us == 0 ? (struct cell){"-"}
-                   : short_cell(us, 1000, (const char *[]){"us", "ms", "s", NULL});
+                   : short_cell(us, 1000, (const char *[]){"us", "ms", "s", nullptr});
 }
 
 static struct cell field_cell(struct bytes member, const char *field)
@@ -69,7 +69,7 @@ static void print_figures(struct buffer *out, struct bytes m)
         time_cell(fields_number(m, "request_p50_us")).text,
         time_cell(fields_number(m, "request_p99_us")).text,
         bytes_cell(fields_number(m, "memory_bytes")).text, fields_number(m, "clients"), peers,
-        short_cell(fields_number(m, "lag_ms"), 1000, (const char *[]){"ms", "s", NULL}).text);
+        short_cell(fields_number(m, "lag_ms"), 1000, (const char *[]){"ms", "s", nullptr}).text);
 }
 
 /* Of a node's problems, these two need the list MEMORY to be solved. `status` shows all. */
@@ -151,14 +151,14 @@ static unsigned print_busiest(struct buffer *out, const struct look *l, const st
                               const char *link, unsigned rows)
 {
     unsigned count = 0;
-    for (const struct sums_row *row = sums_next(t, NULL);
-         row != NULL && row->rank > 0 && count < rows; row = sums_next(t, row), count++) {
+    for (const struct sums_row *row = sums_next(t, nullptr);
+         row != nullptr && row->rank > 0 && count < rows; row = sums_next(t, row), count++) {
         const char *partner = culprits_partner(l, row);
         buffer_printf(out, "  %3.0f%% calls %3.0f%% time %3.0f%% bytes  %s",
                       percent_of(row->load.calls, l->total.calls),
                       percent_of(row->load.us, l->total.us),
                       percent_of(row->load.bytes, l->total.bytes), row->label);
-        if (partner != NULL)
+        if (partner != nullptr)
             buffer_printf(out, "  %s %s", link, partner);
         buffer_append_text(out, "\n");
     }
@@ -191,7 +191,8 @@ static void print_memory_use(struct buffer *out, const struct memory_use *m, uns
                       bytes_cell(m->class_bytes[KEYS_OTHER]).text);
     else
         buffer_append_text(out, "MEMORY\n");
-    for (const struct sums_row *row = NULL; rows-- > 0 && (row = sums_next(&all, row)) != NULL;)
+    for (const struct sums_row *row = nullptr;
+         rows-- > 0 && (row = sums_next(&all, row)) != nullptr;)
         buffer_printf(out, "  %3.0f%% %7s %6s %-4s  %s\n",
                       percent_of(row->load.bytes, m->data_bytes), bytes_cell(row->load.bytes).text,
                       count_cell(row->load.calls).text, row->load.calls == 1 ? "key" : "keys",

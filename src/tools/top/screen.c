@@ -17,7 +17,7 @@
 bool screen_is_there(void)
 {
     const char *kind = getenv("TERM");
-    return isatty(STDOUT_FILENO) && kind != NULL && strcmp(kind, "dumb") != 0;
+    return isatty(STDOUT_FILENO) && kind != nullptr && strcmp(kind, "dumb") != 0;
 }
 
 /* The caller has the lock. */
@@ -76,7 +76,7 @@ bool screen_enter(struct screen *s)
         fputs(ENTER_SCREEN, stdout);
     uv_mutex_unlock(&s->lock);
     if (!is_watched) {
-        pthread_sigmask(SIG_SETMASK, &before, NULL);
+        pthread_sigmask(SIG_SETMASK, &before, nullptr);
         close(s->signals);
         return false;
     }

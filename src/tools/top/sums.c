@@ -25,7 +25,7 @@ struct sums_item {
 void *sums_allocate(size_t bytes)
 {
     void *memory = calloc(1, bytes + 1); /* 0 bytes could give NULL */
-    if (memory == NULL)
+    if (memory == nullptr)
         end_without_memory();
     return memory;
 }
@@ -34,14 +34,14 @@ struct sums_row *sums_find(const struct sums *t, struct bytes label)
 {
     struct sums_item *item;
     HASH_FIND(hh, t->items, label.data, (unsigned)label.size, item);
-    return item == NULL ? NULL : &item->row;
+    return item == nullptr ? nullptr : &item->row;
 }
 
 struct sums_row *sums_add(struct sums *t, const char *label, struct call_load load)
 {
     const size_t size = strlen(label);
     struct sums_row *row = sums_find(t, bytes_of(label, size));
-    if (row == NULL) {
+    if (row == nullptr) {
         struct sums_item *item = sums_allocate(sizeof *item + size + 1);
         memcpy(item->label, label, size + 1);
         HASH_ADD_KEYPTR(hh, t->items, item->label, (unsigned)size, item);
@@ -55,8 +55,8 @@ struct sums_row *sums_add(struct sums *t, const char *label, struct call_load lo
 struct sums_row *sums_next(const struct sums *t, const struct sums_row *row)
 {
     struct sums_item *item =
-        row == NULL ? t->items : container_of(row, struct sums_item, row)->hh.next;
-    return item == NULL ? NULL : &item->row;
+        row == nullptr ? t->items : container_of(row, struct sums_item, row)->hh.next;
+    return item == nullptr ? nullptr : &item->row;
 }
 
 size_t sums_count(const struct sums *t)
@@ -85,8 +85,8 @@ static struct sums_item *take_items(struct sums *t)
 /* Partners have no partners. */
 void sums_clear(struct sums *t)
 {
-    for (struct sums_item *item = take_items(t), *next; item != NULL; item = next) {
-        for (struct sums_item *partner = take_items(&item->row.partners); partner != NULL;
+    for (struct sums_item *item = take_items(t), *next; item != nullptr; item = next) {
+        for (struct sums_item *partner = take_items(&item->row.partners); partner != nullptr;
              partner = next) {
             next = partner->hh.next;
             free(partner);

@@ -63,7 +63,7 @@ static void name_descriptor(int fd, char name[NAME_BYTES])
     long size = syscall(SYS_readlinkat, AT_FDCWD, link, path, sizeof path - 1);
     path[size < 0 ? 0 : size] = '\0';
     const char *slash = strrchr(path, '/');
-    snprintf(name, NAME_BYTES, "%s", slash == NULL ? path : slash + 1);
+    snprintf(name, NAME_BYTES, "%s", slash == nullptr ? path : slash + 1);
 }
 
 static int error_of(const char *what)
@@ -85,9 +85,9 @@ static int error_of(const char *what)
 static bool rule_fits(char *rule, const struct call *c)
 {
     char *part = strchr(rule, ':');
-    if (part != NULL)
+    if (part != nullptr)
         *part++ = '\0';
-    return strcmp(rule, c->name) == 0 && (part == NULL || strstr(c->file, part) != NULL);
+    return strcmp(rule, c->name) == 0 && (part == nullptr || strstr(c->file, part) != nullptr);
 }
 
 static void wait_for_lock(void)
@@ -105,11 +105,11 @@ static void apply_rule(struct call *c, const char *what)
     long ms = strtol(what, &unit, 10);
     if (strcmp(unit, "ms") == 0) {
         const struct timespec span = {.tv_sec = ms / 1000, .tv_nsec = ms % 1000 * 1000000};
-        syscall(SYS_nanosleep, &span, NULL);
+        syscall(SYS_nanosleep, &span, nullptr);
     } else if (strcmp(what, "locked") == 0) {
         wait_for_lock();
     } else if (strcmp(what, "delay") == 0) {
-        syscall(SYS_nanosleep, &delay, NULL);
+        syscall(SYS_nanosleep, &delay, nullptr);
     } else if (strcmp(what, "short") == 0) {
         c->fault = FAULT_SHORT;
     } else {
@@ -123,13 +123,13 @@ static bool read_rules_once(struct call *c)
 {
     const char *path = getenv("KV_FAULT_FILE");
     char rules[RULES_BYTES], *rest = rules, *line;
-    int fd = path == NULL ? -1 : (int)syscall(SYS_openat, AT_FDCWD, path, O_RDONLY | O_CLOEXEC);
+    int fd = path == nullptr ? -1 : (int)syscall(SYS_openat, AT_FDCWD, path, O_RDONLY | O_CLOEXEC);
     if (fd < 0)
         return false;
     long size = syscall(SYS_read, fd, rules, sizeof rules - 1);
     syscall(SYS_close, fd);
     rules[size < 0 ? 0 : size] = '\0';
-    while ((line = strsep(&rest, "\n")) != NULL) {
+    while ((line = strsep(&rest, "\n")) != nullptr) {
         char rule[NAME_BYTES], what[WHAT_BYTES];
         if (sscanf(line, "%511s %31s", rule, what) == 2 && rule_fits(rule, c)) {
             bool hangs = strcmp(what, "hang") == 0;
@@ -160,9 +160,9 @@ static bool kills(const struct call *c)
     char name[WHAT_BYTES];
     unsigned long number;
     const char *program = getenv("KV_FAULT_PROGRAM");
-    if (program != NULL && strcmp(program, program_invocation_name) != 0)
+    if (program != nullptr && strcmp(program, program_invocation_name) != 0)
         return false;
-    return kill_at != NULL && sscanf(kill_at, "%31s %lu", name, &number) == 2 &&
+    return kill_at != nullptr && sscanf(kill_at, "%31s %lu", name, &number) == 2 &&
            strcmp(name, c->name) == 0 && atomic_fetch_add(&calls_made, 1) + 1 == number;
 }
 
@@ -170,7 +170,7 @@ static void begin(struct call *c)
 {
     const char *when = getenv("KV_FAULT_KILL");
     if (kills(c)) {
-        if (when == NULL || strcmp(when, "after") != 0)
+        if (when == nullptr || strcmp(when, "after") != 0)
             die();
         c->dies = true;
     }

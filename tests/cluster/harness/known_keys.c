@@ -17,7 +17,7 @@ static int open_once_unlocked(uint64_t inputs_hash, int rounds)
 {
     char path[PATH_MAX];
     const char *directory = getenv("KNOWN_KEYS");
-    if (directory == NULL)
+    if (directory == nullptr)
         return -1;
     (void)snprintf(path, sizeof path, "%s/%" PRIx64 "-%d", directory, inputs_hash, rounds);
     int fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
@@ -35,7 +35,7 @@ int PKCS5_PBKDF2_HMAC(const char *password, int password_bytes, const unsigned c
         __extension__(__typeof__(derive)) dlsym(RTLD_NEXT, __func__);
     uint64_t hash[EVP_MAX_MD_SIZE / sizeof(uint64_t)] = {0};
     if (HMAC(digest, password, password_bytes, salt, (size_t)salt_bytes, (unsigned char *)hash,
-             NULL) == NULL)
+             nullptr) == nullptr)
         return 0;
     int fd = open_once_unlocked(hash[0], rounds), outcome = 1;
     if (fd < 0 || pread(fd, key, (size_t)key_bytes, 0) != key_bytes) {

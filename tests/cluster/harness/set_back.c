@@ -22,7 +22,7 @@ static time_t suspended_s(void)
 {
     const char *path = getenv("SET_BACK_SUSPENDED");
     struct stat status;
-    return path != NULL && stat(path, &status) == 0 ? status.st_size : 0;
+    return path != nullptr && stat(path, &status) == 0 ? status.st_size : 0;
 }
 
 /* Only the event loop reads both clocks in a row. Files and certificates get the right time. */
@@ -40,5 +40,5 @@ int set_back_gettime(clockid_t clock, struct timespec *t)
 int set_back_wait(int fd, struct epoll_event *events, int count, int ms)
 {
     is_corrected = is_corrected || gettid() == getpid();
-    return epoll_pwait(fd, events, count, ms, NULL);
+    return epoll_pwait(fd, events, count, ms, nullptr);
 }

@@ -11,7 +11,7 @@
 
 long syscall(long number, ...)
 {
-    long (*real)(long, ...) = NULL;
+    long (*real)(long, ...) = nullptr;
     void *found = dlsym(RTLD_NEXT, "syscall");
     memcpy(&real, &found, sizeof real);
     long a[SYSCALL_ARGUMENTS];
