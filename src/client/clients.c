@@ -13,7 +13,7 @@
 /* Until the server has read the files, every connection may do everything. */
 static bool open_to_all(struct clients *clients)
 {
-    const struct passwords none = {0};
+    const struct passwords none = {};
     return users_finish(&clients->users, clients->replica->allocator, &none, &none);
 }
 

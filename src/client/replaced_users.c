@@ -31,10 +31,10 @@ static const char *name_own_notes(const struct replica *r, char name[NOTES_NAME_
 static struct user_note seek_note(struct bytes *notes, struct bytes name)
 {
     struct stored_line line = stored_lines_seek(notes, name);
-    struct user_note note = {0};
+    struct user_note note = {};
     if (!bytes_parse_u64(line.birth, &note.change) ||
         !bytes_parse_u64(bytes_take_until(&line.rules, ' '), &note.lines))
-        return (struct user_note){0};
+        return (struct user_note){};
     note.holds = bytes_equal(line.rules, bytes_text("1"));
     return note;
 }

@@ -160,8 +160,7 @@ bool access_follow_table(struct clients *clients, const struct bytes *before)
     continue_sessions(clients, users->cluster,
                       before != nullptr ? change_of_table(clients) : STORED_USERS_ARRIVE);
     /* One warning stands for all hidden users. */
-    const struct user *hidden =
-        find_twin(&users->of_files, &(struct user_table){0}, &users->stored);
+    const struct user *hidden = find_twin(&users->of_files, &(struct user_table){}, &users->stored);
     if (hidden != nullptr &&
         (before == nullptr || stored_lines_find(*before, hidden->name).whole.size == 0))
         warn_of_hidden(clients, hidden);
@@ -174,7 +173,7 @@ void access_replace(struct clients *clients, struct users *users)
     clients->users = *users;
     clients->users.stored = old.stored;
     old.stored = users->stored;
-    *users = (struct users){0};
+    *users = (struct users){};
     (void)settle_replaced(clients, buffer_bytes(&clients->stored.table));
     continue_sessions(clients, old.cluster, USERS_OF_FILES_CHANGE);
     warn_of_twins(clients, &old.of_files);
@@ -185,7 +184,7 @@ void access_replace_stored(struct clients *clients, struct user_table *stored)
 {
     struct user_table old = clients->users.stored;
     clients->users.stored = *stored;
-    *stored = (struct user_table){0};
+    *stored = (struct user_table){};
     continue_sessions(clients, clients->users.cluster, STORED_USERS_CHANGE);
     user_table_close(&old);
 }

@@ -98,7 +98,7 @@ static void order_like_sources(struct db_algebra *a)
 {
     enum { SLOTS = 2 * LISTING_MAX };
     struct bytes names[LISTING_MAX];
-    uint16_t slots[SLOTS] = {0}; /* a hash table: 1 + the index of a name */
+    uint16_t slots[SLOTS] = {}; /* a hash table: 1 + the index of a name */
     bool is_placed[LISTING_MAX] = {false};
     struct listing room;
     struct part member;

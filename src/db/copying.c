@@ -342,7 +342,7 @@ static bool swapdb_write(struct command_call *call, struct bytes copy, uint8_t o
 bool db_swap(struct command_call *call, uint8_t first, uint8_t second)
 {
     struct buffer one, two;
-    struct bulk b = {0};
+    struct bulk b = {};
     uint8_t selected = call->database;
     swapdb_count(&b, call, first, second);
     swapdb_count(&b, call, second, first);

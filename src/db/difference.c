@@ -37,7 +37,7 @@ void difference_init(struct difference *d, struct command_call *call, struct byt
 {
     struct db_key found;
     struct parts all;
-    *d = (struct difference){0};
+    *d = (struct difference){};
     buffer_init(&d->copies, db_allocator(call));
     buffer_init(&d->texts, db_allocator(call));
     if (!is_only_writer(call->session) || !db_find(call, key, DB_PEEK, &found) ||
@@ -190,7 +190,7 @@ static bool write_new_parts(struct comparison *c)
 static bool difference_fits(const struct comparison *c)
 {
     struct bulk b = {.cells = c->count - c->kept};
-    struct db_element old = {0};
+    struct db_element old = {};
     for (const struct new_part *p = c->parts; p < c->parts + c->count; p++) {
         size_t name_bytes = p->kind == RECORD_ITEM ? POSITION_BYTES : p->name.size;
         if (!p->is_there)

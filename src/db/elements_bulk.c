@@ -39,7 +39,7 @@ void elements_count_removals(struct bulk *b, const struct db_elements *e, uint64
 
 bool db_elements_admit_removal(struct db_elements *e, struct db_walk w)
 {
-    struct bulk b = {0};
+    struct bulk b = {};
     struct db_element element;
     while (db_elements_next(&w, &element))
         elements_count_removals(&b, e, 1, &element);
@@ -48,7 +48,7 @@ bool db_elements_admit_removal(struct db_elements *e, struct db_walk w)
 
 bool db_list_admits_removal(struct db_elements *e, uint64_t count, struct bytes value)
 {
-    struct bulk b = {0};
+    struct bulk b = {};
     struct db_element item = {.name = bytes_of(nullptr, POSITION_BYTES), .value = value};
     elements_count_removals(&b, e, count, &item);
     return elements_admit_bulk(e, &b, BULK_USE_A_COUNT);
@@ -57,7 +57,7 @@ bool db_list_admits_removal(struct db_elements *e, uint64_t count, struct bytes 
 /* To find each field twice is slow, so the first one stands for all unless they are large together. */
 bool db_fields_admit_deadlines(struct db_elements *e, struct db_range words, bool replies_values)
 {
-    struct bulk b = {0};
+    struct bulk b = {};
     struct db_element field;
     uint64_t count = words.end - words.first;
     for (uint64_t i = words.first; count > 1 && i < words.end; i++) {

@@ -488,8 +488,8 @@ bool elements_erase_copies(struct db_elements *e, enum record_kind kind, struct 
 
 bool db_elements_admit_removal_of_copies(struct db_elements *e, const struct buffer *copies)
 {
-    struct bulk b = {0};
-    struct db_element copy = {0};
+    struct bulk b = {};
+    struct db_element copy = {};
     for (struct bytes rest = buffer_bytes(copies); elements_next_copy(&rest, &copy);)
         elements_count_removals(&b, e, 1, &copy);
     return elements_admit_bulk(e, &b, BULK_USE_A_COUNT);
@@ -505,7 +505,7 @@ bool db_elements_remove_copies(struct db_elements *e, struct buffer *copies)
 static int64_t admit_copies(struct db_elements *e, struct bytes rest)
 {
     struct db_element copy;
-    struct bulk b = {0};
+    struct bulk b = {};
     int64_t count = 0;
     uint64_t bytes = 0, more = e->type == DB_LIST   ? POSITION_BYTES
                                : e->type == DB_ZSET ? SCORE_BYTES

@@ -80,7 +80,7 @@ static bool uncover_key(struct db_elements *e, struct bytes name)
     /* An increment from just before the expiry would return, too, if another node has replaced the expiry. */
     rec.share = replica_share(e->call->replica);
     if (field.deadline.expires_ms <= e->call->now.wall_ms &&
-        store_find_share(e->call->replica->store, &rec, &(struct record){0}))
+        store_find_share(e->call->replica->store, &rec, &(struct record){}))
         rec.since = STAMP_MAX;
     return elements_have_memory(
         e, replica_life_arrives(e->call->replica, e->call->now, &rec, nullptr) == 0);

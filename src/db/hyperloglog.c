@@ -222,7 +222,7 @@ static enum hll_outcome hll_raise_page(struct command_call *call, struct bytes k
 static enum hll_outcome hll_raise(struct command_call *call, struct bytes key,
                                   const uint8_t wanted[HLL_REGISTERS])
 {
-    uint8_t old[HLL_REGISTERS] = {0};
+    uint8_t old[HLL_REGISTERS] = {};
     struct own_share empty;
     struct hll h;
     bool ready = hll_open(call, key, DB_CHANGE, &h), changed = false;
@@ -250,7 +250,7 @@ static enum hll_outcome hll_raise(struct command_call *call, struct bytes key,
 static enum hll_outcome hll_add_together(struct command_call *call, struct bytes key,
                                          const struct bytes *elements, size_t count)
 {
-    uint8_t wanted[HLL_REGISTERS] = {0};
+    uint8_t wanted[HLL_REGISTERS] = {};
     for (size_t i = 0; i < count; i++) {
         struct hll_mark mark = hll_mark_of(elements[i]);
         wanted[mark.index] = hll_greater(wanted[mark.index], mark.value);
@@ -286,7 +286,7 @@ static bool hll_known_count(struct command_call *call, struct bytes name, uint64
 
 static int64_t hll_count_anew(struct hll *h)
 {
-    uint8_t registers[HLL_REGISTERS] = {0};
+    uint8_t registers[HLL_REGISTERS] = {};
     hll_read(h, registers);
     return hll_estimate(registers);
 }
@@ -311,7 +311,7 @@ static bool hll_count_one(struct command_call *call, struct bytes name, int64_t 
 static bool hll_count_union(struct command_call *call, const struct bytes *names, size_t count,
                             int64_t *estimate)
 {
-    uint8_t registers[HLL_REGISTERS] = {0};
+    uint8_t registers[HLL_REGISTERS] = {};
     if (!hll_read_keys(call, names, count, registers))
         return false;
     *estimate = hll_estimate(registers);
@@ -332,7 +332,7 @@ bool db_hll_count(struct command_call *call, const struct bytes *names, size_t c
 
 bool db_hll_merge(struct command_call *call, const struct bytes *names, size_t count)
 {
-    uint8_t wanted[HLL_REGISTERS] = {0};
+    uint8_t wanted[HLL_REGISTERS] = {};
     return hll_admits(call, names[0], REGISTERS_PAGES) && hll_read_keys(call, names, 1, nullptr) &&
            hll_read_keys(call, names + 1, count - 1, wanted) &&
            hll_raise(call, names[0], wanted) != HLL_FAILED;

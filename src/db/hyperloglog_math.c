@@ -68,7 +68,7 @@ static double tau(double x)
 static void count_values(const uint8_t *registers, unsigned counts[HLL_REGISTER_MAX + 1])
 {
     /* Neighbours often have the same value. With one table, each increment would wait for the one before. */
-    unsigned lanes[8][HLL_REGISTER_MAX + 1] = {0};
+    unsigned lanes[8][HLL_REGISTER_MAX + 1] = {};
     for (const uint8_t *at = registers; at < registers + HLL_REGISTERS; at += 8) {
         if (get_u64(at) == 0) {
             counts[0] += 8;
@@ -86,7 +86,7 @@ static void count_values(const uint8_t *registers, unsigned counts[HLL_REGISTER_
 int64_t hll_estimate(const uint8_t registers[HLL_REGISTERS])
 {
     const double m = HLL_REGISTERS;
-    unsigned counts[HLL_REGISTER_MAX + 1] = {0};
+    unsigned counts[HLL_REGISTER_MAX + 1] = {};
     count_values(registers, counts);
     if (counts[0] == HLL_REGISTERS)
         return 0;

@@ -161,7 +161,7 @@ struct db_walk db_consumer_walk(const struct db_group *g)
 struct db_walk db_pending_walk(const struct db_group *g, const struct bytes *consumer,
                                struct xid from)
 {
-    uint8_t name[XPENDING_NAME_BYTES], owner[XOWNER_NAME_BYTES + 1] = {0};
+    uint8_t name[XPENDING_NAME_BYTES], owner[XOWNER_NAME_BYTES + 1] = {};
     if (consumer == nullptr)
         return walk_from(g, RECORD_XPENDING, pending_name(g->key, from, name));
     uint64_t key = xconsumer_key(*consumer);

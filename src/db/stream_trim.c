@@ -25,7 +25,7 @@ static struct stream_cut find_cut(struct db_elements *s, const struct db_trim *t
     end = trim->end < end ? trim->end : end;
     if (trim->references == DB_KEEPREF || pending_in_all_groups(s) == 0)
         return (struct stream_cut){.oldest = end < trim->most ? end : trim->most};
-    struct stream_cut cut = {0};
+    struct stream_cut cut = {};
     struct db_walk w = db_stream_walk_ids(s, (struct db_range){0, end});
     struct db_element entry;
     for (uint64_t rank = 0; cut.oldest + cut.later < trim->most && db_elements_next(&w, &entry);

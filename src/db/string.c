@@ -60,7 +60,7 @@ struct bytes db_string_piece(struct db_string *s, uint64_t offset)
     if (s->inside.pieces.count > 0 && s->inside.found_end != end) {
         s->inside.found_end = end;
         if (!parts_find(&s->inside.pieces, piece_name(offset, name), &s->inside.found))
-            s->inside.found = (struct part){0};
+            s->inside.found = (struct part){};
     }
     return s->inside.found.value;
 }

@@ -61,7 +61,7 @@ static bool keep_bypass(void *owner, struct oplog_position at)
 void storage_bypass_read(struct storage *s)
 {
     struct bypass_keeper *keeper = &s->replica->bypass_keeper;
-    uint8_t content[BYPASS_FILE_BYTES] = {0}, expected[BYPASS_FILE_BYTES];
+    uint8_t content[BYPASS_FILE_BYTES] = {}, expected[BYPASS_FILE_BYTES];
     struct disk_file *f;
     uint64_t size;
     if (s->disk->create_now == nullptr)

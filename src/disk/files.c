@@ -322,7 +322,7 @@ static int files_refuse(struct storage *s, const struct given *g)
 /* People keep other files beside a backup, such as its checksum. They do no harm. */
 static int find_backup(struct storage *s, const struct buffer *names)
 {
-    struct given g = {0};
+    struct given g = {};
     int error = 0;
     for (size_t at = 0; error == 0 && at < buffer_size(names); at += DISK_NAME_BYTES)
         error = files_look_at(s, (const char *)buffer_bytes(names).data + at, &g);

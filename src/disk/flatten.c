@@ -109,7 +109,7 @@ bool flatten_needs_round(const struct flatten *f)
 int flatten_begin_round(struct flatten *f)
 {
     store_cursor_close(&f->cursor);
-    f->cursor = (struct store_cursor){0};
+    f->cursor = (struct store_cursor){};
     store_free(f->store);
     f->round++;
     rounds_advance(&f->rounds);
@@ -133,7 +133,7 @@ static void flush_all(struct store *store)
 static bool next_in_store(struct flatten *f)
 {
     uint32_t work = 0;
-    f->key = (struct record){0}; /* for a key, the cursor does not set the fields of a part */
+    f->key = (struct record){}; /* for a key, the cursor does not set the fields of a part */
     bool found = store_pass_next(&f->cursor, &work, STEP_BUDGET, &f->key);
     if (!f->cursor.open)
         flush_all(f->store);

@@ -64,7 +64,7 @@ static struct round_sample *rounds_samples(const struct rounds *r, size_t *count
 
 void rounds_init(struct rounds *r, struct allocator *allocator)
 {
-    *r = (struct rounds){0};
+    *r = (struct rounds){};
     buffer_init(&r->samples, allocator);
 }
 

@@ -162,7 +162,7 @@ static bool history_has_data(const struct storage *s)
 {
     size_t count;
     const struct history_file *files = history_files(s->history.state, &count);
-    struct rewind silent = {0};
+    struct rewind silent = {};
     struct rewind_reader reader = {.rewind = &silent};
     struct segment_entry e;
     bool has_data = false;

@@ -160,7 +160,7 @@ static void weigh_flush(struct pinning_flushes *pinning, uint64_t number, uint32
 /* next: the first segment that the history has not linked yet. */
 static struct pinning_flushes find_pinning_flushes(const struct storage *s, uint64_t next)
 {
-    struct pinning_flushes pinning = {0};
+    struct pinning_flushes pinning = {};
     size_t count;
     const struct history_file *files = history_files(s->history.state, &count);
     for (size_t i = 0; i < count; i++) {

@@ -62,7 +62,7 @@ static struct history_sums history_add_up(const struct history_state *h)
 {
     size_t count;
     struct history_file *files = history_files(h, &count);
-    struct history_sums t = {0};
+    struct history_sums t = {};
     uint64_t span_bytes = 0;
     for (size_t i = 0; i < count; i++) {
         struct history_file *f = &files[i];

@@ -334,7 +334,7 @@ static int recovery_read_take_shift(struct storage *s, const struct mark *m)
     bool done = m->type == MARK_SHIFT && m->shift.origin != 0;
     if (r->pass == RECOVERY_SURVEY || mark_ends(m->type) || m->type == MARK_CHANGES)
         return 0;
-    r->ahead = done || m->skew == MARK_SKEW_FOUND ? (struct stamp_shift){0} : m->shift;
+    r->ahead = done || m->skew == MARK_SKEW_FOUND ? (struct stamp_shift){} : m->shift;
     clock_note_mark(&s->replica->clock, &m->shift);
     return done ? shift_restored(s, &m->shift) : 0;
 }

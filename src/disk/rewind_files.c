@@ -77,7 +77,7 @@ void rewind_close_file(struct rewind_file *f)
 
 static bool rewind_parse_name(struct rewind_file *f)
 {
-    struct history_name n = {0};
+    struct history_name n = {};
     char segment[DISK_NAME_BYTES];
     f->is_snapshot = strncmp(f->name, "snapshot-", 9) == 0;
     if (f->is_snapshot) /* it has the number of a segment */
@@ -121,7 +121,7 @@ static int rewind_compare_files(const void *a, const void *b)
 /* Returns 1, 0 for a segment that was created ahead, or an error. A failed write can leave a part of a header in such a segment. */
 static int rewind_read_header(struct rewind *r, struct rewind_file *f)
 {
-    uint8_t at[SEGMENT_HEADER_BYTES + SEGMENT_PREFIX_BYTES] = {0};
+    uint8_t at[SEGMENT_HEADER_BYTES + SEGMENT_PREFIX_BYTES] = {};
     size_t size = 0;
     int64_t got = rewind_open_file(r, f);
     if (got != 0)
@@ -136,7 +136,7 @@ static int rewind_read_header(struct rewind *r, struct rewind_file *f)
     bool fits = outcome > 0 && f->is_base == (f->header.kind != SEGMENT_JOURNAL) &&
                 (f->header.number == f->number || f->header.kind == SEGMENT_BACKUP);
     if (!fits)
-        f->header = (struct segment_header){0};
+        f->header = (struct segment_header){};
     bool has_entries = !bytes_are_zero(bytes_of(at + SEGMENT_HEADER_BYTES, SEGMENT_PREFIX_BYTES));
     return f->is_base || !f->is_live || outcome > 0 || has_entries;
 }
@@ -172,7 +172,7 @@ int rewind_list(struct rewind *r)
     if (live_end > 0 && files[count - 1].number > files[live_end - 1].number)
         return -EXDEV;
     uint32_t first = count;
-    struct rewind_file copy = {0};
+    struct rewind_file copy = {};
     for (uint32_t i = count; i-- > 0;) {
         struct rewind_file f = files[i];
         if (i > 0 && files[i - 1].number == f.number && files[i - 1].is_base == f.is_base) {

@@ -29,7 +29,7 @@ static struct skew *skews_last(const struct skews *l)
 
 void skews_init(struct skews *l, struct allocator *allocator)
 {
-    *l = (struct skews){0};
+    *l = (struct skews){};
     buffer_init(&l->open, allocator);
 }
 

@@ -83,7 +83,7 @@ static bool is_type(struct bytes type)
 static bool take_line(struct aof_list *l, const char *line, uint8_t wanted, unsigned number)
 {
     struct buffer scratch;
-    struct resp_reader words = {0};
+    struct resp_reader words = {};
     buffer_init(&scratch, l->paths.allocator);
     buffer_init(&words.words, l->paths.allocator);
     bool taken = resp_split_inline(bytes_of(line, strcspn(line, "\r\n")), &scratch, &words) == 0;

@@ -102,7 +102,7 @@ int json_line_read(FILE *in, struct json_line_limits limits, struct buffer *line
                    const char **fault)
 {
     while (!feof(in)) {
-        struct line_shape shape = {0};
+        struct line_shape shape = {};
         ++*number;
         *fault = read_whole_line(in, limits, line, &shape);
         if (ferror(in) || buffer_failed(line))

@@ -7,7 +7,7 @@
 
 int segment_file_open(struct segment_file *f, FILE *file, struct allocator *allocator)
 {
-    *f = (struct segment_file){0};
+    *f = (struct segment_file){};
     buffer_init(&f->in, allocator);
     return plain_open(&f->plain, file, allocator);
 }

@@ -74,7 +74,7 @@ static void reach_put_report(struct gateway *g, const struct greeting *news, con
 
 void reach_report(struct gateway *g, const struct greeting *news)
 {
-    size_t missed[GREETING_PLACES_MAX] = {0}, count = 0;
+    size_t missed[GREETING_PLACES_MAX] = {}, count = 0;
     for (size_t i = 0; news != nullptr && i < news->place_count; i++) {
         if (reach_misses(g, news->places[i].host, news->places[i].port))
             missed[count++] = i;

@@ -58,7 +58,7 @@ static struct gateway_shard *shards_find(struct gateway_shards *s, struct gatewa
 static struct gateway_shard *shards_find_room(struct gateway_shards *s)
 {
     if (s->count < GATEWAY_SHARDS_MAX) {
-        s->list[s->count] = (struct gateway_shard){0};
+        s->list[s->count] = (struct gateway_shard){};
         return &s->list[s->count++];
     }
     for (struct gateway_shard *shard = s->list; shard < s->list + s->count; shard++) {

@@ -23,7 +23,7 @@ static struct applicant applicant_at(const struct mesh *mesh, uint32_t i)
         return (struct applicant){&r->log.identity, r->origin, mesh->election.own.answer.flags};
     const struct link *l = mesh->members.list[i - 1]->sender;
     if (l == nullptr || !l->vote.has_caught_up)
-        return (struct applicant){0};
+        return (struct applicant){};
     return (struct applicant){&l->profile.identity, l->origin, l->vote.answer.flags};
 }
 

@@ -18,7 +18,7 @@ size_t regions_short_timeouts(const struct mesh *mesh, struct short_timeout foun
         {"--ack-timeout", config->min_acks > 0 ? config->ack_timeout_ms : 0, 3},
         {"--join-timeout", config->join_timeout_ms, 6},
         {"--max-clock-drift", config->max_clock_drift_ms, 2}};
-    struct short_timeout t = {0};
+    struct short_timeout t = {};
     size_t count = 0;
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct member *m = mesh->members.list[i];
@@ -58,7 +58,7 @@ static uint32_t voters_in(const struct mesh *mesh, const char *region)
 
 struct vital_region regions_vital(const struct mesh *mesh)
 {
-    struct vital_region vital = {0};
+    struct vital_region vital = {};
     uint32_t all = mesh->election.voters;
     if (all == 0 || !mesh_has_leader_ports(mesh) || changes_are_running(&mesh->replica->log))
         return vital;

@@ -20,7 +20,7 @@ void rdb_write_library(struct buffer *out, struct bytes code)
 
 void rdb_write_libraries(struct buffer *out, const struct store *s)
 {
-    for (struct record rec = {0}; libraries_next(s, &rec);)
+    for (struct record rec = {}; libraries_next(s, &rec);)
         rdb_write_library(out, rec.value);
 }
 
@@ -55,7 +55,7 @@ static const char *read_libraries(struct bytes payload, struct buffer *list,
 
 const char *rdb_measure_libraries(struct bytes payload, struct rdb_libraries_size *size)
 {
-    *size = (struct rdb_libraries_size){0};
+    *size = (struct rdb_libraries_size){};
     if (!rdb_payload_is_intact(payload))
         return "DUMP payload version or checksum are wrong";
     return read_libraries(payload, nullptr, size);

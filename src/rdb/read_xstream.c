@@ -45,7 +45,7 @@ static struct xid raw_id(struct rdb_reader *r, struct bytes raw)
     if (raw.size == XID_BYTES)
         return xid_read(raw.data);
     rdb_malformed(r);
-    return (struct xid){0};
+    return (struct xid){};
 }
 
 /* Replies show times and counts as signed numbers. */

@@ -146,7 +146,7 @@ static bool cache_read_shebang(struct bytes *text, int *flags, struct reply *r,
     struct bytes line = bytes_of(text->data, (size_t)(end - text->data));
     *text = bytes_after(*text, line.size);
     *flags = SHEBANG;
-    struct resp_reader reader = {0};
+    struct resp_reader reader = {};
     struct buffer scratch;
     buffer_init(&reader.words, allocator);
     buffer_init(&scratch, allocator);

@@ -126,11 +126,11 @@ static void catalog_update(lua_State *lua, const struct store *store, uint64_t c
     lua_rawgeti(lua, LUA_REGISTRYINDEX, SCRIPT_LIBRARIES);
     lua_rawgeti(lua, LUA_REGISTRYINDEX, SCRIPT_FUNCTIONS);
     struct catalog_tables tables = {lua_gettop(lua) - 1, lua_gettop(lua)};
-    for (struct record rec = {0}; cluster_records_next_changed(store, changes, &rec);) {
+    for (struct record rec = {}; cluster_records_next_changed(store, changes, &rec);) {
         if (record_is_library(&rec))
             catalog_remove_functions(lua, tables.functions, &rec, catalog);
     }
-    for (struct record rec = {0}; cluster_records_next_changed(store, changes, &rec);) {
+    for (struct record rec = {}; cluster_records_next_changed(store, changes, &rec);) {
         if (library_is_live(&rec)) {
             catalog_push_current(lua, &rec);
             catalog_add(lua, tables, &rec, catalog);
@@ -150,7 +150,7 @@ static void catalog_make(lua_State *lua, const struct store *store, struct scrip
     struct catalog_tables tables = {lua_gettop(lua) - 1, lua_gettop(lua)};
     *catalog = (struct script_catalog){.is_made = true, .changes = catalog->changes};
     /* If two libraries have a function of the same name, the newer one comes later, and wins. */
-    for (struct record rec = {0}; libraries_next(store, &rec);) {
+    for (struct record rec = {}; libraries_next(store, &rec);) {
         catalog_push_current(lua, &rec);
         catalog_warn_of_clash(lua, tables.functions, library_name(&rec));
         catalog_add(lua, tables, &rec, catalog);

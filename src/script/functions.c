@@ -154,7 +154,7 @@ static bool functions_check_all(lua_State *lua, const struct question *q)
     /* After a clash, the catalog does not show the function of the older library. */
     if (!scripts_of(lua)->catalog.has_clashes && !functions_any_is_taken(lua))
         return true;
-    struct record rec = {0};
+    struct record rec = {};
     while (q->policy != FUNCTIONS_FLUSH && libraries_next(q->call->replica->store, &rec)) {
         catalog_push_library(lua, &rec);
         if (!functions_is_new(lua, &rec) && !functions_are_distinct(lua, q->call->reply))
@@ -221,7 +221,7 @@ static bool functions_name_clashes(lua_State *lua, const struct question *q)
         struct bytes name = library_list_take(&list);
         functions_note_new(lua, name, library_list_take(&list));
     }
-    for (struct record rec = {0}; libraries_next(q->call->replica->store, &rec); lua_pop(lua, 1)) {
+    for (struct record rec = {}; libraries_next(q->call->replica->store, &rec); lua_pop(lua, 1)) {
         catalog_push_library(lua, &rec);
         if (!functions_is_new(lua, &rec))
             functions_name_clash(lua, library_name(&rec), q->clashes);
@@ -319,10 +319,10 @@ static bool functions_next_match(const struct question *q, struct record *rec)
 static bool functions_reply_list(lua_State *lua, const struct question *q)
 {
     uint64_t count = 0;
-    for (struct record rec = {0}; functions_next_match(q, &rec);)
+    for (struct record rec = {}; functions_next_match(q, &rec);)
         count++;
     reply_list(q->call->reply, count);
-    for (struct record rec = {0}; functions_next_match(q, &rec);)
+    for (struct record rec = {}; functions_next_match(q, &rec);)
         functions_reply_library(lua, q, &rec);
     return true;
 }

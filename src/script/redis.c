@@ -82,7 +82,7 @@ static const char *redis_refusal(struct script_run *run, struct command_call *ca
     if ((c->flags & COMMAND_NO_SCRIPT) != 0)
         return "This Redis command is not allowed from script";
     struct verdict verdict = call->session->user != nullptr && call->session->user->unlimited
-                                 ? (struct verdict){0}
+                                 ? (struct verdict){}
                                  : access_judge(call);
     if (verdict.refusal != ACCESS_GRANTED) {
         char reason[ACCESS_REFUSAL_BYTES];

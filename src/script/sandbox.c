@@ -138,7 +138,7 @@ static int sandbox_fill(lua_State *lua)
 bool sandbox_open(struct scripts *s)
 {
     memory_set_limit(s);
-    s->catalog = (struct script_catalog){0};
+    s->catalog = (struct script_catalog){};
     s->lua = lua_newstate(memory_allocate, s);
     if (s->lua == nullptr)
         return false;

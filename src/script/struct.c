@@ -122,7 +122,7 @@ static uint64_t struct_bits(double number)
 
 static void struct_put_number(lua_State *lua, luaL_Buffer *b, const struct format *f, int argument)
 {
-    uint8_t value[INTEGER_BYTES_MAX] = {0}, bytes[INTEGER_BYTES_MAX];
+    uint8_t value[INTEGER_BYTES_MAX] = {}, bytes[INTEGER_BYTES_MAX];
     double number = luaL_checknumber(lua, argument);
     float narrow = (float)number;
     if (f->option == 'f')
@@ -179,7 +179,7 @@ static int struct_pack(lua_State *lua)
 
 static void struct_push_integer(lua_State *lua, const struct format *f, const uint8_t *from)
 {
-    uint8_t value[INTEGER_BYTES_MAX] = {0};
+    uint8_t value[INTEGER_BYTES_MAX] = {};
     struct_copy(value, from, f->size, f->big);
     uint64_t number = get_u64(value);
     unsigned unused = f->size == 0 || f->size >= 8 ? 0 : 64 - 8 * (unsigned)f->size;
@@ -191,7 +191,7 @@ static void struct_push_integer(lua_State *lua, const struct format *f, const ui
 
 static void struct_push_float(lua_State *lua, const struct format *f, const uint8_t *from)
 {
-    uint8_t value[8] = {0};
+    uint8_t value[8] = {};
     float narrow;
     double number;
     struct_copy(value, from, f->size, f->big);

@@ -36,7 +36,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct fuzz_input in;
     struct passwords passwords;
     static struct command_index commands;
-    struct users users = {0};
+    struct users users = {};
     struct users_file_notes notes;
     struct failing_allocator allocator;
     char error[ACCESS_ERROR_BYTES] = "";
@@ -57,7 +57,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         command_index_init(&commands, command_tables);
     if (!users_read_file(&users, &allocator.allocator, &commands, text, &notes))
         check_error(notes.error);
-    else if (users_finish(&users, &allocator.allocator, &passwords, &(struct passwords){0}))
+    else if (users_finish(&users, &allocator.allocator, &passwords, &(struct passwords){}))
         check_users(&users);
     users_close(&users);
     struct acl_reader reader = {&users, &allocator.allocator, &commands};

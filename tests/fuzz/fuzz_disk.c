@@ -92,7 +92,7 @@ static void try_rewind(struct stored *t, bool inexact)
     struct allocator *allocator = &t->allocator.allocator;
     struct node_config config = {
         .name = "rewind", .origin = 1, .max_clock_drift_ms = 1, .backlog_bytes = BACKLOG_BYTES_MIN};
-    struct replica replica = {0};
+    struct replica replica = {};
     struct rewind r;
     t->allocator.limit_bytes = MEMORY_BYTES;
     rewind_init(&r, allocator, nullptr, &t->disk.disk);

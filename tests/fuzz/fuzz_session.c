@@ -47,10 +47,10 @@ static struct session *session_of(struct run *r)
 static void close_node(struct run *r)
 {
     struct passwords passwords;
-    struct users users = {0};
+    struct users users = {};
     char error[ACCESS_ERROR_BYTES];
     CHECK(passwords_read(&passwords, bytes_text("a long enough password"), error));
-    CHECK(users_finish(&users, &r->pair.allocator.allocator, &passwords, &(struct passwords){0}));
+    CHECK(users_finish(&users, &r->pair.allocator.allocator, &passwords, &(struct passwords){}));
     access_replace(&r->node->clients, &users);
     r->session->killed = false; /* as if it had connected afterwards */
     access_log_out(r->session);

@@ -67,7 +67,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     add_keys(&p);
     if (to_client && !alters) {
         int fd = certificate_create(path);
-        p.shared[1].clients = tls_client_context(path, path, "", &(struct options_tls){0}, reason);
+        p.shared[1].clients = tls_client_context(path, path, "", &(struct options_tls){}, reason);
         CHECK(p.shared[1].clients != nullptr);
         close(fd);
     }

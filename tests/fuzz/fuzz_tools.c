@@ -87,16 +87,16 @@ static void read_description(struct bytes text, struct allocator *allocator)
         overview_print_table(s, true);
         (void)overview_print_json(s);
     }
-    print_look(&l, &(struct memory_use){0}, allocator);
+    print_look(&l, &(struct memory_use){}, allocator);
 }
 
 /* replies: to HOTKEYS SAMPLES, and then to INFO and the commands that measure keys. */
 static void read_load(struct bytes replies, bool has_samples, struct allocator *allocator)
 {
     struct look l = {.has_samples = true};
-    struct look_node node = {0};
+    struct look_node node = {};
     struct member_visit v = {.look = &l, .node = &node};
-    struct memory_use memory = {0};
+    struct memory_use memory = {};
     FILE *file = attach_replies(&v.remote, replies, allocator);
     buffer_init(&l.members.differences, allocator);
     if (has_samples)
@@ -229,7 +229,7 @@ static void print_story(struct story *s)
 static void tell_story(struct bytes records, size_t in_base, struct allocator *allocator)
 {
     static struct story s;
-    const struct skews skews = {0};
+    const struct skews skews = {};
     struct rewind r;
     struct record rec;
     struct rewind_watcher *w = &s.watcher;

@@ -40,7 +40,7 @@ void seeds_write(const char *target, uint8_t choices, struct bytes bytes)
 /* The first few frames of each type, and the last of all: what comes in between is more of the same. */
 static void thin(struct buffer *stream, struct buffer *thinned)
 {
-    uint32_t seen[FRAME_TYPE_LAST + 1] = {0};
+    uint32_t seen[FRAME_TYPE_LAST + 1] = {};
     struct bytes rest = buffer_bytes(stream);
     struct frame frame;
     while (frame_header(rest, &frame) == 1) {

@@ -44,7 +44,7 @@ static void note_change(void *owner, enum key_change change, const struct record
     a->listener.report(a->listener.owner, change, rec);
     if (change != CHANGE_EXPIRED || buffer_size(notes) == before)
         return;
-    struct record write = {0}; /* two writes can have the same expiry */
+    struct record write = {}; /* two writes can have the same expiry */
     (void)store_find_in(a->node->node->replica.store, rec->database, rec->key, &write);
     const uint64_t expiry =
         hash_mix(hash_mix(record_hash(rec->database, rec->key), rec->expires_ms),

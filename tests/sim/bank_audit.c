@@ -47,7 +47,7 @@ static void audit_files(struct sim *s, const struct sim_node *n, struct memory_d
     struct storage_config config = n->disk.config;
     int left;
     config.read_only = true;
-    struct replica other = {0};
+    struct replica other = {};
     CHECK(replica_init(&other, &n->config, &s->plain, sim_now(s, n)) == 0);
     struct storage *storage = storage_new(&other, &disk->disk, &config);
     CHECK(storage != nullptr);
@@ -133,7 +133,7 @@ void bank_open(struct sim *s, struct sim_node *n)
     if (s->plan.parts != PARTS_BANK)
         return;
     mixed_open(n);
-    n->bank = (struct sim_bank){0};
+    n->bank = (struct sim_bank){};
     n->node->replica.config.script_timeout_ms = 1;
     n->node->clients.host = (struct node_host){.owner = &n->bank, .monotonic_us = read_clock};
 }

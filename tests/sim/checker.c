@@ -234,7 +234,7 @@ void checker_close(struct sim *s)
 static struct seen seen_of(struct checker *c, uint32_t key, bool found, const struct record *rec)
 {
     if (!found)
-        return (struct seen){0};
+        return (struct seen){};
     const struct issued *x = issued_find(c, key, rec->stamp, rec->origin);
     return (struct seen){.present = true,
                          .tombstone = rec->tombstone,

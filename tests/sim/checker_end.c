@@ -100,7 +100,7 @@ bool checker_is_swept(struct sim *s)
 static void check_greatest(struct sim *s, uint32_t key)
 {
     struct checker *c = s->checker;
-    struct seen greatest = {0};
+    struct seen greatest = {};
     for (uint32_t i = 0; i < s->size; i++) {
         const struct seen *g = &c->views[i].greatest[key];
         if (seen_compare(g, &greatest) > 0)

@@ -48,7 +48,7 @@ void checker_reload(struct sim *s, const struct sim_node *n)
 {
     struct memory_disk copy;
     struct storage_config config = n->disk.config;
-    struct replica other = {0};
+    struct replica other = {};
     int left;
     if (!is_written(n))
         return;

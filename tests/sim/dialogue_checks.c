@@ -20,13 +20,13 @@ struct parsed_reply {
 
 static struct parsed_reply parse_reply(struct bytes from)
 {
-    struct parsed_reply r = {0};
+    struct parsed_reply r = {};
     size_t at = 0;
     for (int64_t left = 1; left > 0; left--) {
         const uint8_t *end =
             at < from.size ? memchr(from.data + at, '\n', from.size - at) : nullptr;
         if (end == nullptr)
-            return (struct parsed_reply){0};
+            return (struct parsed_reply){};
         uint8_t type = from.data[at];
         struct bytes item = bytes_of(from.data + at, (size_t)(end - from.data) - at);
         item = item.size >= 2 ? bytes_of(item.data + 1, item.size - 2) : item;
@@ -239,7 +239,7 @@ static bool fits(const struct awaited_reply *a, const struct parsed_reply *r)
 /* Returns false if the dialogue cannot go on. */
 static bool check_reply(struct sim *s, struct dialogue *d, const struct parsed_reply *r)
 {
-    struct awaited_reply a = {0};
+    struct awaited_reply a = {};
     char got[SHOWN_BYTES], wanted[SHOWN_BYTES];
     sim_tell(s, "dialogue %u: gets %s", d->number, show(r->all, got));
     if (d->answers++ == 0 && begins_with(r->error, "LOADING no leader")) {

@@ -246,7 +246,7 @@ static void upset_clock(struct sim *s, struct sim_node *n)
         n->clock = (struct sim_clock){.drift_ppm = 50000, .drift_since_ms = s->now_ms};
         break;
     default:
-        n->clock = (struct sim_clock){0};
+        n->clock = (struct sim_clock){};
     }
     sim_tell(s, "%s: its clock now differs by %lld ms%s", n->name, (long long)n->clock.offset_ms,
              n->clock.frozen_ms != 0 ? " and stands" : "");
@@ -407,7 +407,7 @@ static void end_of_clocks(struct sim *s)
 {
     (void)checker_latest_ms(s); /* notes the time before the step */
     for (uint32_t i = 0; i < SIM_NODES_MAX; i++)
-        s->nodes[i].clock = (struct sim_clock){0};
+        s->nodes[i].clock = (struct sim_clock){};
 }
 
 void faults_end(struct sim *s)

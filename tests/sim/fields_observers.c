@@ -144,7 +144,7 @@ void fields_observe(struct sim *s, struct sim_node *n, bool of_client)
     const struct backlog *backlog = &n->node->replica.backlog;
     struct buffer written;
     struct record rec;
-    struct bytes freed = {0}; /* the key of the last record, if that has freed a field */
+    struct bytes freed = {}; /* the key of the last record, if that has freed a field */
     if (backlog_overtaken(backlog, &n->noted))
         CHECK(backlog_seek(backlog, backlog_floor(backlog), &n->noted));
     buffer_init(&written, &s->plain);
@@ -153,7 +153,7 @@ void fields_observe(struct sim *s, struct sim_node *n, bool of_client)
         rest = bytes_after(rest, (size_t)record_read(&rec, rest));
         bool frees = !of_client && (rec.kind == RECORD_FIELD ||
                                     (rec.kind == RECORD_KEY && bytes_equal(rec.key, freed)));
-        freed = frees ? rec.key : (struct bytes){0};
+        freed = frees ? rec.key : (struct bytes){};
         if (rec.kind != RECORD_CLUSTER)
             check_freeing(s, observe(s, n, &rec, of_client, frees));
     }

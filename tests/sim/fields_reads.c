@@ -28,7 +28,7 @@ static bool ask_view(struct sim *s, struct sim_node *n, const char *key, struct 
     const char *replies = requests_ask(s, n, commands), *at = replies;
     if (replies == nullptr)
         return false;
-    *view = (struct hash_view){0};
+    *view = (struct hash_view){};
     uint64_t unlisted = 0;
     for (unsigned f = 0; f < HASH_FIELDS; f++) {
         bool is_zero = *at == '0';
@@ -80,7 +80,7 @@ bool fields_read(struct sim *s, struct sim_node *n, struct used_hash *h, struct 
     /* An expired key also hides the later writes of nodes that did not know its expiry, until it is dropped. */
     bool has_expired = hash_is_due(&mine.expiry, now_ms), is_early = x.is_hidden && !has_expired;
     if (!is_early)
-        expect(&r, 41, has_expired ? (struct hash_view){0} : hash_shown(&mine, now_ms),
+        expect(&r, 41, has_expired ? (struct hash_view){} : hash_shown(&mine, now_ms),
                "its records");
     if (h->commands == 0 || !fields_has_all(n, h, true))
         return true;

@@ -47,7 +47,7 @@ static struct hash_record *place_of(struct hash_records *h, const struct hash_re
             return &h->shares[i];
     }
     CHECK(h->share_count < HASH_SHARES_MAX);
-    h->shares[h->share_count] = (struct hash_record){0};
+    h->shares[h->share_count] = (struct hash_record){};
     return &h->shares[h->share_count++];
 }
 
@@ -57,10 +57,10 @@ void hash_merge(struct hash_records *h, struct hash_record x)
     if (wins(&x, place))
         *place = x;
     if (h->expiry.since < h->key.since)
-        h->expiry = (struct hash_record){0};
+        h->expiry = (struct hash_record){};
     for (unsigned f = 0; f < HASH_FIELDS; f++) {
         if (h->fields[f].since < h->key.since)
-            h->fields[f] = (struct hash_record){0};
+            h->fields[f] = (struct hash_record){};
     }
     for (unsigned i = h->share_count; i-- > 0;) {
         if (h->shares[i].since < stamp_greater(h->key.since, h->fields[h->shares[i].field].since))
@@ -72,7 +72,7 @@ void hash_load(struct hash_records *h, struct store *store, uint8_t database, co
 {
     struct store_cursor cursor;
     struct record rec;
-    *h = (struct hash_records){0};
+    *h = (struct hash_records){};
     store_cursor_open(&cursor, store, store_partition_in(database, bytes_text(key)));
     while (store_cursor_next(&cursor, &rec)) {
         if (!store_cursor_pauses(&rec) && rec.database == database &&
@@ -112,7 +112,7 @@ static uint64_t hides_below(const struct hash_record *x, uint64_t now_ms)
 
 struct hash_view hash_shown(const struct hash_records *h, uint64_t now_ms)
 {
-    struct hash_view view = {0};
+    struct hash_view view = {};
     for (unsigned f = 0; f < HASH_FIELDS; f++) {
         const struct hash_record *own = hash_deadline(h, f);
         uint64_t since = stamp_greater(hides_below(own, now_ms), hides_below(&h->expiry, now_ms));
@@ -143,7 +143,7 @@ struct plain_hash plain_hash_at(struct plain_hash h, uint64_t now_ms)
             h.view.values[f] = h.view.deadlines_ms[f] = 0;
     }
     bool is_gone = hash_view_count(&h.view) == 0 || (h.expires_ms != 0 && h.expires_ms <= now_ms);
-    return is_gone ? (struct plain_hash){0} : h;
+    return is_gone ? (struct plain_hash){} : h;
 }
 
 void plain_hash_run(struct plain_hash *h, const struct hash_command *c, uint64_t now_ms)
@@ -172,7 +172,7 @@ void plain_hash_run(struct plain_hash *h, const struct hash_command *c, uint64_t
         *value += c->value;
         break;
     case VERB_DEL:
-        *h = (struct plain_hash){0};
+        *h = (struct plain_hash){};
         break;
     case VERB_EXPIRE:
         h->expires_ms = c->deadline_ms;

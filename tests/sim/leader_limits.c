@@ -147,7 +147,7 @@ void limits_wiped(struct sim *s, const struct sim_node *n)
 {
     struct leader_node *ln = &s->leader->nodes[n->index];
     ln->end = ln->unlogged = (struct oplog_position){0, 0};
-    ln->identity = (struct identity){0};
+    ln->identity = (struct identity){};
     ln->has_voted = false;
     note_loss(s);
 }

@@ -39,7 +39,7 @@ void operator_mend(struct sim *s)
         if (!n->disk.dying)
             disk_end_faults(n);
         if (plan_has(&s->plan, FAULT_CLOCK))
-            n->clock = (struct sim_clock){0};
+            n->clock = (struct sim_clock){};
         if (n->node == nullptr && leader_is_member(s, n))
             n->restart_ms = s->now_ms + 1;
     }

@@ -193,7 +193,7 @@ static bool print_uses(const struct sim_plan *given, const struct tally *t)
 static int run(const struct options *o)
 {
     double begin = seconds_now(), spent = 0;
-    struct tally t = {0};
+    struct tally t = {};
     printf("first seed %llu\n", (unsigned long long)o->seed);
     while (o->seconds != 0 ? spent < (double)o->seconds : t.seeds < o->seeds) {
         t.failures += !run_seed(o, o->seed + t.seeds, &t);
@@ -283,7 +283,7 @@ static bool parse(struct options *o, int count, char **words)
 
 int main(int count, char **words)
 {
-    struct options o = {0};
+    struct options o = {};
     struct timespec t;
     clock_gettime(CLOCK_REALTIME, &t);
     o.seed = (uint64_t)t.tv_sec * 1000 % 1000000000;

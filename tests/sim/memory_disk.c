@@ -240,7 +240,7 @@ static int disk_list(struct disk *disk, struct buffer *names)
     if (happens(d, d->dials.read_error_one_in))
         return -EIO;
     for (uint32_t i = 0; i < d->file_count; i++) {
-        char padded[DISK_NAME_BYTES] = {0};
+        char padded[DISK_NAME_BYTES] = {};
         snprintf(padded, sizeof padded, "%s", d->files[i]->name);
         if (padded[0] != 0)
             buffer_append(names, bytes_of(padded, sizeof padded));

@@ -151,7 +151,7 @@ void settle_changes(struct memory_file *f, uint32_t count, struct random *r)
     bool alike = random_below(r, 3) == 0;
     uint32_t all = random_below(r, 2) == 0 ? count : (uint32_t)random_below(r, count + 1u);
     uint64_t size = size_after(f, alike ? all : (uint32_t)random_below(r, count + 1u));
-    struct memory_content result = {0};
+    struct memory_content result = {};
     content_copy(&result, &f->synced);
     for (uint64_t s = 0; s < sectors; s++) {
         uint32_t until = alike ? all : (uint32_t)random_below(r, count + 1u);

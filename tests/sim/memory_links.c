@@ -88,7 +88,7 @@ static int folder_list(struct disk *disk, struct buffer *names)
     const struct memory_folder *f = (struct memory_folder *)(void *)disk;
     size_t length = strlen(f->path);
     for (uint32_t i = 0; i < f->of->link_count; i++) {
-        char padded[DISK_NAME_BYTES] = {0};
+        char padded[DISK_NAME_BYTES] = {};
         if (strncmp(f->of->links[i].name, f->path, length) != 0)
             continue;
         snprintf(padded, sizeof padded, "%s", f->of->links[i].name + length);

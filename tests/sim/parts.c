@@ -190,7 +190,7 @@ static void read_part(struct sim *s, struct sim_node *n, uint32_t key, uint32_t 
 /* Returns whether the node has written something since the last call. */
 static bool note_writes(struct sim *s, struct sim_node *n, const struct order *o, const char *reply)
 {
-    struct part_writes new = {0};
+    struct part_writes new = {};
     part_writes_read_new(s, n, &new);
     for (uint32_t i = 0; i < new.count; i++) {
         struct part_write *w = &new.list[i];
@@ -500,7 +500,7 @@ static void check_reads(struct sim *s, uint32_t key, uint32_t field)
 
 void parts_check(struct sim *s)
 {
-    struct part_writes have = {0};
+    struct part_writes have = {};
     if (s->parts == nullptr)
         return;
     for (uint32_t i = 0; i < s->size; i++) {

@@ -143,7 +143,7 @@ void parts_check_popped(struct sim *s, const struct sim_node *n, const struct pa
 void parts_check_ranks(struct sim *s, struct sim_node *n, uint32_t key)
 {
     struct parts members;
-    struct part ranked, member, before = {0};
+    struct part ranked, member, before = {};
     if (!parts_use_key(s, n, key, &members))
         return;
     struct parts ranks = parts_by_score(&members);

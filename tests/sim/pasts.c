@@ -88,8 +88,8 @@ static void read_from_disk(struct sim *s, struct sim_node *n, struct past *p,
     struct storage_config config = n->disk.config;
     struct disk disk = d->disk;
     config.read_only = true;
-    d->dials = (struct memory_dials){0};
-    struct replica other = {0};
+    d->dials = (struct memory_dials){};
+    struct replica other = {};
     CHECK(replica_init(&other, &n->config, &s->plain, sim_now(s, n)) == 0);
     struct storage *storage = storage_new(&other, &d->disk, &config);
     CHECK(storage != nullptr);
@@ -163,7 +163,7 @@ static void note_snapshot(struct sim_node *n)
 static void note_end_of_walk(struct sim_node *n)
 {
     struct replica *r = &n->node->replica;
-    struct past unused = {0};
+    struct past unused = {};
     struct buffer records;
     size_t count;
     struct past *all = pasts_of(n, &count);

@@ -126,8 +126,8 @@ static void check_point(struct trial *t, const struct rewind_point *point, uint6
 {
     struct sim *s = t->sim;
     struct moment now = sim_now(s, t->node);
-    struct replica replica = {0};
-    struct past result = {0};
+    struct replica replica = {};
+    struct past result = {};
     struct buffer records;
     buffer_init(&records, &s->plain);
     CHECK(replica_init(&replica, &t->node->config, &s->plain, now) == 0);
@@ -251,7 +251,7 @@ static bool check_chain(struct trial *t, const char *path, struct disk *live)
 {
     struct rewind *r = &t->rewind;
     struct memory_folder folder;
-    struct history_name name = {0};
+    struct history_name name = {};
     uint64_t wanted_ms = draw_time(t);
     snprintf(t->what, sizeof t->what, "a rewind of %s to %" PRIu64, t->node->name, wanted_ms);
     rewind_init(r, &t->sim->plain, path != nullptr ? &folder.disk : nullptr, live);
@@ -296,7 +296,7 @@ void rewinds_check(struct sim *s, struct sim_node *n, const struct rewound *file
     struct trial t = {.sim = s, .node = n, .files = files, .has_times = true};
     uint64_t steps = d->steps;
     t.pasts = pasts_of(n, &t.count);
-    d->dials = (struct memory_dials){0};
+    d->dials = (struct memory_dials){};
     if (t.count > 0) {
         if (!check_chain(&t, newest_chain(d), &d->disk))
             check_chain(&t, nullptr, &d->disk);

@@ -1234,7 +1234,7 @@ static void end(struct sim *s, struct story *t, const char *how)
          i < s->size && (s->plan.story == STORY_SHARE || s->plan.story == STORY_IMAGE); i++)
         block(s, i, false);
     for (uint32_t i = 1; i <= 2 && s->plan.story >= STORY_AHEAD; i++)
-        role(s, i)->clock = (struct sim_clock){0};
+        role(s, i)->clock = (struct sim_clock){};
     t->under_way = false;
     t->next_ms = s->now_ms + 500 + pick(s, 4000);
 }

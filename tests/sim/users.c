@@ -30,9 +30,9 @@ static bool is_in_file(const struct sim *s, uint32_t name)
 static void load_acl_file(struct sim *s, struct sim_node *n, uint32_t password)
 {
     struct clients *clients = &n->node->clients;
-    struct users users = {0};
+    struct users users = {};
     struct acl_reader reader = {&users, clients->replica->allocator, &clients->commands};
-    const struct passwords none = {0};
+    const struct passwords none = {};
     uint64_t fail_one_in = s->allocator.fail_one_in;
     char text[64];
     s->allocator.fail_one_in = 0;

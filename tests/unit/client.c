@@ -46,10 +46,10 @@ void client_use_users_file(struct pair *p, const char *text)
 {
     struct clients *clients = &p->nodes[0].node->clients;
     struct allocator *allocator = clients->replica->allocator;
-    struct users users = {0};
+    struct users users = {};
     struct users_file_notes notes;
     assert_true(users_read_file(&users, allocator, &clients->commands, bytes_text(text), &notes));
-    assert_true(users_finish(&users, allocator, &(struct passwords){0}, &(struct passwords){0}));
+    assert_true(users_finish(&users, allocator, &(struct passwords){}, &(struct passwords){}));
     access_replace(clients, &users);
 }
 

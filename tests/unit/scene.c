@@ -42,7 +42,7 @@ static void withdraw_other_bids(struct scene *s, uint32_t bidder)
 {
     for (uint32_t i = 0; i < s->pair->size; i++) {
         if (i != s->index && i != bidder)
-            scene_request(s, i, (struct vote_request){0});
+            scene_request(s, i, (struct vote_request){});
     }
 }
 

@@ -18,13 +18,13 @@ static bool read_both(struct clients *clients, const char *passwords, const char
                       char error[ACCESS_ERROR_BYTES])
 {
     struct passwords list;
-    struct users read = {0};
+    struct users read = {};
     struct users_file_notes notes;
     struct allocator *allocator = clients->replica->allocator;
     if (!passwords_read(&list, bytes_text(passwords), error))
         return false;
     if (!users_read_file(&read, allocator, &clients->commands, bytes_text(users), &notes) ||
-        !users_finish(&read, allocator, &list, &(struct passwords){0})) {
+        !users_finish(&read, allocator, &list, &(struct passwords){})) {
         memcpy(error, notes.error, ACCESS_ERROR_BYTES);
         users_close(&read);
         return false;

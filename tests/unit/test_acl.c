@@ -55,7 +55,7 @@ CLIENT_TEST(acl_file_is_read_whole_or_reports_a_failed_allocation)
     pair_start(p, 0);
     for (uint64_t n = 1; !is_read; n++) {
         struct failing_allocator allocator;
-        struct users users = {0};
+        struct users users = {};
         struct acl_reader reader = {&users, &allocator.allocator,
                                     &p->nodes[0].node->clients.commands};
         failing_allocator_init(&allocator);

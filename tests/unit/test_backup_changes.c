@@ -116,7 +116,7 @@ static char *contents(struct story *s)
 /* Like contents(), but all fields and members get the same place, so their order depends only on their names. */
 static char *unordered_contents(struct story *s)
 {
-    struct segment_reader reader = {0};
+    struct segment_reader reader = {};
     struct segment_entry e;
     struct new_backup made;
     char *bytes = nullptr;
@@ -169,7 +169,7 @@ static uint64_t settled_digest(struct store *store)
 static uint64_t loaded_digest(struct story *s)
 {
     struct store *store = store_new(s->replica->allocator, 1);
-    struct segment_reader reader = {0};
+    struct segment_reader reader = {};
     struct segment_entry e;
     struct bytes rest = buffer_bytes(&s->file);
     int64_t size = segment_reader_begin(&reader, rest, true);
@@ -187,7 +187,7 @@ static uint64_t loaded_digest(struct story *s)
 /* made: NULL for the first pass. */
 static void flatten_once(struct flatten *f, struct bytes rest, struct new_backup *made)
 {
-    struct segment_reader reader = {0};
+    struct segment_reader reader = {};
     struct segment_entry e;
     for (int64_t size = segment_reader_begin(&reader, rest, true); !reader.complete;) {
         rest = bytes_after(rest, (size_t)size);
@@ -362,7 +362,7 @@ TEST(backup_lacks_the_keys_of_a_flush)
 /* Returns the number of flushes that come with the changed keys of this round. */
 static uint32_t flushes_of_round(struct flatten *f, struct bytes rest)
 {
-    struct segment_reader reader = {0};
+    struct segment_reader reader = {};
     struct segment_entry e;
     uint32_t flushes = 0;
     for (int64_t size = segment_reader_begin(&reader, rest, true); !reader.complete;) {

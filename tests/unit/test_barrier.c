@@ -56,7 +56,7 @@ CONFIRMING_TEST(barrier_needs_new_confirmations_of_as_many_as_its_goal_says)
     confirming_unlink(t->b);
     confirming_unlink(t->c);
     assert_false(passes(t, MAJORITY, NOBODY));
-    assert_int_equal(after(t, 0, (struct barrier_goal){0}, NOBODY), BARRIER_PASSED);
+    assert_int_equal(after(t, 0, (struct barrier_goal){}, NOBODY), BARRIER_PASSED);
 }
 
 CONFIRMING_TEST(barrier_waits_a_while_for_each_linked_member)

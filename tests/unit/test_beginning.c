@@ -43,7 +43,7 @@ static void assert_only_joins(struct pair *p, struct beginning_config config)
     start_with(p, 0, config);
     start_with(p, 1, config);
     assert_false(knows_leader(p, 0) || knows_leader(p, 1));
-    start_with(p, 2, (struct beginning_config){0});
+    start_with(p, 2, (struct beginning_config){});
     pair_stop(p, 2);
     pair_run(p, 2 * (uint64_t)BEGINNING_MS);
     assert_true(knows_leader(p, 0) && knows_leader(p, 1));
@@ -95,7 +95,7 @@ PAIR_TEST(2, beginning_alone_refuses_a_new_member)
     p->nodes[0].peers = 0;
     p->nodes[1].config.join_timeout_ms = 1000;
     start_with(p, 0, (struct beginning_config){.stays_alone = true});
-    start_with(p, 1, (struct beginning_config){0});
+    start_with(p, 1, (struct beginning_config){});
     assert_int_equal(p->nodes[0].node->mesh.members.count, 0);
     assert_true(knows_leader(p, 0) && p->nodes[1].node->replica.joining);
 }
@@ -104,7 +104,7 @@ PAIR_TEST(3, beginning_alone_admits_the_peers_of_a_lost_disk)
 {
     struct pair *p = *state;
     for (uint32_t i = 0; i < 3; i++)
-        start_with(p, i, (struct beginning_config){0});
+        start_with(p, i, (struct beginning_config){});
     pair_stop(p, 0);
     p->nodes[0].peers = 0;
     start_with(p, 0, (struct beginning_config){.stays_alone = true});

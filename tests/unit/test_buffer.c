@@ -118,7 +118,7 @@ FIXTURE_TEST(buffer_failure_sticks_until_it_is_closed)
     struct fixture *f = *state;
     buffer_append_text(&f->b, "kept");
     failing_allocator_arm(&f->allocator, 1);
-    uint8_t large[1000] = {0};
+    uint8_t large[1000] = {};
     buffer_append(&f->b, bytes_of(large, sizeof large));
     assert_true(failing_allocator_disarm(&f->allocator));
     assert_true(buffer_failed(&f->b));
@@ -135,7 +135,7 @@ FIXTURE_TEST(buffer_failure_sticks_until_it_is_closed)
 FIXTURE_TEST(buffer_reuses_its_front_before_it_grows)
 {
     struct fixture *f = *state;
-    uint8_t part[100] = {0};
+    uint8_t part[100] = {};
     for (int i = 0; i < 10000; i++) {
         buffer_append(&f->b, bytes_of(part, sizeof part));
         if (i > 0)
@@ -212,7 +212,7 @@ FIXTURE_TEST(buffer_keep_rest_keeps_what_was_not_parsed)
 FIXTURE_TEST(buffer_keep_rest_does_not_forget_a_failure)
 {
     struct fixture *f = *state;
-    uint8_t large[1000] = {0};
+    uint8_t large[1000] = {};
     buffer_keep_rest(&f->b, buffer_join(&f->b, bytes_text("ab")), 0);
     failing_allocator_arm(&f->allocator, 1);
     struct bytes joined = buffer_join(&f->b, bytes_of(large, sizeof large));

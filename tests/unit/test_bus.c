@@ -36,7 +36,7 @@ static void start_shards(struct pair *p)
  * receiver's error. */
 static int64_t carry(struct pair *p, const char *shard, size_t spoiled)
 {
-    struct bus_reader reader = {0};
+    struct bus_reader reader = {};
     struct buffer wire;
     int64_t used = 0;
     buffer_init(&wire, &p->allocator.allocator);

@@ -97,7 +97,7 @@ static void count_key(void *counts, const struct call_sample *sample, struct cal
 CLIENT_TEST(a_loop_over_as_many_keys_as_the_interval_fakes_no_hot_key)
 {
     struct pair *p = *state;
-    uint64_t now_us = 0, counts[2] = {0};
+    uint64_t now_us = 0, counts[2] = {};
     const struct clients *clients = start_sampling(p, &now_us);
     for (unsigned i = 0; i < 100 * STATISTICS_INTERVAL; i++)
         pair_command(p, 0, i % STATISTICS_INTERVAL == 0 ? "GET a" : "GET b");

@@ -323,7 +323,7 @@ PAIR_TEST(3, voters_rule_8_an_empty_node_begins_no_cluster_beside_uncommitted_vo
 {
     struct scene s = scene_of_candidate(state);
     name_in_profile(&s, C, &s.log->voters.roster);
-    s.log->voters = s.log->committed = (struct oplog_voters){0};
+    s.log->voters = s.log->committed = (struct oplog_voters){};
     s.election->quorum.is_stale = true;
     scene_elect(&s, A);
     assert_false(scene_leads(&s));

@@ -96,10 +96,10 @@ CLIENT_TEST(cluster_records_are_kept_and_rolled_back_with_their_span)
 static const char *walks(const struct store *s, uint64_t changes, char text[16])
 {
     size_t size = 0;
-    for (struct record rec = {0}; cluster_records_next(s, &rec);)
+    for (struct record rec = {}; cluster_records_next(s, &rec);)
         text[size++] = (char)rec.part.data[0];
     text[size++] = ' ';
-    for (struct record rec = {0}; cluster_records_next_changed(s, changes, &rec);)
+    for (struct record rec = {}; cluster_records_next_changed(s, changes, &rec);)
         text[size++] = (char)rec.part.data[0];
     text[size] = 0;
     return text;

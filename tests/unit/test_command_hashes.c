@@ -131,7 +131,7 @@ CLIENT_TEST(a_scan_returns_every_field_that_stays)
 {
     struct pair *p = *state;
     struct random random;
-    uint8_t seen[FIELDS] = {0};
+    uint8_t seen[FIELDS] = {};
     uint64_t cursor = 0;
     char words[64];
     pair_start(p, 0);
@@ -162,13 +162,13 @@ static unsigned count_digits(const char *reply, unsigned *counts)
 CLIENT_TEST(random_fields_are_equally_likely)
 {
     struct pair *p = *state;
-    unsigned one[10] = {0}, some[10] = {0}, repeated[10] = {0};
+    unsigned one[10] = {}, some[10] = {}, repeated[10] = {};
     pair_start(p, 0);
     p->nodes[0].node->replica.random.state = unit_seed("random_fields_are_equally_likely");
     for (char line[] = "HSET h 0 v"; line[7] <= '9'; line[7]++)
         assert_answer(p, line, "1");
     for (unsigned i = 0; i < 2000; i++) {
-        unsigned now[10] = {0};
+        unsigned now[10] = {};
         one[pair_command(p, 0, "HRANDFIELD h")[0] - '0']++;
         assert_int_equal(count_digits(pair_command(p, 0, "HRANDFIELD h 4"), now), 4);
         for (unsigned k = 0; k < 10; k++) {

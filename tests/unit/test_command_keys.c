@@ -75,7 +75,7 @@ CLIENT_TEST(randomkey_draws_every_key_alike)
     unit_skip_in_valgrind();
     struct pair *p = *state;
     char line[32];
-    uint32_t drawn[10] = {0};
+    uint32_t drawn[10] = {};
     pair_start(p, 0);
     assert_answer(p, "RANDOMKEY", "NOT_FOUND");
     for (int i = 0; i < 10; i++) {
@@ -99,8 +99,8 @@ CLIENT_TEST(randomkey_draws_every_key_of_a_partition_alike)
 {
     struct pair *p = *state;
     char line[32];
-    int names[4] = {0}, count = 1;
-    uint32_t drawn[4] = {0};
+    int names[4] = {}, count = 1;
+    uint32_t drawn[4] = {};
     pair_start(p, 0);
     pair_command(p, 0, "SET 0 v");
     for (int i = 1; count < 4; i++) {

@@ -53,7 +53,7 @@ CLIENT_TEST(a_refused_reply_removes_nothing)
 CLIENT_TEST(random_members_are_equally_likely)
 {
     struct pair *p = *state;
-    unsigned drawn[100] = {0};
+    unsigned drawn[100] = {};
     char words[32];
     pair_start(p, 0);
     p->nodes[0].node->replica.random.state = unit_seed("random_members_are_equally_likely");

@@ -150,7 +150,7 @@ PAIR_TEST(3, leader_rule_4_only_an_entry_of_its_own_term_lets_a_leader_commit_an
 PAIR_TEST(3, leader_rule_4_the_claim_of_a_paused_script_includes_its_later_writes)
 {
     struct scene s = scene_of(state, A);
-    struct election_claim claim = {0};
+    struct election_claim claim = {};
     s.replica->request.paused = s.replica->request.logged = true;
     election_claim(s.mesh, &claim, false);
     s.replica->request.paused = s.replica->request.logged = false;

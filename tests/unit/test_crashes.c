@@ -30,7 +30,7 @@ static void lose_tunnel(struct entrance *e, char event)
 static bool closes_after(const char *events)
 {
     struct entrance e;
-    struct checkpoint answered = {0};
+    struct checkpoint answered = {};
     entrance_init(&e);
     entrance_connect(&e, ENTRANCE_TERM);
     for (const char *event = events; *event != 0; event++) {

@@ -21,7 +21,7 @@ PAIR_TEST(3, delegation_rule_the_leader_has_stored_what_the_request_saw)
 {
     struct scene s = scene_of(state, A);
     assert_true(may_delegate(&s, B));
-    assert_false(election_may_delegate(scene_link_to(&s, B), &(struct election_claim){0}));
+    assert_false(election_may_delegate(scene_link_to(&s, B), &(struct election_claim){}));
     s.node->disk_hangs = true;
     scene_ask(&s, "SET k v\n");
     assert_false(may_delegate(&s, B));

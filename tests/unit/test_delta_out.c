@@ -101,7 +101,7 @@ static void take(struct comparing *c, struct served *s)
 
 static struct served take_all(struct comparing *c)
 {
-    struct served s = {0};
+    struct served s = {};
     take(c, &s);
     assert_true(s.ended);
     return s;
@@ -236,7 +236,7 @@ COMPARING_TEST(delta_out_lists_in_frames_of_bounded_size_and_turns_of_bounded_wo
     note_dropped(c);
     comparing_dial(c);
     request(c, FLAGS_NONE, 40, STORE_GROUPS, nullptr);
-    struct served s = {0};
+    struct served s = {};
     uint32_t turns = 0;
     for (; c->f.node->mesh.deltas_out != 0; turns++) {
         uint32_t before = s.entries;
@@ -412,7 +412,7 @@ TEST(delta_out_marks_nothing_as_listed_whose_list_it_had_no_memory_for)
         comparing_dial(c);
         failing_allocator_arm(&c->f.pair.allocator, n);
         request(c, FLAGS_NONE, 40, STORE_GROUPS, nullptr);
-        struct served s = {0};
+        struct served s = {};
         take(c, &s);
         failed = failing_allocator_disarm(&c->f.pair.allocator);
         assert_true(s.entries == 8 || s.last_mark <= c->partition);

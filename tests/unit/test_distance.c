@@ -15,7 +15,7 @@ static void carry(struct peer *x, const struct distance *from, uint64_t sent_ms,
 /* The peer has another clock, and sends its heartbeat 700 ms after it has got one. */
 static void exchange(struct peer *x, uint64_t round_trip_ms, unsigned times)
 {
-    struct distance other = {0};
+    struct distance other = {};
     for (unsigned i = 0; i < times; i++) {
         carry(x, &x->link.distance, x->now.mono_ms, &other, 65000);
         x->now.mono_ms += 700 + round_trip_ms;

@@ -311,8 +311,7 @@ PAIR_TEST(2, expiry_that_is_left_over_is_no_key)
     pair_cut(p, A, B); /* so it stays */
     pair_run(p, CONFIRMED_MS);
     assert_true(store_find_expiry(p->nodes[B].node->replica.store,
-                                  &(struct record){.key = bytes_text("left")},
-                                  &(struct expiry){0}));
+                                  &(struct record){.key = bytes_text("left")}, &(struct expiry){}));
     client_assert_both(p, "DBSIZE\nTYPE left\nTTL left\nEXPIRE left 9", "2\nnone\n-2\n0");
     assert_null(strstr(pair_command(p, B, "SCAN 0 COUNT 100000"), "left"));
     assert_null(strstr(pair_command(p, B, "KEYS *"), "left"));

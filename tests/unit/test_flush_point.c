@@ -31,7 +31,7 @@ static struct visitor *flush_point_send(struct pair *p, uint32_t node, const cha
 static struct flush_undo flush_point_undo(struct pair *p, uint32_t node)
 {
     struct rewind rewind;
-    struct replica r = {0};
+    struct replica r = {};
     rewind_init(&rewind, &p->wire_allocator, nullptr, &p->nodes[node].disk->disk);
     assert_int_equal(rewind_scan(&rewind, REWIND_LATEST), 0);
     const struct rewind_flush *f = rewind_meant_flush(&rewind);

@@ -102,7 +102,7 @@ FIXTURE_TEST(frame_header_asks_for_more_at_every_prefix)
 FIXTURE_TEST(frame_header_refuses_unknown_types_and_padding)
 {
     struct frame frame;
-    uint8_t header[FRAME_HEADER_BYTES] = {0};
+    uint8_t header[FRAME_HEADER_BYTES] = {};
     for (unsigned type = 0; type < 256; type++) {
         header[8] = (uint8_t)type;
         assert_int_equal(frame_header(bytes_of(header, sizeof header), &frame),

@@ -86,7 +86,7 @@ TEST(glob_agrees_with_a_plain_matcher)
     struct random random;
     random_init(&random, unit_seed(__func__));
     for (uint64_t round = unit_rounds(50000); round > 0; round--) {
-        char glob[10] = {0}, text[12] = {0};
+        char glob[10] = {}, text[12] = {};
         for (uint64_t i = random_below(&random, sizeof glob); i > 0; i--)
             glob[i - 1] = "ab?*"[random_below(&random, 4)];
         for (uint64_t i = random_below(&random, sizeof text); i > 0; i--)

@@ -5,7 +5,7 @@
 
 TEST(histogram_add_chooses_the_first_bucket_that_fits)
 {
-    struct histogram h = {0};
+    struct histogram h = {};
     (void)state;
     for (uint64_t us = 0; us <= 5; us++)
         histogram_add(&h, us, 1);
@@ -19,7 +19,7 @@ TEST(histogram_add_chooses_the_first_bucket_that_fits)
 
 TEST(histogram_add_counts_a_sample_by_its_weight)
 {
-    struct histogram h = {0};
+    struct histogram h = {};
     (void)state;
     histogram_add(&h, 10, 127);
     assert_int_equal(histogram_count(&h), 127);
@@ -28,7 +28,7 @@ TEST(histogram_add_counts_a_sample_by_its_weight)
 
 TEST(histogram_percentile_spreads_a_bucket_evenly)
 {
-    struct histogram h = {0};
+    struct histogram h = {};
     (void)state;
     assert_int_equal(histogram_percentile_us(&h, 50), 0);
     histogram_add(&h, 100, 1);
@@ -41,7 +41,7 @@ TEST(histogram_percentile_spreads_a_bucket_evenly)
 
 TEST(histogram_subtract_leaves_what_came_later)
 {
-    struct histogram h = {0}, earlier;
+    struct histogram h = {}, earlier;
     (void)state;
     histogram_add(&h, 10, 3);
     earlier = h;
@@ -53,7 +53,7 @@ TEST(histogram_subtract_leaves_what_came_later)
 
 TEST(histogram_subtract_ignores_a_copy_from_before_a_reset)
 {
-    struct histogram h = {0}, earlier = {0};
+    struct histogram h = {}, earlier = {};
     (void)state;
     histogram_add(&earlier, 10, 3);
     histogram_add(&h, 10, 2);

@@ -72,8 +72,8 @@ PAIR_TEST(3, story_candidate_adopts_the_entry_after_a_known_one_that_comes_in_tw
     struct scene s = scene_of(state, B);
     struct oplog_position known = scene_at(&s, 0, 1);
     scene_append(&s, A, known, "known");
-    scene_request(&s, A, (struct vote_request){0});
-    scene_request(&s, C, (struct vote_request){0});
+    scene_request(&s, A, (struct vote_request){});
+    scene_request(&s, C, (struct vote_request){});
     scene_vote(&s, C);
     struct link *l = scene_link_to(&s, C);
     struct scene_entry head = {

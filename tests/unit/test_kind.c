@@ -47,7 +47,7 @@ TEST(kind_with_a_format_is_visited_by_a_cursor)
     struct store_cursor c;
     struct record rec;
     uint8_t room[POSITION_BYTES];
-    unsigned visits[KINDS] = {0};
+    unsigned visits[KINDS] = {};
     for (uint8_t kind = 0; kind < KINDS; kind++) {
         rec = record_of_kind(kind, room);
         if (record_kinds[kind].format != 0)

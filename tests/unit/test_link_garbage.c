@@ -27,7 +27,7 @@ TEST(link_ends_at_bytes_that_are_no_frame)
 static void send_profile(struct peer *x)
 {
     struct identity who = {.id = 7};
-    uint8_t identity[IDENTITY_BYTES_MAX], no_order_and_voters[12 + 2 * 18] = {0};
+    uint8_t identity[IDENTITY_BYTES_MAX], no_order_and_voters[12 + 2 * 18] = {};
     identity_rename(&who, x->name);
     frame_put_u64(peer_begin(x), 0);
     frame_put_text(&x->frame, bytes_of(identity, identity_encode(&who, identity)));
@@ -227,7 +227,7 @@ TEST(link_ends_at_every_frame_that_is_out_of_place)
 /* A header that announces a payload of that size, and no payload. */
 static void announce(struct peer *x, enum frame_type type, uint32_t payload_bytes)
 {
-    uint8_t header[FRAME_HEADER_BYTES] = {0};
+    uint8_t header[FRAME_HEADER_BYTES] = {};
     put_u32(header + 4, payload_bytes);
     header[8] = (uint8_t)type;
     peer_feed(x, bytes_of(header, sizeof header));

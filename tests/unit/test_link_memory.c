@@ -231,7 +231,7 @@ TEST(link_ends_when_it_cannot_keep_a_part_of_a_frame)
     for (uint64_t n = 1; n <= 2; n++) {
         struct fixture f;
         situation_open(&f, RECEIVER_LIVE);
-        uint8_t zeros[4000] = {0};
+        uint8_t zeros[4000] = {};
         frame_put_u64(peer_begin(&f.x), 0);
         buffer_append(&f.x.frame, bytes_of(zeros, sizeof zeros));
         peer_end(&f.x, FRAME_RECORDS);

@@ -204,7 +204,7 @@ TEST(log_write_cuts_behind_a_whole_character)
 
 TEST(log_write_drops_an_event_rather_than_wait_for_a_full_pipe)
 {
-    char filler[512] = {0};
+    char filler[512] = {};
     struct fixture f;
     open_log(&f, LOG_FORMAT_TEXT);
     assert_int_equal(fcntl(f.ends[1], F_SETFL, O_NONBLOCK), 0);

@@ -71,7 +71,7 @@ static void crash(struct fixture *f, enum memory_crash how)
 /* What the file of that name begins with, after a start. */
 static void assert_begins(struct fixture *f, const char *name, const char *text)
 {
-    char read[64] = {0};
+    char read[64] = {};
     struct disk_file *file;
     uint64_t size;
     assert_int_equal(f->disk->open(f->disk, name, &file, &size), 0);
@@ -145,7 +145,7 @@ TEST(memory_disk_does_not_sync_what_was_written_after_the_sync_began)
 /* Counts what becomes of three sectors. */
 TEST(memory_disk_tears_what_was_not_synced_in_every_way)
 {
-    uint32_t seen[16] = {0};
+    uint32_t seen[16] = {};
     for (uint64_t seed = 0; seed < 2000; seed++) {
         struct fixture f;
         uint32_t is = 0;
@@ -171,7 +171,7 @@ TEST(memory_disk_tears_what_was_not_synced_in_every_way)
 
 TEST(memory_disk_may_lose_the_size_of_a_new_file_but_not_the_file)
 {
-    uint32_t sizes[2] = {0};
+    uint32_t sizes[2] = {};
     for (uint64_t seed = 0; seed < 50; seed++) {
         struct fixture f;
         open_disk(&f, seed);
@@ -188,7 +188,7 @@ TEST(memory_disk_may_lose_the_size_of_a_new_file_but_not_the_file)
 
 TEST(memory_disk_may_have_done_a_request_that_was_under_way)
 {
-    uint32_t done[3][2] = {0};
+    uint32_t done[3][2] = {};
     for (uint64_t seed = 0; seed < 100; seed++) {
         struct fixture f;
         struct disk_request other[2];
@@ -251,7 +251,7 @@ TEST(memory_disk_is_full_at_its_capacity_and_not_within_files)
     write_text(&f, FILE_BYTES - 4, "four");
     assert_int_equal(f.disk->write(f.disk, f.file, FILE_BYTES, bytes_text("four")), 2);
     assert_int_equal(f.disk->write(f.disk, f.file, FILE_BYTES + 2, bytes_text("r")), -ENOSPC);
-    f.request = (struct disk_request){0};
+    f.request = (struct disk_request){};
     assert_int_equal(run(&f, DISK_CREATE, "b", ""), -ENOSPC);
     assert_int_equal(f.disk->truncate(f.disk, f.file, 10), 0);
     assert_int_equal(f.disk->write(f.disk, f.file, 10, bytes_text("four")), 4);

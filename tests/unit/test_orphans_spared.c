@@ -37,7 +37,7 @@ COMPARING_TEST(orphans_of_a_delete_are_only_raised_parts_that_lose_their_expiry)
         c, 0,
         (struct record){.stamp = 10, .expires_ms = c->f.pair.now.wall_ms + 60000, .database = 1});
     delete_arrives(c, (struct record){.flush = true, .database = 1});
-    delete_arrives(c, lives_record(c, 2, (struct record){0}));
+    delete_arrives(c, lives_record(c, 2, (struct record){}));
     assert_int_equal(lives_elements(c, 0), 1);
     delete_arrives(c, (struct record){.flush = true});
     for (unsigned key = 0; key < 6; key++)

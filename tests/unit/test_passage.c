@@ -160,7 +160,7 @@ static void send_state(struct entrance *e, size_t size)
 {
     static uint8_t zeros[CHECKPOINT_STATE_BYTES_MAX];
     buffer_append(&e->guest->checkpoint.state, bytes_of(zeros, size));
-    entrance_answer(e, "", (struct checkpoint){0});
+    entrance_answer(e, "", (struct checkpoint){});
 }
 
 ENTRANCE_TEST(failover_rule_2_a_state_that_the_entrance_cannot_keep_closes_the_connection)
@@ -359,7 +359,7 @@ ENTRANCE_TEST(failover_rule_9_the_entrance_counts_why_a_leader_has_closed_the_co
 
     entrance_reset(e);
     fail_over(e);
-    entrance_answer(e, "", (struct checkpoint){0});
+    entrance_answer(e, "", (struct checkpoint){});
     entrance_end_guest(e); /* as after QUIT */
     entrance_assert_closed(e, OBSTACLE_NONE);
     assert_int_equal(e->counts.resumed, 1);
@@ -374,7 +374,7 @@ ENTRANCE_TEST(failover_rule_9_no_input_leaves_without_its_ticket_whichever_alloc
         entrance_lose_leader(e);
         failing_allocator_arm(&e->here.memory, n);
         bool is_open = passage_open(&e->passage, e->now, &e->here.carrier, TERM + 1,
-                                    (struct oplog_position){0});
+                                    (struct oplog_position){});
         assert_int_equal(is_open, !failing_allocator_disarm(&e->here.memory));
         if (is_open)
             break;

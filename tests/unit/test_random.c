@@ -25,7 +25,7 @@ TEST(random_next_is_splitmix64)
 TEST(random_below_stays_below_and_reaches_all)
 {
     struct random r;
-    uint32_t seen[10] = {0};
+    uint32_t seen[10] = {};
     random_init(&r, 1);
     for (int i = 0; i < 10000; i++)
         seen[random_below(&r, 10)]++;

@@ -262,7 +262,7 @@ STAGE_TEST(failover_rule_5_an_entry_with_many_memos_leaves_the_replies_out)
     static uint8_t ample[MEMOS_AMPLE_BYTES];
     g->s.replica->config.backlog_bytes = 4 * sizeof ample;
     begin_entry(g);
-    put_receipt(g, g->connections + 1, (struct checkpoint){0}, 0, bytes_of(ample, sizeof ample));
+    put_receipt(g, g->connections + 1, (struct checkpoint){}, 0, bytes_of(ample, sizeof ample));
     stage_lose_reply(g, "INCR n\n");
     assert_resumption_closes(g, "", OBSTACLE_REPLY);
 }

@@ -19,7 +19,7 @@ static uint32_t shown_at(const struct refused_gateways *all, uint64_t mono_ms)
 
 TEST(refused_gateways_show_after_ten_seconds_of_attempts_until_fifteen_of_silence)
 {
-    struct refused_gateways all = {0};
+    struct refused_gateways all = {};
     knock(&all, 1, 0);
     knock(&all, 1, 9999);
     assert_int_equal(shown_at(&all, 10000), 0);
@@ -33,7 +33,7 @@ TEST(refused_gateways_show_after_ten_seconds_of_attempts_until_fifteen_of_silenc
 TEST(refused_gateways_keep_a_live_row_in_a_crowd)
 {
     const struct refused_gateway *shown[REFUSED_GATEWAYS_MAX];
-    struct refused_gateways all = {0};
+    struct refused_gateways all = {};
     for (uint64_t ms = 0; ms <= 60000; ms += 10) {
         if (ms % 2000 == 0)
             knock(&all, 1, ms);

@@ -8,7 +8,7 @@
 static void random_share(struct random *random, unsigned value_max, struct registers *share,
                          uint8_t model[REGISTERS_PER_PAGE])
 {
-    uint8_t own[REGISTERS_PER_PAGE] = {0};
+    uint8_t own[REGISTERS_PER_PAGE] = {};
     share->size = 0;
     for (uint64_t left = random_below(random, 1u << random_below(random, 10)); left > 0; left--) {
         unsigned index = (unsigned)random_below(random, REGISTERS_PER_PAGE);
@@ -24,7 +24,7 @@ static void random_share(struct random *random, unsigned value_max, struct regis
 static void apply_random_share(struct random *random, unsigned value_max, struct buffer *string,
                                uint8_t model[HLL_REGISTERS])
 {
-    uint8_t at[REGISTERS_NAME_BYTES], read[HLL_REGISTERS] = {0};
+    uint8_t at[REGISTERS_NAME_BYTES], read[HLL_REGISTERS] = {};
     struct registers share;
     unsigned page = (unsigned)random_below(random, REGISTERS_PAGES);
     random_share(random, value_max, &share, model + (size_t)page * REGISTERS_PER_PAGE);
@@ -44,7 +44,7 @@ TEST(registers_give_a_string_with_the_maximum_of_all_shares)
     struct random random;
     random_init(&random, 1);
     for (unsigned value_max = 1; value_max <= HLL_REGISTER_MAX; value_max += 31) {
-        uint8_t model[HLL_REGISTERS] = {0};
+        uint8_t model[HLL_REGISTERS] = {};
         struct buffer string;
         buffer_init(&string, &allocator);
         for (unsigned i = 0; i < 200; i++)
@@ -59,7 +59,7 @@ TEST(registers_written_at_once_have_the_bytes_of_those_set_one_by_one)
     struct random random;
     random_init(&random, 3);
     for (unsigned round = 0; round < 2000; round++) {
-        uint8_t page[REGISTERS_PER_PAGE] = {0};
+        uint8_t page[REGISTERS_PER_PAGE] = {};
         struct registers one_by_one, at_once;
         random_share(&random, HLL_REGISTER_MAX, &one_by_one, page);
         registers_write(&at_once, page);
@@ -74,7 +74,7 @@ TEST(registers_replace_a_damaged_string)
     struct random random;
     random_init(&random, 2);
     for (unsigned round = 0; round < 500; round++) {
-        uint8_t model[HLL_REGISTERS] = {0};
+        uint8_t model[HLL_REGISTERS] = {};
         struct buffer string, damaged;
         buffer_init(&string, &allocator);
         buffer_init(&damaged, &allocator);

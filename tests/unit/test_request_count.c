@@ -13,7 +13,7 @@ TEST(request_count_is_the_same_wherever_the_input_is_split)
                    "*1\r\n$4\r\nPING\r\n"
                    "PING\r\n");
     for (size_t split = 0; split <= input.size; split++) {
-        struct request_count c = {0};
+        struct request_count c = {};
         uint64_t requests = request_count_read(&c, bytes_of(input.data, split));
         requests += request_count_read(&c, bytes_after(input, split));
         assert_int_equal(requests, 4);

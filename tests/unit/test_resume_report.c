@@ -5,7 +5,7 @@
 
 TEST(resume_report_has_room_for_all_reasons)
 {
-    struct resume_counts counts = {0};
+    struct resume_counts counts = {};
     char text[RESUME_REASONS_BYTES];
     assert_int_equal(resume_report_reasons(&counts, text), 0);
     assert_string_equal(text, "-");
@@ -18,7 +18,7 @@ TEST(resume_report_has_room_for_all_reasons)
 TEST(resume_report_tells_each_failover_once_and_no_reset)
 {
     static struct notices notices;
-    struct resume_report report = {0};
+    struct resume_report report = {};
     struct resume_counts counts = {.resumed = 5};
     struct notice notice;
     resume_report_tick(&report, &counts, &notices, 1000);
@@ -31,7 +31,7 @@ TEST(resume_report_tells_each_failover_once_and_no_reset)
     counts.resumed++;
     for (uint64_t ms = 10000; ms < 30000; ms += 1000) {
         if (ms == 20000)
-            counts = (struct resume_counts){0};
+            counts = (struct resume_counts){};
         resume_report_tick(&report, &counts, &notices, ms);
     }
     assert_true(notice_take(&notices, &notice));

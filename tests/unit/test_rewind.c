@@ -65,7 +65,7 @@ static void receive(struct past *p, const char *key, uint64_t ms)
 static int try_load(struct past *p, const struct rewind_point *point, uint64_t *keys)
 {
     struct node_config config = p->t.node->replica.config;
-    struct replica r = {0};
+    struct replica r = {};
     assert_int_equal(replica_init(&r, &config, &p->t.allocator.allocator, p->t.now), 0);
     int error = rewind_load(&p->rewind, point, &r, p->t.now);
     *keys = store_live_count(r.store);
@@ -319,7 +319,7 @@ static void make_snapshot_old(struct past *p)
 
 static uint32_t fields_at(struct past *p, uint64_t ms)
 {
-    struct replica *r = &p->t.node->replica, loaded = {0};
+    struct replica *r = &p->t.node->replica, loaded = {};
     struct record found;
     assert_int_equal(rewind_scan(&p->rewind, ms), 0);
     assert_int_equal(replica_init(&loaded, &r->config, &p->t.allocator.allocator, p->t.now), 0);
@@ -661,7 +661,7 @@ FIXTURE_TEST(rewind_asks_for_a_new_scan_if_a_file_changes)
 /* A failure is reported. It never looks like a history that ends early. Returns the error. */
 static int rewind_despite_failures(struct past *p, uint64_t ms, uint64_t failing_allocation)
 {
-    struct replica r = {0};
+    struct replica r = {};
     struct allocator *allocator = &p->t.allocator.allocator;
     rewind_close(&p->rewind);
     rewind_init(&p->rewind, allocator, nullptr, &p->t.disk.disk);

@@ -8,7 +8,7 @@
 
 TEST(roster_is_read_back_whole_and_never_from_half_a_row)
 {
-    struct roster roster = {0}, back;
+    struct roster roster = {}, back;
     uint8_t encoded[ROSTER_BYTES_MAX];
     roster_admit(&roster, "a", 1);
     roster_admit(&roster, "b", 2);
@@ -25,7 +25,7 @@ TEST(roster_is_read_back_whole_and_never_from_half_a_row)
 
 TEST(roster_makes_room_with_the_node_that_has_left_first)
 {
-    struct roster roster = {0};
+    struct roster roster = {};
     char name[16];
     roster_admit(&roster, "voter", 1);
     for (unsigned i = 1; i <= ROSTER_ROWS_MAX; i++) {
@@ -39,7 +39,7 @@ TEST(roster_makes_room_with_the_node_that_has_left_first)
 
 TEST(roster_keeps_the_seat_of_a_node_that_is_renamed_again_and_again)
 {
-    struct roster roster = {0};
+    struct roster roster = {};
     struct identity who = {.id = 2};
     char name[16];
     roster_admit(&roster, "name0", 1);
@@ -53,7 +53,7 @@ TEST(roster_keeps_the_seat_of_a_node_that_is_renamed_again_and_again)
 
 TEST(forced_removals_of_a_node_that_was_away_do_not_undo_a_return)
 {
-    struct forced_removals all = {0};
+    struct forced_removals all = {};
     forced_removals_add(&all, "b", 1000);
     struct forced_removal old = all.list[0];
     assert_true(forced_removals_have(&all, "b") && !forced_removals_have(&all, "c"));

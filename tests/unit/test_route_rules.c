@@ -128,7 +128,7 @@ PAIR_TEST(3, failover_rule_1_a_node_reads_no_client_whose_tunnel_is_full)
 static struct visitor *cut_client(struct scene *s)
 {
     struct visitor *v = scene_ask(s, "INCR n\n");
-    scene_request(s, A, (struct vote_request){0});
+    scene_request(s, A, (struct vote_request){});
     tunnels_cut_all(&scene_link_from(s, A)->tunnels);
     scene_settle(s);
     assert_int_equal(v->session.route->passage.state, PASSAGE_CUT);

@@ -47,7 +47,7 @@ static void become(struct pair *p, const char *rules)
 /* Replaces the files: one user, a cluster password and a password of the applications. */
 static void load(struct pair *p, const char *name, const char *rules)
 {
-    struct users users = {0};
+    struct users users = {};
     const struct passwords cluster = {{bytes_text("of-the-cluster")}, 1};
     const struct passwords applications = {{bytes_text("of-the-apps")}, 1};
     assert_true(user_table_add(&users.of_files, make(p, name, USER_OF_ACL_FILE, rules)));
@@ -288,7 +288,7 @@ CLIENT_TEST(rules_of_the_users_file_take_prefixes_literally_and_warn)
     assert_int_equal(check(p, u, "PSUBSCRIBE c:d*").refusal, ACCESS_GRANTED);
     assert_int_equal(check(p, u, "PSUBSCRIBE a*[b]?\\x").refusal, ACCESS_REFUSES_CHANNEL);
     for (size_t i = 0; i <= COUNT_OF(suspects); i++) {
-        struct users users = {0};
+        struct users users = {};
         snprintf(line, sizeof line, "\nu read " CLIENT_DIGEST " %s",
                  i < COUNT_OF(suspects) ? suspects[i] : "app-");
         assert_true(users_read_file(&users, &p->allocator.allocator, &clients_of(p)->commands,
@@ -405,7 +405,7 @@ CLIENT_TEST(rules_that_an_acl_command_removes_still_get_their_reply)
     struct session *s = &p->nodes[0].session;
     become(p, LOGIN "+@all");
     client_send(p, "ACL WHOAMI");
-    access_replace_stored(clients_of(p), &(struct user_table){0});
+    access_replace_stored(clients_of(p), &(struct user_table){});
     assert_true(s->closing && !s->killed && s->user == nullptr);
 }
 
@@ -441,7 +441,7 @@ CLIENT_TEST(rules_of_100000_users_come_and_go_without_growth)
 {
     struct pair *p = start(state);
     struct counting_allocator counted;
-    struct user_table table = {0};
+    struct user_table table = {};
     size_t bytes = 0;
     counting_allocator_init(&counted, &p->allocator.allocator);
     for (uint32_t i = 0; i < 100000; i++) {

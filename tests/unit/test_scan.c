@@ -129,7 +129,7 @@ TEST(scan_goes_on_at_another_node)
 TEST(scan_passes_over_what_is_not_there)
 {
     struct numbers n;
-    uint8_t times[3] = {0};
+    uint8_t times[3] = {};
     uint64_t got;
     numbers_open(&n, 1);
     put(&n, 0, false, 0);

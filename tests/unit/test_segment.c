@@ -458,7 +458,7 @@ TEST(segment_entry_with_any_bit_flipped_is_never_accepted)
 TEST(segment_entry_takes_a_prefix_of_zeros_for_the_end)
 {
     struct segment_entry e;
-    uint8_t zeros[SEGMENT_PREFIX_BYTES] = {0};
+    uint8_t zeros[SEGMENT_PREFIX_BYTES] = {};
     for (size_t size = 0; size < sizeof zeros; size++)
         assert_int_equal(decode_prefix(bytes_of(zeros, sizeof zeros), size), 0);
     assert_int_equal(segment_entry_decode(&e, bytes_of(zeros, sizeof zeros)), sizeof zeros);

@@ -39,7 +39,7 @@ static int64_t read_in_pieces(struct segment_reader *r, struct bytes file, size_
 {
     size_t at = 0, there = 0;
     int64_t taken = 0;
-    *r = (struct segment_reader){0};
+    *r = (struct segment_reader){};
     while (!r->complete) {
         struct segment_entry e;
         struct bytes from = bytes_of(file.data + at, there - at);
@@ -125,7 +125,7 @@ TEST(segment_reader_accepts_only_zeros_after_the_entries_of_a_segment)
     struct allocator allocator = allocator_of_c_library();
     struct buffer file;
     struct segment_reader r;
-    const uint8_t zeros[100] = {0};
+    const uint8_t zeros[100] = {};
     (void)state;
     buffer_init(&file, &allocator);
     put_file(&file, SEGMENT_JOURNAL);

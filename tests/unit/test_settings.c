@@ -43,7 +43,7 @@ static bool starts_with(struct buffer *file, uint32_t node, const char *option,
                         const char *expected)
 {
     struct settings s = {.node = node};
-    struct notices notices = {0};
+    struct notices notices = {};
     struct bytes text = buffer_bytes(file);
     assert_true(settings_parse(&s, &text));
     settings_keep_option(&s, SETTING_MAX_MEMORY, option);

@@ -79,8 +79,8 @@ PAIR_TEST(3, leader_rule_9_a_node_with_a_stored_tail_does_not_stand_in)
 {
     struct scene s = scene_of(state, B);
     scene_append(&s, A, scene_at(&s, 0, 1), "k");
-    scene_request(&s, A, (struct vote_request){0});
-    scene_request(&s, C, (struct vote_request){0});
+    scene_request(&s, A, (struct vote_request){});
+    scene_request(&s, C, (struct vote_request){});
     elect_with_full_disks(&s);
     assert_false(scene_leads(&s));
 }
@@ -95,7 +95,7 @@ PAIR_TEST(3, leader_rule_9_only_the_committed_voters_elect_a_stand_in)
 
 static bool is_ahead_of(struct scene *s, struct oplog_position merged)
 {
-    scene_request(s, A, (struct vote_request){0});
+    scene_request(s, A, (struct vote_request){});
     struct vote_request q = {.merged = merged, .flags = CANDIDATE_READS};
     return (scene_request(s, B, q).flags & VOTE_NOT_AHEAD) == 0;
 }

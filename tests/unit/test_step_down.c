@@ -191,7 +191,7 @@ STAGE_TEST(failover_rule_4_a_leader_passes_no_client_on_that_is_about_to_close)
     stage_depose(g);
     for (size_t i = 0; i < 5; i++)
         assert_int_equal(all[i]->route->state, ROUTE_ENDED);
-    assert_memory_equal(&g->clients->resumes, &(struct resume_counts){0},
+    assert_memory_equal(&g->clients->resumes, &(struct resume_counts){},
                         sizeof(struct resume_counts));
 }
 
@@ -248,7 +248,7 @@ STAGE_TEST(failover_rule_4_a_leader_retires_only_when_its_delegated_replies_have
 {
     stage_route(g)->tunnel->condition = g->s.log->merged;
     assert_false(has_retired(g));
-    stage_route(g)->tunnel->condition = (struct oplog_position){0};
+    stage_route(g)->tunnel->condition = (struct oplog_position){};
     assert_true(has_retired(g));
 }
 

@@ -45,12 +45,12 @@ RESTARTING_TEST(bypass_file_is_emptied_or_refuses_if_it_cannot_be_written)
     t->disk.dials = (struct memory_dials){.claim_error = -EROFS};
     restart(t, 1);
     assert_false(keep(t, 20));
-    t->disk.dials = (struct memory_dials){0};
+    t->disk.dials = (struct memory_dials){};
     restart(t, 1);
     t->disk.dials = (struct memory_dials){.write_error_one_in = 1, .is_read_only = true};
     assert_false(keep(t, 20));
     t->disk.dials.is_read_only = false;
     assert_true(keep(t, 20));
-    t->disk.dials = (struct memory_dials){0};
+    t->disk.dials = (struct memory_dials){};
     assert_int_equal(restart(t, 1), 0);
 }

@@ -252,7 +252,7 @@ TEST(storage_history_reports_the_range_of_a_due_shift_only_while_it_is_due_and_m
     t.node->replica.clock.ahead.after = stamp_of_wall(oldest_ms - 1000); /* these stamps stay */
     live_for(&t, 2000);
     assert_int_equal(t.storage->history.oldest_ms, oldest_ms - 1000);
-    t.node->replica.clock.ahead = (struct stamp_shift){0};
+    t.node->replica.clock.ahead = (struct stamp_shift){};
     storage_step(t.storage, t.now);
     assert_int_equal(t.storage->history.oldest_ms, oldest_ms);
     stored_close(&t);
@@ -454,10 +454,10 @@ static void flush_database(struct stored *t, uint8_t database)
 /* Returns the keys before this flush of those that the newest chain has, or -1. */
 static int64_t keys_before_flush(struct stored *t, size_t index)
 {
-    struct history_name name = {0};
+    struct history_name name = {};
     struct memory_folder folder;
     struct rewind r;
-    struct replica loaded = {0};
+    struct replica loaded = {};
     struct node_config config = t->node->replica.config;
     char path[DISK_NAME_BYTES];
     int64_t keys = -1;

@@ -186,7 +186,7 @@ static void assert_stop_writes_again(enum loss loss)
     if (loss == DURING_A_LOOK) {
         stored_pass(&t, LOOK_MS);
         assert_true(t.storage->lost.look.busy);
-        t.storage->lost.look.expected = (struct bytes){0}; /* it has seen the files already */
+        t.storage->lost.look.expected = (struct bytes){}; /* it has seen the files already */
     }
     if (loss == EMPTIED)
         make_empty(&t, "journal-0000000000000001");

@@ -458,7 +458,7 @@ static void assert_starts_whole_or_not_at_all(struct stored *t, const struct sto
 {
     int outcome = stored_start(t);
     t->allocator.fail_at = 0;
-    t->disk.dials = (struct memory_dials){0};
+    t->disk.dials = (struct memory_dials){};
     if (outcome == 0)
         stored_assert_holds(t, of, of->write_count);
     else if (t->node != nullptr)

@@ -57,7 +57,7 @@ static void make_read_only(struct stored *t)
 
 static void mend(struct stored *t)
 {
-    t->disk.dials = (struct memory_dials){0};
+    t->disk.dials = (struct memory_dials){};
 }
 
 static void pass(struct stored *t, uint64_t ms)

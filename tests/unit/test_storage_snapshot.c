@@ -237,7 +237,7 @@ static void check_abandoned(struct stored *t)
     assert_int_equal(t->storage->snapshots, 0);
     assert_int_equal(t->storage->snapshots_failed, 1);
     assert_int_equal(files(t, "snapshot-"), 0);
-    t->disk.dials = (struct memory_dials){0};
+    t->disk.dials = (struct memory_dials){};
     write_some(t, 3);
     stored_settle(t);
     assert_int_equal(t->storage->snapshots, 0);

@@ -41,7 +41,7 @@ static int tear_down(void **state)
  * the next one, and all keys have the same seeded hash. */
 static void make_keys(struct fixture *f, uint64_t first)
 {
-    uint8_t key[32] = {0};
+    uint8_t key[32] = {};
     uint64_t number = 0;
     put_u64(key, first);
     for (uint32_t i = 0; i < KEYS_MAX; i++) {

@@ -78,7 +78,7 @@ static void uncover_deadlines(struct fixture *f)
 /* Returns how many fields are due. values: by name, plus SHOWN; 0 = missing. */
 static uint64_t read_records(struct fixture *f, uint8_t values[FIELDS])
 {
-    struct record deadlines[FIELDS] = {0}, rec;
+    struct record deadlines[FIELDS] = {}, rec;
     struct store_cursor c;
     uint64_t due = 0;
     for (uint32_t pass = 0, work = 0; pass < 2; pass++) {
@@ -181,7 +181,7 @@ TEST(deadlines_hide_what_the_records_say_and_freeing_changes_nothing)
         f.store = store_new(&f.allocator.allocator, round);
         f.names = NAMES[round % 3];
         for (int turn = 0; turn < 60; turn++) {
-            uint8_t values[FIELDS] = {0};
+            uint8_t values[FIELDS] = {};
             change_store(&f);
             uint64_t due = read_records(&f, values);
             assert_shown(&f, values);

@@ -42,7 +42,7 @@ TEST(store_merge_gives_the_same_store_for_any_order)
     struct fixture f;
     open_fixture(&f, __func__);
     for (uint64_t round = unit_rounds(ROUNDS); round > 0; round--) {
-        struct records_model model = {0};
+        struct records_model model = {};
         struct store *first = new_store(&f), *second = new_store(&f);
         make_records(&f, round);
         for (uint32_t i = 0; i < RECORDS; i++)

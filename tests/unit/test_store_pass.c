@@ -59,7 +59,7 @@ struct totals {
 /* Runs a whole pass, with BUDGET for each step. */
 static struct totals run_pass(const struct fixture *f, enum store_view view)
 {
-    struct totals t = {0};
+    struct totals t = {};
     struct store_cursor c;
     struct record rec;
     store_pass_begin(&c, f->store, view, 0, STORE_PARTITIONS);

@@ -194,7 +194,7 @@ static void run(struct fixture *f, struct script *c, struct store *s, uint64_t s
         } else if (what < 3) {
             store_key_waits(s, rec->database, rec->key, true);
         } else if (what < 5) {
-            store_get_in(s, rec->database, rec->key, 1, &(struct record){0});
+            store_get_in(s, rec->database, rec->key, 1, &(struct record){});
         } else if (what == 5 && pick(c, 4) == 0) { /* as SCAN */
             struct store_cursor cursor;
             uint32_t work = 0;
@@ -350,7 +350,7 @@ static bool open_and_roll_back(struct fixture *f)
 {
     uint64_t spans = 1 + below(f, SPANS_MAX), kept = below(f, 2) * below(f, spans + 1), done = 0;
     struct script open = f->script;
-    struct counts before = {0};
+    struct counts before = {};
     for (uint64_t i = 0; i < spans; i++) {
         uint64_t steps = below(f, 10) == 0 ? below(f, 1500) : below(f, 40);
         if (i == kept)

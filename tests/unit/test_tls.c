@@ -110,7 +110,7 @@ FIXTURE_TEST(a_certificate_does_not_replace_the_key)
     char path[CERTIFICATE_PATH_BYTES], reason[TLS_REASON_BYTES];
     int fd = certificate_create(path);
     add_key(p, 0, 1);
-    p->shared[1].clients = tls_client_context(path, path, "", &(struct options_tls){0}, reason);
+    p->shared[1].clients = tls_client_context(path, path, "", &(struct options_tls){}, reason);
     assert_non_null(p->shared[1].clients);
     assert_int_equal(SSL_CTX_set_ciphersuites(p->shared[1].clients, "TLS_AES_128_GCM_SHA256"), 1);
     tls_pair_begin(p, TLS_CLIENT);
@@ -172,7 +172,7 @@ static long connect_gateway(struct tls_pair *p, const char *groups)
     char path[CERTIFICATE_PATH_BYTES], reason[TLS_REASON_BYTES];
     int fd = certificate_create(path);
     p->shared[0].nodes = tls_node_context("", "", path, reason);
-    p->shared[1].clients = tls_client_context(path, path, "", &(struct options_tls){0}, reason);
+    p->shared[1].clients = tls_client_context(path, path, "", &(struct options_tls){}, reason);
     close(fd);
     assert_int_equal(SSL_CTX_set1_groups_list(p->shared[1].clients, (char *)(uintptr_t)groups), 1);
     tls_pair_begin(p, TLS_CLIENT);
@@ -197,7 +197,7 @@ FIXTURE_TEST(a_gateway_takes_the_group_that_a_node_demands)
 
 TEST(tls_derive_depends_on_password_and_cluster)
 {
-    struct tls_shared none = {0};
+    struct tls_shared none = {};
     struct tls_key a, b;
     (void)state;
     unit_skip_in_valgrind(); /* it takes long on purpose: minutes there */

@@ -177,7 +177,7 @@ PAIR_TEST(3, tombstone_gc_stops_while_a_delta_is_served_or_received)
     pair_start(p, 0);
     write_and_delete(p, 0, 0);
     struct node *n = p->nodes[0].node;
-    struct link other = {0};
+    struct link other = {};
     n->mesh.deltas_out = 1;
     pair_run(p, 10000);
     assert_int_equal(tombstones(p, 0), 1);

@@ -24,7 +24,7 @@ static bool progress_holds(struct entrance *e)
 static void begin_with_checkpoint(struct entrance *e)
 {
     entrance_reset(e);
-    entrance_answer(e, "", (struct checkpoint){0});
+    entrance_answer(e, "", (struct checkpoint){});
 }
 
 ENTRANCE_TEST(failover_rule_2_progress_moves_only_a_connection_that_has_got_everything)
@@ -78,24 +78,24 @@ ENTRANCE_TEST(failover_rule_2_a_checkpoint_follows_the_last_byte_of_its_replies)
 ENTRANCE_TEST(failover_rule_2_the_leader_learns_when_a_checkpoint_without_replies_has_left)
 {
     (void)tunnels_next_changed(&e->leader.changed);
-    entrance_answer(e, "", (struct checkpoint){0});
+    entrance_answer(e, "", (struct checkpoint){});
     assert_null(tunnels_next_changed(&e->leader.changed));
     e->guest->awaits_room = true;
-    entrance_answer(e, "", (struct checkpoint){0});
+    entrance_answer(e, "", (struct checkpoint){});
     assert_ptr_equal(tunnels_next_changed(&e->leader.changed), e->guest);
 }
 
 ENTRANCE_TEST(failover_rule_2_news_after_a_new_state_do_not_bring_the_old_state_back)
 {
-    struct checkpoint_news *next = &e->guest->checkpoint, news = {0};
+    struct checkpoint_news *next = &e->guest->checkpoint, news = {};
     buffer_append_text(&next->state, "old");
-    entrance_answer(e, "", (struct checkpoint){0});
+    entrance_answer(e, "", (struct checkpoint){});
     buffer_init(&news.state, next->state.allocator);
     buffer_append_text(&next->state, "new");
     next->replaces = true;
     buffer_append_text(&news.state, "s");
     checkpoint_news_move(next, &news);
-    entrance_answer(e, "", (struct checkpoint){0});
+    entrance_answer(e, "", (struct checkpoint){});
     assert_bytes_are(buffer_bytes(&e->passage.last.state), "news");
 }
 

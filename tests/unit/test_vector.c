@@ -79,7 +79,7 @@ FIXTURE_TEST(vector_keeps_any_origins_sorted)
 {
     struct fixture *f = *state;
     struct random random;
-    uint64_t stamps[64] = {0};
+    uint64_t stamps[64] = {};
     random_init(&random, unit_seed(__func__));
     for (uint64_t round = unit_rounds(3000); round > 0; round--) {
         uint64_t origin = random_below(&random, 64), stamp = 1 + random_below(&random, 1000);

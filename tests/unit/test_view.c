@@ -45,7 +45,7 @@ static void restart(struct fixture *f, uint32_t node)
 {
     pair_stop(f->pair, node);
     pair_start(f->pair, node);
-    f->past = (struct view_past){0};
+    f->past = (struct view_past){};
 }
 
 FIXTURE_TEST(view_sorts_the_nodes_by_name)

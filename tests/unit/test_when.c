@@ -70,7 +70,7 @@ TEST(when_refuses_what_is_ambiguous)
                                            {"999999999w", "1970"}};
     use_zone(BERLIN);
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        const char *expected = when_parse(cases[i][0], NOON_MS, &(uint64_t){0});
+        const char *expected = when_parse(cases[i][0], NOON_MS, &(uint64_t){});
         assert_non_null(expected);
         assert_non_null(strstr(expected, cases[i][1]));
     }

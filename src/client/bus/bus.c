@@ -173,7 +173,7 @@ void bus_tick(struct clients *clients, struct moment now)
 
 void bus_init(struct bus *bus, struct allocator *allocator)
 {
-    *bus = (struct bus){0};
+    *bus = (struct bus){};
     list_init(&bus->targets);
     buffer_init(&bus->senders, allocator);
 }
@@ -183,7 +183,7 @@ void bus_close(struct clients *clients)
     list_for_each (item, &clients->bus.targets)
         bus_forget(clients, target_at(item));
     while (clients->bus.first != nullptr)
-        drop_oldest(clients, (struct moment){0});
+        drop_oldest(clients, (struct moment){});
     buffer_close(&clients->bus.senders);
 }
 

@@ -75,7 +75,7 @@ struct gateway_totals gateway_list_totals(const struct clients *clients, struct 
 {
     const struct refused_gateway *refused[REFUSED_GATEWAYS_MAX];
     const struct election *e = &clients->mesh->election;
-    struct gateway_totals totals = {0};
+    struct gateway_totals totals = {};
     if (e->leader != &e->self)
         return totals;
     list_for_each (item, &clients->carriers) {
@@ -101,7 +101,7 @@ static void list_version(const uint16_t version[3], struct buffer *out)
 static void list_versions(const struct clients *clients, struct buffer *out)
 {
     const uint16_t *versions[LISTED_VERSIONS_MAX];
-    uint32_t counts[LISTED_VERSIONS_MAX + 1] = {0}, known = 0;
+    uint32_t counts[LISTED_VERSIONS_MAX + 1] = {}, known = 0;
     list_for_each (item, &clients->carriers) {
         const struct carrier *c = carrier_of_item(item);
         if (!is_listed(c))

@@ -12,7 +12,7 @@ static void begin_passage(struct route *r)
     passage_init(&r->passage, clients->replica->allocator, &clients->resumes,
                  hash_mix(clients->replica->origin, ++clients->last_passage));
     r->state = ROUTE_PASSED;
-    r->forwarded = (struct request_count){0};
+    r->forwarded = (struct request_count){};
     client_id_release(r->session);
 }
 
@@ -116,9 +116,9 @@ enum obstacle passed_take_over(struct route *r, struct moment now)
     s->in_searched = 0;
     job_end(s);
     session_state_reset(s);
-    r->newer = r->newest = r->silent = (struct route_batch){0};
+    r->newer = r->newest = r->silent = (struct route_batch){};
     r->was_silent = false;
-    r->older.claim = (struct election_claim){0};
+    r->older.claim = (struct election_claim){};
     r->published_round = r->unlogged = 0;
     route_wait(r);
     session_wake(s);

@@ -39,7 +39,7 @@ void shard_map_init_whole(struct shard_map *map, const char *name)
 /* A sum does not depend on the order of its terms. */
 void shard_map_seal(struct shard_map *map)
 {
-    uint64_t names[SHARDS_MAX] = {0}, sum = 0;
+    uint64_t names[SHARDS_MAX] = {}, sum = 0;
     for (uint32_t i = 0; i < map->shard_count; i++) {
         names[i] = hash_key(bytes_text(map->shards[i].name));
         map->shards[i].slot_count = 0;

@@ -17,7 +17,7 @@ static const struct {
 
 void command_set_init(struct command_set *s, struct allocator *allocator)
 {
-    *s = (struct command_set){0};
+    *s = (struct command_set){};
     buffer_init(&s->exceptions, allocator);
     buffer_init(&s->rules, allocator);
 }

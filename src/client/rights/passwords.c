@@ -35,7 +35,7 @@ static bool read_password(struct passwords *p, struct bytes line, unsigned bytes
 static bool read_passwords(struct passwords *p, struct bytes text, unsigned bytes_min,
                            char error[ACCESS_ERROR_BYTES])
 {
-    *p = (struct passwords){0};
+    *p = (struct passwords){};
     while (text.size > 0) {
         struct bytes line = text_file_take_line(&text);
         if (line_first_word(line).size > 0 && !read_password(p, line, bytes_min, error))

@@ -45,7 +45,7 @@ void user_table_close(struct user_table *t)
         user_free(u);
     }
     allocator_free(t->allocator, (void *)t->buckets);
-    *t = (struct user_table){0};
+    *t = (struct user_table){};
 }
 
 struct user *user_table_find(const struct user_table *t, struct bytes name)

@@ -10,7 +10,7 @@ void users_close(struct users *u)
     user_table_close(&u->of_files);
     user_table_close(&u->stored);
     user_free(u->cluster);
-    *u = (struct users){0};
+    *u = (struct users){};
 }
 
 static struct user *new_with_all_rights(struct allocator *allocator)

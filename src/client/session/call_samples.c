@@ -217,7 +217,7 @@ size_t call_samples_busiest(const struct clients *clients, struct moment now,
 {
     struct busy_table *t = allocator_zalloc(clients->replica->allocator, sizeof *t);
     size_t count = 0;
-    *total = (struct call_load){0};
+    *total = (struct call_load){};
     if (t == nullptr)
         return 0;
     t->seed = clients->awaited.seed;

@@ -32,7 +32,7 @@ void held_messages_claim(struct clients *clients)
 {
     struct held_messages *held = &clients->held;
     const struct replica_request *q = &clients->replica->request;
-    struct election_claim claim = {0};
+    struct election_claim claim = {};
     struct head h;
     if (held->claimed_bytes == buffer_size(&held->messages) || (q->paused && q->logged))
         return;

@@ -159,7 +159,7 @@ void waits_end_turn(struct waits *w, const struct clients *clients, struct momen
 struct wait_sum waits_of_minute(const struct waits *w, uint64_t mono_ms, enum wait_cause cause)
 {
     const uint64_t running_us = w->running_us[cause];
-    struct wait_sum sum = {0};
+    struct wait_sum sum = {};
     if (running_us >= WAIT_LONG_US)
         sum = (struct wait_sum){1, running_us, running_us};
     for (size_t i = 0; i < MINUTE_SLICES; i++) {

@@ -62,7 +62,7 @@ bool shard_text_take_version(struct bytes *text, struct shard_version *version)
                  take_map_number(&line, UINT64_MAX, &version->token) &&
                  take_map_number(&line, UINT64_MAX, &version->slots);
     if (!valid)
-        *version = (struct shard_version){0};
+        *version = (struct shard_version){};
     return valid;
 }
 

@@ -111,7 +111,7 @@ struct greeting {
 /* Reads the options, or replies with an error. */
 static bool connection_read_hello(struct command_call *call, struct greeting *g)
 {
-    *g = (struct greeting){0};
+    *g = (struct greeting){};
     for (size_t i = 2; i < call->word_count; i++) {
         size_t left = call->word_count - i - 1;
         if (command_word_is(call, i, "AUTH") && left >= 2) {

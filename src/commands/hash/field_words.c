@@ -85,7 +85,7 @@ bool field_words_of_expire(struct command_call *call, enum command_time time, st
 {
     static const char *const conditions[] = {"NX", "XX", "GT", "LT", nullptr};
     bool conflict = false;
-    *w = (struct field_words){0};
+    *w = (struct field_words){};
     if (!read_field_time(call, 2, time, w))
         return false;
     for (size_t i = 3; i < call->word_count; i++) {
@@ -144,7 +144,7 @@ static bool read_field_option(struct command_call *call, size_t *index, bool set
 
 bool field_words_with_options(struct command_call *call, bool sets, struct field_words *w)
 {
-    *w = (struct field_words){0};
+    *w = (struct field_words){};
     for (size_t i = 2; i < call->word_count; i++) {
         if (command_word_is(call, i, "FIELDS")) {
             if (!read_field_list(call, i, sets ? 2 : 1, "invalid number of fields", w))

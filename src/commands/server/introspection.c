@@ -134,7 +134,7 @@ static void reply_key_spec(struct reply *r, const struct key_spec *spec, bool un
 /* Replies with all of a row but its subcommands. */
 static void reply_row(struct reply *r, const struct command *c)
 {
-    struct key_spec fixed = {0}; /* the keys that old clients know of */
+    struct key_spec fixed = {}; /* the keys that old clients know of */
     size_t count = 0;
     bool unknown = false;
     for (const struct key_spec *spec = c->keys; spec->search != KEYS_NONE; spec++, count++) {

@@ -136,7 +136,7 @@ static bool read_claim_options(struct claiming *c, size_t first, struct xid *las
 /* end: the word after the last id. */
 static bool admits_named_claims(struct claiming *c, size_t end)
 {
-    struct bulk reply = {0};
+    struct bulk reply = {};
     struct xid id = XID_ZERO;
     for (size_t i = 5; end > CLAIM_COUNT_DEFAULT && i < end; i++) {
         if (xid_parse(c->call->words[i], &id))
@@ -193,7 +193,7 @@ static bool read_scan_options(struct claiming *c, int64_t *count)
 static bool admits_claims(struct claiming *c, struct xid id, uint64_t count)
 {
     struct xpending pending;
-    struct bulk reply = {0};
+    struct bulk reply = {};
     if (count <= CLAIM_COUNT_DEFAULT)
         return true;
     struct db_walk w = db_pending_walk(&c->group, nullptr, id);

@@ -116,7 +116,7 @@ static enum xdel_outcome acknowledge_and_delete(struct xdeletion *d, const struc
 /* The gate has counted the entries, but not the pending entries that go with them. */
 static bool deletion_fits(struct xdeletion *d, bool acknowledges)
 {
-    struct bulk b = {0};
+    struct bulk b = {};
     uint64_t groups = d->references == DB_DELREF ? db_group_count(&d->stream) : acknowledges;
     uint64_t pending = groups * (d->end - d->first);
     if (pending <= 1)

@@ -174,7 +174,7 @@ static void read_fields(struct command_call *call, const struct plan *plan)
         return;
     reply_list(call->reply, plan->count);
     for (size_t index = 2; next_step(call, &index, &step) == 1;) {
-        uint8_t near[FIELD_BYTES_MAX] = {0};
+        uint8_t near[FIELD_BYTES_MAX] = {};
         db_string_read(&s, step.field.offset / 8, field_bytes(&step.field), near);
         reply_number(call->reply, read_number(near, &step.field));
     }
@@ -186,7 +186,7 @@ static bool run_step(struct db_patch *c, const struct step *step, const char **e
 {
     const struct field *f = &step->field;
     struct reply *reply = c->call->reply;
-    uint8_t near[FIELD_BYTES_MAX] = {0};
+    uint8_t near[FIELD_BYTES_MAX] = {};
     int64_t number;
     if (!db_patch_read(c, f->offset / 8, field_bytes(f), near))
         return false;

@@ -167,7 +167,7 @@ static int64_t count_in_string(struct db_string *s, const struct range *r)
     struct db_string_walk w;
     struct db_span span;
     int64_t count = 0;
-    uint8_t outside[2] = {0}; /* the bits of the first and last byte outside the range */
+    uint8_t outside[2] = {}; /* the bits of the first and last byte outside the range */
     for (walk_range(s, r, &w); db_string_next(&w, &span);) {
         if (span.bytes.data == nullptr)
             continue;
@@ -300,7 +300,7 @@ typedef uint64_t lanes __attribute__((vector_size(16)));
 /* Combines at most sizeof(lanes) bytes. */
 static inline void apply(enum operation operation, uint8_t *data, const uint8_t *with, size_t size)
 {
-    lanes a = {0}, b = {0};
+    lanes a = {}, b = {};
     memcpy(&a, data, size);
     memcpy(&b, with, size);
     a = operation == AND ? a & b : operation == OR ? a | b : operation == XOR ? a ^ b : ~a;

@@ -47,7 +47,7 @@ void same_keys_take(struct same_keys *same, struct store *s, uint64_t wall_ms,
     struct key_comparison *c = &same->last;
     struct record key;
     if (is_first)
-        *c = (struct key_comparison){0};
+        *c = (struct key_comparison){};
     if (rec->kind == RECORD_CLUSTER || c->has_surplus)
         return;
     same->count -= c->is_counted;

@@ -119,7 +119,7 @@ static bool append_listed_user(struct command_call *call, struct stored_line is,
 static bool build_table(struct command_call *call, struct bytes list, struct bytes old,
                         uint64_t version, struct buffer *table)
 {
-    for (struct bytes last = {0}; list.size > 0;) {
+    for (struct bytes last = {}; list.size > 0;) {
         struct bytes rules = bytes_take_until(&list, '\n'), name = bytes_take_until(&rules, ' ');
         if (name.size == 0 || rules.size == 0 || !user_name_is_valid(name) ||
             (last.data != nullptr && bytes_compare(last, name) >= 0)) {

@@ -221,7 +221,7 @@ static void hll_replace(struct buffer *string, enum hll_encoding encoding, struc
 static bool raise_sparse(struct buffer *string, unsigned first, const uint8_t *values,
                          unsigned count)
 {
-    struct run_writer w = {0};
+    struct run_writer w = {};
     for (struct hll_run run = runs_of(buffer_bytes(string)); next_run(&run);) {
         unsigned i = run.first;
         if (i < first) {
@@ -241,7 +241,7 @@ static bool raise_sparse(struct buffer *string, unsigned first, const uint8_t *v
 
 static void make_dense(struct buffer *string)
 {
-    uint8_t dense[HLL_DENSE_BYTES - HLL_HEADER_BYTES] = {0};
+    uint8_t dense[HLL_DENSE_BYTES - HLL_HEADER_BYTES] = {};
     for (struct hll_run run = runs_of(buffer_bytes(string)); next_run(&run);)
         for (unsigned i = run.first; run.value != 0 && i < run.end; i++)
             hll_dense_set(dense, i, run.value);

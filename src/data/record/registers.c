@@ -102,7 +102,7 @@ bool registers_are_valid(struct bytes name, const struct bytes *value)
 
 void registers_apply(struct buffer *string, struct bytes name, struct bytes value)
 {
-    uint8_t page[REGISTERS_PER_PAGE] = {0};
+    uint8_t page[REGISTERS_PER_PAGE] = {};
     registers_read(value, page);
     hll_string_raise(string, registers_page(name) * REGISTERS_PER_PAGE, page, REGISTERS_PER_PAGE);
 }

@@ -62,11 +62,11 @@ static struct page_root page_take_root(struct bytes *value)
     struct bytes rest = *value, line = bytes_take_until(&rest, '\n');
     struct page_root root;
     if (!bytes_equal(bytes_take_until(&line, ' '), bytes_text(ROOT_NAME)))
-        return (struct page_root){0};
+        return (struct page_root){};
     *value = rest;
     bool is_valid = bytes_parse_u64(bytes_take_until(&line, ' '), &root.family) &&
                     bytes_parse_u64(line, &root.sum);
-    return is_valid && rest.size == 0 ? root : (struct page_root){0};
+    return is_valid && rest.size == 0 ? root : (struct page_root){};
 }
 
 /* --- reading ---------------------------------------------------------------------------------- */
@@ -116,7 +116,7 @@ struct page_writer {
 
 static int page_write_record(const struct page_writer *w, const char *name, struct bytes value)
 {
-    struct record last = {0}; /* after a fork, a page can be newer than the root */
+    struct record last = {}; /* after a fork, a page can be newer than the root */
     (void)cluster_records_find(w->replica->store, bytes_text(name), &last);
     struct record rec = {.key = bytes_text(""),
                          .kind = RECORD_CLUSTER,
@@ -145,7 +145,7 @@ static int page_write(const struct page_writer *w, unsigned page, struct bytes t
 
 static int page_write_changed(const struct page_writer *w, struct bytes table)
 {
-    uint64_t sums[PAGE_COUNT] = {0};
+    uint64_t sums[PAGE_COUNT] = {};
     int error = 0;
     for (struct bytes rest = table; rest.size > 0;) {
         struct bytes line = page_take_line(&rest);

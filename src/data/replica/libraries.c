@@ -64,7 +64,7 @@ bool library_read(struct library *l, struct bytes code)
         return library_refuse(l, "Missing library metadata");
     if (code.size > RECORD_VALUE_BYTES_MAX - RECORD_PART_HEAD - sizeof l->part)
         return library_refuse(l, "a library must be smaller than 512 MiB");
-    struct bytes rest = code, name = {0}, line = bytes_take_until(&rest, '\n');
+    struct bytes rest = code, name = {}, line = bytes_take_until(&rest, '\n');
     if (memchr(code.data, '\n', code.size) == nullptr)
         return library_refuse(l, "Invalid library metadata");
     line.size -= line.data[line.size - 1] == '\r';

@@ -100,7 +100,7 @@ static struct roster_row *find_or_add_row(struct roster *roster, const char *nam
             delete_row(roster, i);
     }
     struct roster_row *row = &roster->rows[roster->count++];
-    *row = (struct roster_row){0};
+    *row = (struct roster_row){};
     snprintf(row->name, sizeof row->name, "%s", name);
     return row;
 }

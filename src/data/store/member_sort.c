@@ -73,7 +73,7 @@ bool member_sort_next(struct member_sort *sort)
         return false;
     bool is_first = sort->count == 0;
     bool has_dropped = false;
-    struct member_place before = {0};
+    struct member_place before = {};
     struct member_place after = is_first ? before : sort->members[sort->count - 1];
     sort->count = 0;
     for (uint32_t page = 0, offset = sort->first_offset; page < sort->page_count;

@@ -296,14 +296,14 @@ struct due_deadline deadline_last_due(const struct tree *t, uint64_t wall_ms)
     if (is_scanned(t)) {
         struct scanned_deadlines found = scan_deadlines(t, wall_ms);
         if (found.due == 0)
-            return (struct due_deadline){0};
+            return (struct due_deadline){};
         cell_read(found.last, &field);
         return (struct due_deadline){found.last_ms, cell_deadline(&field).since,
                                      is_marked_rank(t, found.due - 1)};
     }
     uint64_t due = cells_due(t, DEADLINES_ALL, wall_ms);
     if (due == 0)
-        return (struct due_deadline){0};
+        return (struct due_deadline){};
     uint64_t ms = deadline_at(t, due - 1, &at);
     return (struct due_deadline){ms, cell_stamp(tree_cell(&at)), deadline_is_marked(&at)};
 }

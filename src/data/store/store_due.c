@@ -127,7 +127,7 @@ struct unreported due_before_field(const struct merge *m, const struct record *r
     if (record_frees_field(rec) && rec->expires_ms == deadline_ms)
         wall_ms = stamp_greater(wall_ms, deadline_ms);
     if (d->count == 0 || deadline_ms > wall_ms || deadline_is_reported(t, d))
-        return (struct unreported){0};
+        return (struct unreported){};
     return unreported_of(m, deadline_ms,
                          deadlines_hide_all(t, wall_ms) &&
                              deadlines_due(t, DEADLINES_ALL, wall_ms) == deadlines_marked(t) + 1);
@@ -138,11 +138,11 @@ struct unreported due_before_key(struct store *s, const struct record *rec, uint
     struct merge m;
     struct entry *e = store_find_entry(s, rec->database, rec->key);
     if (e == nullptr || !entry_has_deadlines(e) || entry_trim(e) != nullptr)
-        return (struct unreported){0};
+        return (struct unreported){};
     merge_look(&m, s, e);
     struct due_deadline last = deadline_last_due(&m.tree, wall_ms);
     if (last.ms == 0 || last.is_marked)
-        return (struct unreported){0};
+        return (struct unreported){};
     struct unreported u = unreported_of(&m, last.ms, deadlines_hide_all(&m.tree, wall_ms));
     u.since = last.since;
     return u;

@@ -197,7 +197,7 @@ void tally_make(const struct tally_plan *plan, struct buffer *to)
 
 void tally_widen(struct bytes tally, struct buffer *to)
 {
-    uint8_t head[TALLY_AT_TEXT + BYTES_DIGITS_MAX] = {0};
+    uint8_t head[TALLY_AT_TEXT + BYTES_DIGITS_MAX] = {};
     unsigned form = tally.data[TALLY_AT_FORM];
     memcpy(head, tally.data, tally_bytes(form, 0));
     head[TALLY_AT_FORM] = (uint8_t)(form - (form & TALLY_ROOM_MASK) + BYTES_DIGITS_MAX);

@@ -63,7 +63,7 @@ static void barrier_add(struct barrier_group *g, const struct vote *v, bool is_b
 
 static struct barrier_group barrier_group_of_one(const struct mesh *mesh)
 {
-    struct barrier_group g = {0};
+    struct barrier_group g = {};
     barrier_add(&g, &mesh->election.own, blank_is_this_node(mesh));
     return g;
 }

@@ -57,7 +57,7 @@ struct checkpoint checkpoint_read(struct frame_reader *from)
 {
     if (from->rest.size < CHECKPOINT_BYTES) {
         from->failed = true;
-        return (struct checkpoint){0};
+        return (struct checkpoint){};
     }
     const uint8_t *at = from->rest.data;
     from->rest = bytes_after(from->rest, CHECKPOINT_BYTES);

@@ -32,7 +32,7 @@ void resume_report_tick(struct resume_report *report, const struct resume_counts
                         struct notices *notices, uint64_t mono_ms)
 {
     if (counts_were_reset(&report->told, counts))
-        report->told = (struct resume_counts){0};
+        report->told = (struct resume_counts){};
     if (memcmp(&report->told, counts, sizeof *counts) == 0)
         report->due_mono_ms = 0;
     else if (report->due_mono_ms == 0)

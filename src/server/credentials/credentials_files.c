@@ -144,7 +144,7 @@ bool credentials_read_files(struct credentials *c, struct buffer texts[CREDENTIA
 {
     bool complete = true;
     for (size_t i = 0; i < CREDENTIALS_FILES; i++) {
-        uint8_t digest[USER_DIGEST_BYTES] = {0};
+        uint8_t digest[USER_DIGEST_BYTES] = {};
         c->changed[i] = false;
         const bool is_read = credentials_read_option(c, (enum credentials_file)i, &texts[i]);
         if (is_read)

@@ -84,7 +84,7 @@ static void folder_put_name(const struct folder *f, uint64_t wall_ms, bool is_pa
 static uint64_t folder_time_of(const struct folder *f, const char *name, bool is_part)
 {
     char expected[DISK_NAME_BYTES];
-    struct tm utc = {0};
+    struct tm utc = {};
     size_t size = strlen(f->prefix);
     if (strncmp(name, f->prefix, size) != 0 ||
         strptime(name + size, FOLDER_TIME_FORMAT, &utc) == nullptr)

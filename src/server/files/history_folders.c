@@ -131,7 +131,7 @@ static void list_chain(DIR *listing, const char *chain, struct buffer *files)
 {
     struct stat status;
     for (const struct dirent *entry; (entry = readdir(listing)) != nullptr;) {
-        struct disk_listed file = {0};
+        struct disk_listed file = {};
         if (snprintf(file.name, sizeof file.name, HISTORY_DIRECTORY "/%s/%s", chain,
                      entry->d_name) >= (int)sizeof file.name ||
             fstatat(dirfd(listing), entry->d_name, &status, AT_SYMLINK_NOFOLLOW) != 0 ||

@@ -27,11 +27,11 @@ static bool begins_with_container_id(const char *text)
 
 static bool first_host_format(int fd, const char *host, char line[FIRST_HOST_BYTES])
 {
-    struct statx status = {0};
+    struct statx status = {};
     if (statx(fd, "", AT_EMPTY_PATH, STATX_INO | STATX_BTIME, &status) != 0)
         return false;
     if ((status.stx_mask & STATX_BTIME) == 0)
-        status.stx_btime = (struct statx_timestamp){0};
+        status.stx_btime = (struct statx_timestamp){};
     snprintf(line, FIRST_HOST_BYTES, "%.*s %llu %lld.%09u\n", CONTAINER_ID_BYTES, host,
              (unsigned long long)status.stx_ino, (long long)status.stx_btime.tv_sec,
              status.stx_btime.tv_nsec);

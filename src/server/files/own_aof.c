@@ -47,7 +47,7 @@ struct own_aof own_aof_look(const struct aof_list *l)
     struct aof_note note;
     const bool has_note = own_aof_read_note(l->directory, &note);
     if (!has_note)
-        note = (struct aof_note){0};
+        note = (struct aof_note){};
     struct own_aof a = {.saved_ns = note.saved_ns, .base = note.base};
     if (l->name[0] == '\0' || l->reason[0] != '\0')
         return a;
@@ -80,7 +80,7 @@ static int own_aof_note_both(int directory, const struct own_aof *a, const struc
 
 int own_aof_note(int directory, const struct own_aof *a)
 {
-    return own_aof_note_both(directory, a, &(struct own_aof){0});
+    return own_aof_note_both(directory, a, &(struct own_aof){});
 }
 
 void own_aof_note_start(const struct aof_list *l)

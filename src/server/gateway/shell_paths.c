@@ -28,7 +28,7 @@ static bool core_has_leader(const struct gateway *g, struct moment now)
 
 static struct shell_health shell_health_of(struct shell *s)
 {
-    struct shell_health health = {0};
+    struct shell_health health = {};
     for (const struct gateway_shard *shard = s->shards.list;
          shard < s->shards.list + s->shards.count; shard++) {
         if (!shard->has_slots)

@@ -192,7 +192,7 @@ static struct host_match match_hosts(const struct shard_map *map, const struct s
 {
     const struct shard_node *first = &map->nodes[known->first_node];
     const struct shard_node *end = first + known->node_count;
-    struct host_match hosts = {0};
+    struct host_match hosts = {};
     for (const struct shard_node *n = first; n < end; n++) {
         if (n->health >= SHARD_NODE_UNKNOWN && !present_addresses_name(addresses, n->host))
             hosts.omits_running = true;

@@ -112,7 +112,7 @@ static void dial_check_member(struct dial *keeper)
 /* True if the address belongs to this machine: no program can listen at another machine's. */
 static bool dial_is_local(const struct sockaddr *address)
 {
-    struct sockaddr_storage any_port = {0};
+    struct sockaddr_storage any_port = {};
     socklen_t size =
         address->sa_family == AF_INET6 ? sizeof(struct sockaddr_in6) : sizeof(struct sockaddr_in);
     memcpy(&any_port, address, size);

@@ -33,7 +33,7 @@ struct moment loop_now(struct loop *l)
 
 uint64_t loop_cpu_ms(void)
 {
-    struct timespec used = {0};
+    struct timespec used = {};
     clock_gettime(CLOCK_THREAD_CPUTIME_ID, &used);
     return (uint64_t)used.tv_sec * 1000 + (uint64_t)used.tv_nsec / 1000000;
 }

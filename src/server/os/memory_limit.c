@@ -113,7 +113,7 @@ int memory_open_meter(void)
 static struct memory_use memory_read_meter(int meter)
 {
     char text[64] = "", *rest = text;
-    struct memory_use use = {0};
+    struct memory_use use = {};
     if (meter >= 0 && pread(meter, text, sizeof text - 1, 0) > 0) {
         uint64_t page_bytes = (uint64_t)sysconf(_SC_PAGESIZE);
         use.mapped_bytes = strtoull(text, &rest, 10) * page_bytes;

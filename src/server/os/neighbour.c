@@ -22,7 +22,7 @@ static bool is_in_network(const uint8_t *ip, const uv_interface_address_t *own)
 
 bool neighbour_is(const char *ip)
 {
-    uint8_t bytes[sizeof(struct in6_addr)] = {0};
+    uint8_t bytes[sizeof(struct in6_addr)] = {};
     int family = uv_inet_pton(AF_INET, ip, bytes) == 0 ? AF_INET : AF_INET6, count;
     uv_interface_address_t *interfaces;
     bool found = false;

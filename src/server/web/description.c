@@ -262,7 +262,7 @@ void description_print_gateways(const struct node *n, struct moment now, struct 
 
 static enum severity judge_own_shard(struct loop *l, struct moment now, struct bytes own_report)
 {
-    struct assessment assessment = {0};
+    struct assessment assessment = {};
     struct view v;
     struct buffer member;
     view_take(&v, l->node, &l->past, now);

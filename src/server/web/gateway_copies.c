@@ -26,7 +26,7 @@ static struct lost_gateway copy_gateway_row(struct bytes pairs, enum lost_gatewa
 static void copy_gateway_rows(struct lost_gateways *all, struct bytes report, struct moment now)
 {
     struct lost_gateway *row = all->rows, *end = all->rows + LOST_GATEWAYS_MAX;
-    *all = (struct lost_gateways){0};
+    *all = (struct lost_gateways){};
     for (unsigned i = 0; row < end; i++) {
         const struct bytes pairs = description_item(report, "lost_gateway", i);
         if (pairs.size == 0)

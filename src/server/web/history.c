@@ -46,5 +46,5 @@ void history_tick(struct history *h, uint64_t mono_ms, struct history_totals tot
 struct history_sample history_at(const struct history *h, uint32_t age)
 {
     return age < h->count ? h->samples[(h->next + HISTORY_SAMPLES - 1 - age) % HISTORY_SAMPLES]
-                          : (struct history_sample){0};
+                          : (struct history_sample){};
 }

@@ -66,7 +66,7 @@ struct activity_table {
 /* Merges the rows of both sources, each of which is in order. */
 static void print_activity_table(struct page *p, struct activity_table t)
 {
-    unsigned shown[ACTIVITY_SOURCES] = {0};
+    unsigned shown[ACTIVITY_SOURCES] = {};
     while (shown[0] + shown[1] < ACTIVITY_ROWS) {
         const struct bytes rows[] = {description_item(lines_of_source(p, 0), t.field, shown[0]),
                                      description_item(lines_of_source(p, 1), t.field, shown[1])};
@@ -156,7 +156,7 @@ static struct call_load take_call_load(struct bytes *row)
 
 static double rank_busy_row(const struct page *p, struct bytes row)
 {
-    struct call_load total = {0};
+    struct call_load total = {};
     for (unsigned source = 0; source < ACTIVITY_SOURCES; source++) {
         struct bytes line = fields_text(lines_of_source(p, source), "busy_total");
         call_load_add(&total, take_call_load(&line));

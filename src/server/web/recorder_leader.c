@@ -44,7 +44,7 @@ static struct vote_request candidacy_of(const struct election *e, const struct m
 {
     if (m == &e->self)
         return (struct vote_request){.term = e->term, .rank = e->rank, .reach = e->reach};
-    return m->receiver != nullptr ? m->receiver->candidacy.request : (struct vote_request){0};
+    return m->receiver != nullptr ? m->receiver->candidacy.request : (struct vote_request){};
 }
 
 static bool is_ordered(const struct operator_order *order, enum order_kind kind,

@@ -30,7 +30,7 @@ static bool take_row_number(char **at, uint64_t most, uint64_t *number)
 
 static void read_timeline_row(struct timeline *t, char *line, struct moment started)
 {
-    struct timeline_row row = {0};
+    struct timeline_row row = {};
     uint64_t topic = 0;
     uint64_t is_fault = 0;
     if (!take_row_number(&line, TIMELINE_TOPICS - 1, &topic) ||
@@ -76,7 +76,7 @@ bool timeline_file_open(struct timeline_file *f, const char *directory, struct t
                         struct moment started)
 {
     char path[PATH_MAX + sizeof TIMELINE_FILE_NAME];
-    uv_thread_t thread = {0};
+    uv_thread_t thread = {};
     snprintf(path, sizeof path, "%s/" TIMELINE_FILE_NAME, directory);
     f->fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK, TIMELINE_FILE_MODE);
     if (f->fd < 0)

@@ -37,7 +37,7 @@ static bool write_added(struct addition *a, struct bytes data)
 /* Returns 0 or a negative errno. */
 static int pass_until_end(struct addition *a, struct segment_file *f)
 {
-    struct segment_entry e = {0};
+    struct segment_entry e = {};
     int error = segment_file_header(f);
     if (error != 0)
         return error;
@@ -130,7 +130,7 @@ static void survey_users_of(void *survey, const struct visit *v)
 
 bool with_users_are_readable(struct tool *t, const struct pull *p)
 {
-    struct user_survey s = {0};
+    struct user_survey s = {};
     return visit_shards(t, p->of_all_shards, survey_users_of, &s) == 0 && s.may_have_users &&
            !s.is_refused;
 }

@@ -57,7 +57,7 @@ static bool targets_read_slots(struct call_targets *ts, struct remote *r)
 
 static bool targets_read_map(struct call_targets *ts, const struct approach *entrance)
 {
-    struct remote r = {0};
+    struct remote r = {};
     ts->shards.tool = entrance->tool;
     ts->shards.allocator = &entrance->tool->allocator;
     ts->shards.map = &ts->map;

@@ -20,7 +20,7 @@ static const struct flag CHECK_FLAGS[] = {
 
 static int run_check(struct tool *t)
 {
-    struct verify_request request = {0};
+    struct verify_request request = {};
     if (flags_read(t, &request) != 0)
         return STATUS_USAGE;
     if (t->words[0] == nullptr || t->words[1] != nullptr)

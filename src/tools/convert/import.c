@@ -380,7 +380,7 @@ static const char *const LIBRARY_FIELDS[] = {"library", "library_base64"};
 static int import_library(struct exchange *x, const json_t *object)
 {
     struct library l;
-    struct bytes code = {0};
+    struct bytes code = {};
     bool in_text = false;
     buffer_truncate(&x->text, 0);
     int result = find_bytes(x, object, LIBRARY_FIELDS, &code, &in_text);

@@ -140,7 +140,7 @@ static struct xid read_id(struct reading *r, const char *name)
     struct bytes text = bytes_of(json_string_value(json), json_string_length(json));
     const uint8_t *dash = text.size == 0 ? nullptr : memchr(text.data, '-', text.size);
     size_t first = dash == nullptr ? 0 : (size_t)(dash - text.data);
-    struct xid id = {0};
+    struct xid id = {};
     r->invalid = r->invalid || dash == nullptr ||
                  !bytes_parse_u64(bytes_of(text.data, first), &id.ms) ||
                  !bytes_parse_u64(bytes_after(text, first + 1), &id.sequence);

@@ -237,7 +237,7 @@ void account_of_lack(const struct search *s, const struct shard_search *shard,
         snprintf(reason, RECALL_REASON_BYTES,
                  "the history has no flush of database %s that deleted anything; give another "
                  "database, or a time",
-                 recall_databases_text(s->request->databases, (char[RECALL_DATABASES_BYTES]){0}));
+                 recall_databases_text(s->request->databases, (char[RECALL_DATABASES_BYTES]){}));
     else if (s->wants_flush)
         snprintf(reason, RECALL_REASON_BYTES,
                  "the history has no flush that deleted anything; give a time, or use a backup if "
@@ -289,7 +289,7 @@ static int account_pick(struct search *s, const struct shard_search *shard, cons
     }
     char(*paths)[FILE_DISK_PATH_BYTES] =
         allocator_zalloc(&s->allocator, SHARDS_MAX * sizeof *paths);
-    const char *from[SHARDS_MAX + 1] = {0};
+    const char *from[SHARDS_MAX + 1] = {};
     size_t count = 0;
     if (paths == nullptr)
         return -ENOMEM;

@@ -40,7 +40,7 @@ static struct rewind_source source_of(const struct candidate *c, uint64_t origin
 {
     const struct rewind_source *s =
         bsearch(&origin, c->sources, c->source_count, sizeof *s, compare_origins);
-    return s != nullptr ? *s : (struct rewind_source){0};
+    return s != nullptr ? *s : (struct rewind_source){};
 }
 
 static bool has_writes_of(const struct candidate *a, const struct candidate *b)

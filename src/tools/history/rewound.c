@@ -208,7 +208,7 @@ static int rewound_load(struct replica *r, struct chain *c, const struct rewind_
 int rewound_count(struct chain *c, const struct rewind_point *point, struct moment now,
                   uint64_t *keys)
 {
-    struct replica r = {0};
+    struct replica r = {};
     int error = rewound_load(&r, c, point, now);
     *keys =
         error != 0 ? 0 : store_live_count(r.store) - rewound_count_expired(r.store, now.wall_ms);
@@ -220,7 +220,7 @@ int rewound_write(struct chain *c, const struct rewind_point *point, struct mome
                   struct recall_shard *shard)
 {
     struct chains *all = c->all;
-    struct replica r = {0};
+    struct replica r = {};
     int error = rewound_load(&r, c, point, now);
     if (error == 0)
         error = rewound_take_users(r.store, shard);

@@ -156,7 +156,7 @@ static void search_find_flush(const struct search *s, struct shard_search *shard
 {
     const struct rewind_flush *f =
         s->wants_flush ? flushes_find_meant(shard) : flushes_find_at(shard, s->target_ms);
-    shard->flush = f != nullptr ? *f : (struct rewind_flush){0};
+    shard->flush = f != nullptr ? *f : (struct rewind_flush){};
 }
 
 /* --- the places ---------------------------------------------------------------------------- */

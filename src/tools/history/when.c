@@ -105,7 +105,7 @@ static const char *when_half_day(const char *at, struct tm *clock)
 /* Reads the rest of the text. False if it is no zone. Names such as IST are ambiguous, except the machine's present one. */
 static bool when_zone(const char *at, const struct tm *local, long *offset_s)
 {
-    struct tm zone = {0};
+    struct tm zone = {};
     *offset_s = local->tm_gmtoff;
     if (local->tm_zone != nullptr && strcasecmp(at, local->tm_zone) == 0)
         return true;
@@ -137,7 +137,7 @@ static int when_local(time_t shown, time_t found[2])
 /* day: 0:00 of the date, counted like UTC; -1 = the last day that has had this time. */
 static const char *when_clock(const char *at, time_t day, uint64_t now_ms, uint64_t *ms)
 {
-    struct tm clock = {0}, local;
+    struct tm clock = {}, local;
     time_t now = (time_t)(now_ms / 1000), found[2];
     long offset_s = 0;
     uint64_t fraction = 0;
@@ -177,7 +177,7 @@ static const char *when_clock(const char *at, time_t day, uint64_t now_ms, uint6
 /* Turns "Mon Dec 28 14:15:07 CET 2026", as date(1) prints it, into "2026-12-28 14:15:07 CET". Returns other texts as they are. */
 static const char *when_reorder(const char *text, char ordered[WHEN_TEXT_BYTES])
 {
-    struct tm date = {0};
+    struct tm date = {};
     const char *clock = strptime(text, "%a %b %d ", &date), *year = strrchr(text, ' ');
     if (clock == nullptr || year == nullptr || year <= clock)
         return text;
@@ -188,7 +188,7 @@ static const char *when_reorder(const char *text, char ordered[WHEN_TEXT_BYTES])
 
 const char *when_parse(const char *text, uint64_t now_ms, uint64_t *ms)
 {
-    struct tm date = {0};
+    struct tm date = {};
     char ordered[WHEN_TEXT_BYTES];
     tzset();
     text = when_reorder(when_skip_spaces(text), ordered);
@@ -209,7 +209,7 @@ const char *when_parse(const char *text, uint64_t now_ms, uint64_t *ms)
 
 const char *when_text(uint64_t ms, char text[WHEN_TEXT_BYTES])
 {
-    struct tm local = {0};
+    struct tm local = {};
     time_t seconds = (time_t)(ms / 1000);
     tzset();
     localtime_r(&seconds, &local);

@@ -106,7 +106,7 @@ static void log_print_restart(struct key_log *l, const struct rewind *r)
         buffer_printf(&l->text,
                       "The node restarted at %s. Of writes that it missed, it may show only the "
                       "result.\n",
-                      when_text(restarted_ms, (char[WHEN_TEXT_BYTES]){0}));
+                      when_text(restarted_ms, (char[WHEN_TEXT_BYTES]){}));
 }
 
 static void log_on_end(struct story *s)
@@ -132,7 +132,7 @@ static bool log_read(struct key_log *l, const char *directory)
     int error = -ENOENT;
     for (int i = 0; i < SEARCH_TRIES && error == -ENOENT; i++) {
         buffer_truncate(&l->text, 0);
-        l->found = (struct story_state){0};
+        l->found = (struct story_state){};
         l->has_lines = l->has_span = false;
         error = chains_scan(&all, REWIND_LATEST, false);
     }
@@ -316,7 +316,7 @@ static void log_print_rewind(const struct key_log *l)
 static int log_run(struct key_log *l)
 {
     struct tool *t = l->tool;
-    uv_timeval64_t now = {0};
+    uv_timeval64_t now = {};
     int status = flags_read(t, l);
     if (status != 0)
         return status;

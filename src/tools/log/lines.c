@@ -59,7 +59,7 @@ struct buffer *log_lines_add_element(struct log_lines *l, uint64_t ms, const cha
 static void log_line_print(const struct log_line *line, const struct rewind *r, struct buffer *out)
 {
     const uint64_t ms = line->is_dated ? line->ms : rewind_time_ms(r, stamp_of_wall(line->ms));
-    buffer_printf(out, "%s  ", when_text(ms, (char[WHEN_TEXT_BYTES]){0}));
+    buffer_printf(out, "%s  ", when_text(ms, (char[WHEN_TEXT_BYTES]){}));
     if (line->verb != nullptr)
         buffer_printf(out, "%s ", line->verb);
     buffer_append(out, buffer_bytes(&line->text));

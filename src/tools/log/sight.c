@@ -48,7 +48,7 @@ struct key_sight sight_of_key(const struct viewer *v)
 {
     struct record key;
     if (!sight_find(v, &key))
-        return (struct key_sight){0};
+        return (struct key_sight){};
     struct key_sight seen = {.type = type_of_kind(key.holds), .expires_ms = key.expires_ms};
     if (seen.type->kind != RECORD_KEY) {
         seen.size = sight_parts(v, &key, seen.type->kind).count;
@@ -215,7 +215,7 @@ void sight_describe_piece(const struct record *of, const struct part_sight *befo
 
 static void sight_describe_id(const uint8_t *at, struct buffer *out)
 {
-    buffer_append(out, xid_text(xid_read(at), (char[XID_TEXT_BYTES]){0}));
+    buffer_append(out, xid_text(xid_read(at), (char[XID_TEXT_BYTES]){}));
 }
 
 static void sight_describe_entry(const struct part_sight *seen, struct buffer *out)
@@ -242,7 +242,7 @@ static void sight_describe_stream_part(const struct record *of, const struct par
         buffer_append_text(out, is_gone ? "" : " at ");
         if (!is_gone)
             buffer_append(
-                out, xid_text(xgroup_read(sight_head(seen)).delivered, (char[XID_TEXT_BYTES]){0}));
+                out, xid_text(xgroup_read(sight_head(seen)).delivered, (char[XID_TEXT_BYTES]){}));
     } else if (of->kind == RECORD_XCONSUMER) {
         buffer_append_text(out, "consumer ");
         sight_quote(out, bytes_after(of->part, XGROUP_KEY_BYTES));
@@ -273,7 +273,7 @@ void sight_describe_part(const struct record *of, const struct part_sight *seen,
     else
         sight_quote_head(out, sight_head(seen), seen->size);
     if (seen->deadline_ms != 0)
-        buffer_printf(out, " until %s", when_text(seen->deadline_ms, (char[WHEN_TEXT_BYTES]){0}));
+        buffer_printf(out, " until %s", when_text(seen->deadline_ms, (char[WHEN_TEXT_BYTES]){}));
 }
 
 /* False if the string is none. */
@@ -287,7 +287,7 @@ static bool sight_describe_hyperloglog(const struct viewer *v, const struct reco
     parts_whole_string(v->store, key, &string);
     const bool is_valid = hll_string_is_valid(buffer_bytes(&string));
     if (is_valid) {
-        uint8_t registers[HLL_REGISTERS] = {0};
+        uint8_t registers[HLL_REGISTERS] = {};
         hll_string_read(buffer_bytes(&string), registers);
         buffer_printf(out, "HyperLogLog that counts %" PRId64, hll_estimate(registers));
     }
@@ -328,7 +328,7 @@ void sight_describe(const struct viewer *v, struct buffer *out)
     struct parts parts = sight_parts(v, &key, whole.type->kind);
     struct parts_walk walk = parts_walk(&parts, 0);
     for (unsigned i = 0; i < SIGHT_ELEMENTS_SHOWN && parts_next(&walk, &part); i++) {
-        struct part_sight seen = {0};
+        struct part_sight seen = {};
         sight_keep_value(&seen, part.value);
         buffer_append_text(out, i == 0 ? ": " : ", ");
         sight_describe_part(&(struct record){.kind = whole.type->kind, .part = part.name}, &seen,

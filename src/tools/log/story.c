@@ -77,7 +77,7 @@ static void story_tell_expiry(const struct story *s, const char *before, struct 
 {
     if (s->seen.expires_ms != 0)
         buffer_printf(line, "%sexpires at %s", before,
-                      when_text(s->seen.expires_ms, (char[WHEN_TEXT_BYTES]){0}));
+                      when_text(s->seen.expires_ms, (char[WHEN_TEXT_BYTES]){}));
 }
 
 /* A text that does not fit into the memory only leaves the line shorter. */
@@ -332,8 +332,8 @@ static void story_take_base(struct story *s, uint64_t stamp)
 static void story_begin_pass(struct story *s)
 {
     s->lines.count = s->changes = 0;
-    s->earlier = s->latest = (struct story_state){0};
-    s->seen = (struct key_sight){0};
+    s->earlier = s->latest = (struct story_state){};
+    s->seen = (struct key_sight){};
     s->has_expired = s->has_span = s->is_away = false;
     s->reads_base = true;
 }

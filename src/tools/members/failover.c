@@ -4,7 +4,7 @@
 int failover_await(struct tool *t, struct node_view *v)
 {
     char former[TOOL_NAME_BYTES];
-    struct waiting waiting = {0};
+    struct waiting waiting = {};
     uint64_t end_ms = upstream_clock_ms() + SURVEY_WAIT_MS;
     memcpy(former, v->leader, sizeof former);
     while (!node_view_renew(t, v) || v->leader[0] == '\0' || strcmp(v->leader, former) == 0) {
@@ -61,7 +61,7 @@ static int move_lead(struct survey *s)
 
 static int run_failover(struct tool *t)
 {
-    struct survey s = {0};
+    struct survey s = {};
     int status = survey_check_words(t, 1, "the node that is to lead, or no argument");
     status = status != 0 ? status : survey_take(&s, t);
     if (status == 0)

@@ -174,7 +174,7 @@ int64_t move_out_save_rules(struct remote *redis)
 
 static void await_save(struct remote *redis)
 {
-    struct waiting waiting = {0};
+    struct waiting waiting = {};
     do {
         waiting_sleep(&waiting, SAVE_LOOK_MS, redis->name, "it saves its data");
         remote_query(redis, "INFO persistence");
@@ -186,7 +186,7 @@ static void save_copy(struct move *m)
 {
     struct remote *r = m->redis;
     int64_t rules = move_out_save_rules(r);
-    struct upstream_reply a = {0};
+    struct upstream_reply a = {};
     do {
         await_save(r);
         a = rules != 0 ? remote_try(r, "BGSAVE") : a;

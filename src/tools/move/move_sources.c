@@ -65,7 +65,7 @@ static bool is_same_server(struct source a, struct source b)
     struct endpoint one, other;
     /* A proxy may hide the run_id. */
     if (a.process == b.process && a.process != 0 &&
-        a.process != move_process_of(&(struct buffer){0}))
+        a.process != move_process_of(&(struct buffer){}))
         return true;
     read_endpoint(&one, a.url);
     read_endpoint(&other, b.url);

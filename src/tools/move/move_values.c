@@ -38,7 +38,7 @@ static void check_value(struct move *m, struct bytes name, uint64_t limit)
 static uint64_t check_some_values(struct move *m, uint64_t cursor, uint64_t limit)
 {
     struct remote *r = m->redis;
-    struct key_names page = {0}, large = {0};
+    struct key_names page = {}, large = {};
     bool fits = true;
     for (int64_t left = remote_scan(r, "SCAN", &cursor); left > 0 && r->status == 0; left--)
         fits &= key_names_add(&page, remote_read(r, '$').text) >= 0;

@@ -11,7 +11,7 @@ static bool fills_target(struct bytes command)
 
 struct write_calls write_calls_count(struct remote *redis)
 {
-    struct write_calls calls = {0};
+    struct write_calls calls = {};
     remote_query(redis, "INFO commandstats");
     remote_ask(redis, "ACL CAT write", 0, nullptr);
     struct upstream_reply list = remote_read_any(redis);

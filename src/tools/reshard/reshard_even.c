@@ -51,7 +51,7 @@ static void share_evenly(const struct reshard *r, uint32_t shares[SHARDS_MAX])
 void reshard_even_out(struct reshard *r)
 {
     struct shard_map *map = &r->map;
-    uint32_t shares[SHARDS_MAX] = {0}, to = 0;
+    uint32_t shares[SHARDS_MAX] = {}, to = 0;
     *map = r->current;
     for (uint32_t i = 0; i < map->shard_count; i++)
         r->is_emptied[i] = r->is_emptied[i] && map->shards[i].slot_count == 0;
@@ -74,7 +74,7 @@ int reshard_check_maps_agree(struct reshard *r)
 {
     const uint64_t end_ms = upstream_clock_ms() + MAPS_AGREE_MS;
     struct remote *n = &r->leaders[0];
-    struct waiting waiting = {0};
+    struct waiting waiting = {};
     bool has_grown = false;
     for (bool is_last = false; !is_last && !has_grown && n->status == 0;) {
         waiting_sleep(&waiting, MAPS_POLL_MS, "the nodes", "a new shard may announce itself");

@@ -70,7 +70,7 @@ static uint32_t find_smallest_shard(const struct reshard *r, const uint32_t coun
 static void share_slots_of(struct reshard *r, uint32_t gone)
 {
     struct shard_map *map = &r->map;
-    uint32_t counts[SHARDS_MAX] = {0}, to = 0;
+    uint32_t counts[SHARDS_MAX] = {}, to = 0;
     for (uint32_t i = 0; i < map->shard_count; i++)
         counts[i] = i != gone ? map->shards[i].slot_count : 0;
     for (uint32_t left = map->shards[gone].slot_count; left > 0; left--)
@@ -104,7 +104,7 @@ static int check_other_databases(struct reshard *r, struct remote *n)
 
 int reshard_plan_removal(struct reshard *r)
 {
-    const uint32_t gone = index_of_removed(r), none[SHARDS_MAX] = {0};
+    const uint32_t gone = index_of_removed(r), none[SHARDS_MAX] = {};
     r->map = r->current;
     for (uint32_t i = 0; i < r->map.shard_count; i++)
         r->is_emptied[i] = r->is_emptied[i] && r->map.shards[i].slot_count == 0;
@@ -129,7 +129,7 @@ int reshard_plan_removal(struct reshard *r)
 static void await_gateways_leave(struct remote *n)
 {
     const uint64_t end_ms = upstream_clock_ms() + GATEWAYS_LEAVE_MS;
-    struct waiting waiting = {0};
+    struct waiting waiting = {};
     for (;;) {
         remote_query(n, "INFO gateways");
         if (n->status != 0 || remote_number(n, "gateways") == 0 || upstream_clock_ms() >= end_ms)

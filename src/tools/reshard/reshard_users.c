@@ -18,7 +18,7 @@ void reshard_check_users(struct reshard *r)
 {
     struct node_users users[SHARDS_MAX];
     uint32_t holders[SHARDS_MAX]; /* whose users each shard has when its slots arrive */
-    bool is_checked[SHARDS_MAX][SHARDS_MAX] = {0};
+    bool is_checked[SHARDS_MAX][SHARDS_MAX] = {};
     char names[NODE_USERS_NAMES_BYTES];
     if (reshard_map_is_in_force(r))
         return;

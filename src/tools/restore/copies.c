@@ -48,8 +48,8 @@ static struct copies count_copies(struct bytes peers, uint64_t waited_ms)
 /* Returns the last count that the node has given; zeroed if there is none. */
 static struct copies await_copies(struct remote *r)
 {
-    struct copies c = {0};
-    struct waiting waiting = {0};
+    struct copies c = {};
+    struct waiting waiting = {};
     for (uint64_t begin_ms = upstream_clock_ms();;) {
         uint64_t waited_ms = upstream_clock_ms() - begin_ms;
         remote_query(r, "PEERS");

@@ -114,7 +114,7 @@ static ssize_t read_awaited_stdin(void *waiting, char *data, size_t size)
 
 static int convert_stdin(struct tool *t, const struct unpacking *how, struct input *p)
 {
-    struct waiting waiting = {0};
+    struct waiting waiting = {};
     FILE *in = fopencookie(&waiting, "r", (cookie_io_functions_t){.read = read_awaited_stdin});
     if (in == nullptr)
         return tool_fail(t, STATUS_FAILED, "out of memory");
@@ -135,7 +135,7 @@ int input_open(struct tool *t, const char *path, const struct unpacking *how, st
                          strerror(error != 0 ? error : errno));
     if (!how->takes_json && begins_as_backup(in)) { /* it needs no room for a copy */
         p->file = in;
-        return unpack_to_spool(t, p, in, how, &(struct spool){0});
+        return unpack_to_spool(t, p, in, how, &(struct spool){});
     }
     int status = input_convert(t, in, how, p);
     fclose(in);
@@ -150,7 +150,7 @@ void input_tell_made(struct tool *t, const struct input *p)
     rewind(p->file);
     if (segment_file_open(&f, p->file, &t->allocator) == 0 && segment_file_header(&f) == 0)
         tool_say("%s was made at %s", strcmp(p->name, "-") == 0 ? "The backup" : p->name,
-                 made_text(f.reader.header.created_ms, (char[MADE_TEXT_BYTES]){0}));
+                 made_text(f.reader.header.created_ms, (char[MADE_TEXT_BYTES]){}));
     segment_file_close(&f);
 }
 

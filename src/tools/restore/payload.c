@@ -49,7 +49,7 @@ static void note_missing_slots(struct steps *steps, const struct plan *p)
     steps_object(steps, STATUS_FAILED, nullptr,
                  "no file has the slots %s. Add the backups that have them%s. To write only what "
                  "the files have, add --partial",
-                 backup_slots_text(p->missing, (char[BACKUP_SLOTS_TEXT_BYTES]){0}),
+                 backup_slots_text(p->missing, (char[BACKUP_SLOTS_TEXT_BYTES]){}),
                  p->has_shards && !p->is_for_some_shards ? ", or name one shard with --shard" : "");
 }
 

@@ -229,7 +229,7 @@ void saved_settings_write(struct saved_users *u, const struct visit *v)
 static void await_setting(struct tool *t, const struct saved_setting *s)
 {
     const uint64_t begun_ms = upstream_clock_ms();
-    struct waiting waiting = {0};
+    struct waiting waiting = {};
     struct remote r;
     tool_connect(t, t->node, &r);
     while (!is_in_force(&r, s) && r.status == 0 && upstream_clock_ms() - begun_ms < SPREAD_WAIT_MS)

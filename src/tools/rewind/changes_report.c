@@ -108,5 +108,5 @@ void changes_print(const struct changes *c, FILE *to)
         fprintf(to, "No key matches the pattern, neither now nor in the earlier data.\n");
     else if (c->databases.are_listed && c->summary.matched == 0)
         fprintf(to, "Database %s has no keys, neither now nor in the earlier data.\n",
-                recall_databases_text(c->databases, (char[RECALL_DATABASES_BYTES]){0}));
+                recall_databases_text(c->databases, (char[RECALL_DATABASES_BYTES]){}));
 }

@@ -104,7 +104,7 @@ static void print_suggestion(void *rewinding, const struct recall_command *comma
     bool is_for_shard = c.node == nullptr && c.shard != nullptr && c.shard[0] != '\0';
     const struct place *p = is_for_shard ? places_first_answering(&w->nodes, c.shard) : nullptr;
     c.node = p != nullptr ? p->node->name : c.node;
-    fputs(request_command(&w->request, w->tool, &c, (char[TOOL_COMMAND_BYTES]){0}), out);
+    fputs(request_command(&w->request, w->tool, &c, (char[TOOL_COMMAND_BYTES]){}), out);
 }
 
 static struct recall_request request_of_recall(struct rewinding *w)
@@ -142,13 +142,13 @@ int earlier_list(struct rewinding *w)
         printf("\n%s The command shows what would change, and asks:\n  %s\n",
                has_flush ? "Go back to before the flush, or name a time such as 10m or 14:15."
                          : "Name a time before the accident, such as 90s, 10m or 14:15.",
-               request_command(&w->request, w->tool, &next, (char[TOOL_COMMAND_BYTES]){0}));
+               request_command(&w->request, w->tool, &next, (char[TOOL_COMMAND_BYTES]){}));
     return 0;
 }
 
 static int join_shards(struct rewinding *w)
 {
-    struct input inputs[SHARDS_MAX] = {0};
+    struct input inputs[SHARDS_MAX] = {};
     char names[SHARDS_MAX][sizeof "the history of shard " + SHARD_NAME_BYTES];
     size_t count = 0;
     for (const struct recall_shard *s = w->recall.shards;

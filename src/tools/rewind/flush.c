@@ -18,7 +18,7 @@ struct changes_filter flush_narrow(const struct rewinding *w)
 struct rewind_request flush_as_options(const struct rewinding *w)
 {
     struct rewind_request q = w->request;
-    struct rewind_databases flushed = {0};
+    struct rewind_databases flushed = {};
     bool spares_one = false;
     if (!w->recall.undoes_flush)
         return q;

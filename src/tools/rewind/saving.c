@@ -64,7 +64,7 @@ int saving_choose_name(struct rewinding *w)
 
 struct room saving_room(const struct rewinding *w)
 {
-    return scratch_room_in(saved_directory(w, (char[PATH_MAX]){0}));
+    return scratch_room_in(saved_directory(w, (char[PATH_MAX]){}));
 }
 
 /* Compares these bytes, at most SAVING_BLOCK_BYTES, with the next ones of the file. */

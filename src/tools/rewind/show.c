@@ -35,7 +35,7 @@ static int object_to_slots(struct rewinding *w, const uint8_t missing[SHARD_SLOT
     return tool_fail(
         w->tool, STATUS_FAILED,
         "the earlier data lacks the slots %s: it is of another shard, or from before a reshard. %s",
-        backup_slots_text(missing, (char[BACKUP_SLOTS_TEXT_BYTES]){0}),
+        backup_slots_text(missing, (char[BACKUP_SLOTS_TEXT_BYTES]){}),
         w->is_for_all_shards
             ? "Use the data of all shards; -n NODE rewinds only the shard of that node"
             : "Use the data of all shards, and name their nodes in KV_NODES, without -n");

@@ -78,7 +78,7 @@ int sources_require_room(struct rewinding *w)
                 "Or write the earlier data to another disk with --output FILE, and "
                 "then run:\n  %s",
                 p->directory, p->node->name, (needed >> 20) + 1, room.free_bytes >> 20,
-                request_file_command(&for_file, w->tool, (char[TOOL_COMMAND_BYTES]){0}));
+                request_file_command(&for_file, w->tool, (char[TOOL_COMMAND_BYTES]){}));
         if (!w->spends_history)
             tool_say("warning    %s may have to delete its history to make room for the changes, "
                      "so do not interrupt the writes. To be safe, first run this with "

@@ -78,7 +78,7 @@ static size_t find_gateway_nodes(char *const *words)
 
 static int run_gateway(struct tool *t)
 {
-    struct options o = {0};
+    struct options o = {};
     int status = read_service_options(t, (char[]){"--gateway"}, find_gateway_nodes(t->words), &o);
     if (status != 0)
         return status;
@@ -124,7 +124,7 @@ static void aim_at_local_node(struct tool *t, struct options *o)
 
 static int run_healthcheck(struct tool *t)
 {
-    struct options o = {0};
+    struct options o = {};
     int status = read_service_options(t, (char[]){"--healthcheck"}, 0, &o);
     if (status != 0)
         return status;

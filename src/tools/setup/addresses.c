@@ -75,7 +75,7 @@ struct bytes address_take(struct bytes *list)
 
 static struct host_ips look_up_host(const char *host)
 {
-    struct host_ips ips = {0};
+    struct host_ips ips = {};
     struct addrinfo *found;
     if (getaddrinfo(host, nullptr, &(struct addrinfo){.ai_socktype = SOCK_STREAM}, &found) != 0)
         return ips;

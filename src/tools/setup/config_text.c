@@ -30,7 +30,7 @@ static const char *end_of_setting(const char *start)
 /* If a setting is repeated, the last one counts. */
 static struct config_span find_setting(const char *at, const char *name)
 {
-    struct config_span found = {0};
+    struct config_span found = {};
     while (*(at += strspn(at, " \t\r\n\xef\xbb\xbf")) != '\0') { /* also a byte order mark */
         const char *end =
             strchr("#;[", *at) != nullptr ? at + strcspn(at, "\r\n") : end_of_setting(at);
@@ -51,7 +51,7 @@ static const char *spell_plainly(struct setup *s, const char *name, struct bytes
         value = bytes_of(value.data + 1, value.size - 2);
     text = setup_copy(s, value);
     if (!options_take_fixed_words(name) ||
-        (!isalpha((unsigned char)text[0]) && value_parse_time(text, &(uint64_t){0}) != 0))
+        (!isalpha((unsigned char)text[0]) && value_parse_time(text, &(uint64_t){}) != 0))
         return text;
     bytes_lower(value, lower);
     return lower;

@@ -34,7 +34,7 @@ static int await_leader(struct setup *s)
 {
     const uint64_t end_ms = upstream_clock_ms() + GATEWAY_LEADER_MS;
     struct remote *r = &s->self->remote;
-    struct waiting waiting = {0};
+    struct waiting waiting = {};
     while (r->status == 0 && remote_number(r, "leader_port_ready") == 0) {
         const char *reason = setup_copy(s, remote_field(r, "leader_port_reason"));
         if (upstream_clock_ms() >= end_ms)
@@ -223,7 +223,7 @@ static uint64_t connect_to_shard(struct setup *s, const struct shard_map *map, u
                                  struct machine *m)
 {
     const struct shard *listed = &map->shards[shard];
-    struct node_users users = {0};
+    struct node_users users = {};
     s->tool->challenge.has_shards = true;
     for (uint32_t i = 0; i == 0 || (i < listed->node_count && m->remote.status != 0); i++) {
         const struct shard_node *n = &map->nodes[listed->first_node + i];

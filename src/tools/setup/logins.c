@@ -68,7 +68,7 @@ static size_t count_equal_users(struct setup *s, struct remote *member, const st
 bool setup_has_logins_of(struct setup *s, struct remote *member)
 {
     struct command_index *commands = malloc(sizeof *commands);
-    struct users users = {0};
+    struct users users = {};
     if (commands == nullptr)
         return false;
     command_index_init(commands, command_tables);

@@ -77,7 +77,7 @@ static enum machine_answer demand_proof(struct setup *s, struct machine *m)
     if (r->status != 0)
         return MACHINE_SILENT;
     if (strcmp(c->cluster, s->token.fields[JOIN_CLUSTER]) != 0) /* the key depends on the name */
-        c->of_peers = (struct tls_key){0};
+        c->of_peers = (struct tls_key){};
     snprintf(c->cluster, sizeof c->cluster, "%s", s->token.fields[JOIN_CLUSTER]);
     r->address.ca = nullptr;
     r->address.challenge = c;
@@ -161,7 +161,7 @@ static const char *find_unsettled_member(struct setup *s, struct remote *r)
 void setup_await_settled(struct setup *s, struct remote *member)
 {
     const uint64_t end_ms = upstream_clock_ms() + ROSTER_SETTLE_MS;
-    struct waiting waiting = {0};
+    struct waiting waiting = {};
     const char *name;
     while ((name = find_unsettled_member(s, member)) != nullptr && upstream_clock_ms() < end_ms)
         waiting_sleep(&waiting, SETUP_POLL_MS, name, "it is joining or leaving");
@@ -175,7 +175,7 @@ void setup_await_settled(struct setup *s, struct remote *member)
 /* Returns the machine of a line of PEERS, and adds a member that the token lacks. NULL if the line does not matter. */
 static struct machine *learn_peer(struct setup *s, struct bytes line)
 {
-    struct options_address a = {0};
+    struct options_address a = {};
     uint64_t silent_ms;
     const bool has_name = !peer_word_is(line, "name", "?");
     const bool is_forgotten = peer_word_is(line, "state", "forgotten");

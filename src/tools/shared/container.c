@@ -63,7 +63,7 @@ uint64_t container_room_bytes(void)
 static struct container_limits container_read_limits(void)
 {
     char text[CONTAINER_TEXT_BYTES];
-    struct container_limits limits = {0};
+    struct container_limits limits = {};
     (void)getrlimit(RLIMIT_DATA, &limits.data);
     (void)getrlimit(RLIMIT_STACK, &limits.stack);
     limits.oom_score =

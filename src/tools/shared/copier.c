@@ -96,7 +96,7 @@ static void pass_on(struct copier *c, struct key *key, uint64_t base_ms)
 {
     int64_t expiry = key->exists ? copier_read_about(c, c->source, key).number : NO_SUCH_KEY;
     struct upstream_reply value =
-        key->exists ? copier_read_about(c, c->source, key) : (struct upstream_reply){0};
+        key->exists ? copier_read_about(c, c->source, key) : (struct upstream_reply){};
     uint64_t expires_ms = expiry < 0 ? 0 : base_ms + (uint64_t)expiry;
     if (c->source->status != 0)
         return;

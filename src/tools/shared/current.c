@@ -180,7 +180,7 @@ static void choose_stand_in(struct tool *t, const struct kin *k, struct current 
 struct current current_choose_node(struct tool *t)
 {
     struct remote r;
-    struct kin k = {0};
+    struct kin k = {};
     bool answers = tool_look(t, t->node, &r) == 0;
     copy_shard_name(&r, k.shard);
     /* If a node refuses for another reason, the tool gets its own answer. */
@@ -237,7 +237,7 @@ static bool has_all_slots(struct tool *t)
 /* The caller closes `r`, which has the failure if the node does not tell. */
 static struct current_shard ask_for_shard(struct tool *t, struct remote *r)
 {
-    struct current_shard s = {0};
+    struct current_shard s = {};
     if (tool_look(t, t->node, r) == 0)
         copy_shard_name(r, s.name);
     if (s.name[0] == '\0')

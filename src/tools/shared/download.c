@@ -42,7 +42,7 @@ static enum download_end download_broken(struct upstream *io, const struct segme
 static enum download_end download_rest(struct upstream *io, struct download_sink to,
                                        struct meter *meter)
 {
-    struct segment_reader reader = {0};
+    struct segment_reader reader = {};
     for (;;) {
         struct bytes in = buffer_bytes(&io->replies);
         int64_t size = verify_arrived(&reader, in, to);
@@ -64,7 +64,7 @@ static enum download_end download_rest(struct upstream *io, struct download_sink
 static enum download_end download_to(struct remote *node, struct download_sink to)
 {
     struct upstream *io = &node->io;
-    struct meter meter = {0};
+    struct meter meter = {};
     buffer_consume(&io->replies, io->parsed);
     io->parsed = 0;
     io->is_known = false;

@@ -15,7 +15,7 @@ struct flag_spelling {
 
 static struct flag_spelling spell_flag(const struct flag *f)
 {
-    struct flag_spelling s = {0};
+    struct flag_spelling s = {};
     const char *name = strstr(f->label, "--");
     const char *last = name != nullptr ? name : f->label;
     if (name != f->label)

@@ -20,7 +20,7 @@ void history_lock_directory(struct tool *t, const char *directory)
 
 void history_lock_ask_directory(struct remote *r, char told[PATH_MAX])
 {
-    struct bytes value = {0};
+    struct bytes value = {};
     remote_ask(r, "CONFIG GET dir", 0, nullptr);
     struct upstream_reply a = remote_read_any(r);
     for (int64_t i = 0; a.kind == '*' && i < a.number && r->status == 0; i++)

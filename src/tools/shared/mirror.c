@@ -150,7 +150,7 @@ static void copy_libraries(struct mirror *m)
 
 bool mirror_copy_some(struct mirror *m)
 {
-    struct key_names page = {0};
+    struct key_names page = {};
     while (m->scanned_database < STORE_DATABASES && !m->databases[m->scanned_database])
         m->scanned_database++;
     if (m->scanned_database == STORE_DATABASES || !mirror_is_intact(m))
@@ -170,8 +170,8 @@ void mirror_round(struct mirror *m)
     uint64_t begun_ms = upstream_clock_ms();
     collect_invalidations(m);
     struct key_names names = m->changed;
-    m->changed = (struct key_names){0};
-    m->copier.large = (struct copier_large_keys){0};
+    m->changed = (struct key_names){};
+    m->copier.large = (struct copier_large_keys){};
     /* Only now: a key in `names` can be the first one of its database. An invalidation names no database. */
     look_at_source(m);
     for (uint32_t database = 0; database < STORE_DATABASES; database++) {

@@ -17,7 +17,7 @@ static void copy_told_text(char *out, size_t out_bytes, struct bytes text)
 
 void namesakes_add(struct namesakes *n, struct bytes member, const char *word)
 {
-    struct namesake one = {0};
+    struct namesake one = {};
     const size_t used = strlen(n->list);
     if (!fields_is(member, "member", word) && !fields_is(member, "address", word))
         return;
@@ -81,7 +81,7 @@ static void tour_other_shards(struct shard_tour *tour, struct bytes info)
 {
     struct bytes entry;
     for (unsigned i = 0; (entry = description_item(info, "shard_node", i)).size > 0; i++) {
-        struct tool_node node = {0};
+        struct tool_node node = {};
         if (tour_has_seen(tour, bytes_take_until(&entry, ' ')))
             continue;
         copy_told_text(node.name, sizeof node.name, entry);
@@ -100,7 +100,7 @@ void namesakes_find(struct namesakes *n, struct tool *t, const struct tool_node 
 {
     struct shard_tour tour = {.tool = t, .word = word, .found = n};
     struct buffer info;
-    *n = (struct namesakes){0};
+    *n = (struct namesakes){};
     buffer_init(&info, &t->allocator);
     tour_ask(&tour, start, &info);
     for (size_t i = 0; i < t->node_count; i++) {
@@ -129,7 +129,7 @@ const struct tool_node *namesakes_name_uniquely(struct tool *t, const struct too
 {
     if (node == nullptr || !node->is_unnamed)
         return node;
-    struct namesakes all = {0};
+    struct namesakes all = {};
     struct shard_tour tour = {.tool = t, .word = node->name, .found = &all};
     struct buffer info;
     buffer_init(&info, &t->allocator);

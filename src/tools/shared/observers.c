@@ -41,7 +41,7 @@ static uint64_t observer_lag_ms(struct remote *peer, const struct remote *node)
 static bool observer_sees_lag(struct remote *peer, struct remote *node)
 {
     uint64_t begun_ms = upstream_clock_ms(), waited_ms = 0;
-    struct waiting waiting = {0};
+    struct waiting waiting = {};
     while (observer_lag_ms(peer, node) > waited_ms) {
         if (waited_ms >= OBSERVER_PATIENCE_MS || observers_disk_fails(node))
             return true;
@@ -57,7 +57,7 @@ static bool observer_sees_lag(struct remote *peer, struct remote *node)
 
 struct observation observers_ask(struct tool *t, struct remote *node)
 {
-    struct observation said = {0};
+    struct observation said = {};
     for (size_t i = 0; i < t->node_count && !said.shows_lag; i++) {
         struct remote peer;
         if (tool_look(t, &t->nodes[i], &peer) == 0 && !agree_in(&peer, node, "name") &&

@@ -119,12 +119,12 @@ void remote_ask(struct remote *r, const char *text, size_t count, const struct b
 
 static struct upstream_reply read_reply_or_push(struct remote *r)
 {
-    struct upstream_reply a = {0};
+    struct upstream_reply a = {};
     if (r->status == 0 && upstream_read(&r->io, &a) != 0)
         r->status = STATUS_CONNECT;
     else if (a.kind == '>' && r->on_push != nullptr)
         r->on_push(r, a.number);
-    return r->status == 0 ? a : (struct upstream_reply){0};
+    return r->status == 0 ? a : (struct upstream_reply){};
 }
 
 struct upstream_reply remote_read_any(struct remote *r)
@@ -160,7 +160,7 @@ struct upstream_reply remote_read(struct remote *r, uint8_t kind)
     remote_check(r, a);
     if (kind != 0 && a.kind != kind)
         remote_fail(r, STATUS_SERVER, "its answer is not that of simple-kv or Redis");
-    return r->status == 0 ? a : (struct upstream_reply){0};
+    return r->status == 0 ? a : (struct upstream_reply){};
 }
 
 void remote_take_pushes(struct remote *r)

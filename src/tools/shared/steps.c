@@ -92,7 +92,7 @@ int steps_go_ahead_as(struct steps *s, FILE *messages, const char *speaker)
         fprintf(messages, "%s%s%.*s\n", status != 0 ? speaker : "", status != 0 ? ": " : "",
                 (int)line.size, line.data);
     }
-    *s = (struct steps){0};
+    *s = (struct steps){};
     return status;
 }
 

@@ -80,7 +80,7 @@ static bool lacks_voters(struct bytes m)
 
 void overview_advise(const struct overview *s, const struct tool *t)
 {
-    struct absentees a = {0};
+    struct absentees a = {};
     for (size_t i = 0; i < s->count; i++) {
         const struct bytes m = overview_member(s, i);
         if (fields_is(m, "is_default", "1") && lacks_voters(m))

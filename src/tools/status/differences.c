@@ -20,7 +20,7 @@ static bool awaits_report(struct bytes info)
 unsigned status_print_differences(struct remote *r)
 {
     char name[TOOL_NAME_BYTES], line[UPSTREAM_TEXT_BYTES];
-    struct waiting waiting = {0};
+    struct waiting waiting = {};
     for (unsigned i = 0; i < DIFFERENCES_POLLS; i++) {
         remote_query(r, "INFO default members");
         if (r->status != 0)

@@ -97,9 +97,9 @@ static bool is_compared_shard(const struct overview *s, struct bytes shard)
 
 static void compare_all_shards(struct shard_comparison *c, struct overview *s)
 {
-    struct shard_setup first = {0};
+    struct shard_setup first = {};
     for (uint32_t i = 0; i < c->map.shard_count; i++) {
-        struct shard_setup other = {0};
+        struct shard_setup other = {};
         if (memchr(c->map.owners, (int)i, SHARD_SLOTS) == nullptr ||
             !is_compared_shard(s, bytes_text(c->map.shards[i].name)))
             continue;

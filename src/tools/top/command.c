@@ -47,7 +47,7 @@ static void draw_frame(struct screen *s, const struct buffer *frame)
 {
     char clock[16], footer[64];
     const time_t now = time(nullptr);
-    strftime(clock, sizeof clock, "%T", localtime_r(&now, &(struct tm){0}));
+    strftime(clock, sizeof clock, "%T", localtime_r(&now, &(struct tm){}));
     snprintf(footer, sizeof footer, "%s  every %u s, q quits", clock, TOP_REDRAW_S);
     screen_draw(s, buffer_bytes(frame), footer);
 }
@@ -76,7 +76,7 @@ static _Noreturn void keep_redrawing(struct screen *s, struct tool *t, struct bu
 
 static int run_top(struct tool *t)
 {
-    struct memory_use memory = {0};
+    struct memory_use memory = {};
     struct screen screen;
     struct buffer frame;
     struct look l;

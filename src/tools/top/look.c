@@ -176,7 +176,7 @@ static bool visit_member(struct look *l, struct tool *t, size_t index, struct me
     struct member_visit v = {l, &l->nodes[index], overview_member(&l->members, index)};
     const struct bytes reached = fields_text(v.member, "reached_at");
     const struct bytes address = reached.size > 0 ? reached : fields_text(v.member, "address");
-    struct tool_node at = {0};
+    struct tool_node at = {};
     escape_text(at.address, sizeof at.address, (const char *)address.data, address.size,
                 ESCAPE_TEXT);
     snprintf(at.name, sizeof at.name, "%.*s", (int)sizeof at.name - 1, at.address);
@@ -262,7 +262,7 @@ static int choose_members(struct look *l, const struct tool *t)
 
 int look_take(struct look *l, struct tool *t, struct memory_use *memory)
 {
-    *l = (struct look){0};
+    *l = (struct look){};
     overview_take(&l->members, t);
     const size_t count = l->members.count;
     l->nodes = sums_allocate(count * sizeof *l->nodes);

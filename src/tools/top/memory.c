@@ -123,7 +123,7 @@ static void measure_keys(struct shard_scan *s, struct database_scan *d,
 static void scan_more_keys(struct shard_scan *s, struct database_scan *d)
 {
     struct remote *r = s->remote;
-    struct key_names names = {0};
+    struct key_names names = {};
     remote_select(r, d->number);
     for (int64_t left = remote_scan(r, "SCAN", &d->cursor); left > 0 && r->status == 0; left--) {
         const struct bytes key = remote_read(r, '$').text;
@@ -278,7 +278,7 @@ static void explain_class(const struct memory_use *m, enum key_class which, stru
     static const char *const MARKS[KEY_CLASSES] = {"       ", "cache  "};
     const char *mark = m->has_marks ? MARKS[which] : "";
     char label[TOP_LABEL_BYTES];
-    struct sums rest = {0};
+    struct sums rest = {};
     struct sums_row *row = nullptr;
     while ((row = sums_next(&m->giants[which], row)) != nullptr) {
         (void)snprintf(label, sizeof label, "%s%s", mark, row->label);
@@ -307,5 +307,5 @@ void memory_use_clear(struct memory_use *m)
         sums_clear(&m->prefixes[which]);
         sums_clear(&m->giants[which]);
     }
-    *m = (struct memory_use){0};
+    *m = (struct memory_use){};
 }

@@ -183,7 +183,7 @@ static void print_hot_keys(struct buffer *out, const struct look *l, unsigned ro
 
 static void print_memory_use(struct buffer *out, const struct memory_use *m, unsigned rows)
 {
-    struct sums all = {0};
+    struct sums all = {};
     memory_use_explain(m, &all);
     if (m->class_bytes[KEYS_CACHE] + m->class_bytes[KEYS_OTHER] > 0)
         buffer_printf(out, "MEMORY  %s cache, %s other keys\n",
