@@ -11,7 +11,7 @@
 
 #define NOTHING ((struct bytes){nullptr, 0})
 
-_Static_assert((int)DB_RIGHT == POSITION_RIGHT && (int)DB_LEFT == POSITION_LEFT, "see push()");
+static_assert((int)DB_RIGHT == POSITION_RIGHT && (int)DB_LEFT == POSITION_LEFT, "see push()");
 
 /* --- limits ------------------------------------------------------------------------------------ */
 

@@ -16,7 +16,7 @@
 /* What an item of a scan needs beside its text, in the list of keys and in the reply. */
 #define SCAN_ITEM_BYTES 32u
 
-_Static_assert(GLOB_TEXT_BYTES_MAX >= RECORD_KEY_BYTES_MAX, "a glob can match every key");
+static_assert(GLOB_TEXT_BYTES_MAX >= RECORD_KEY_BYTES_MAX, "a glob can match every key");
 
 /* True if the store may have copies of a live move, which this client must not see. */
 static bool keyspace_has_copies(const struct command_call *call)

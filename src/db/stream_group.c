@@ -473,7 +473,7 @@ bool db_names_of_groups(struct db_names *names, struct db_elements *s)
 
 bool db_owners_count(struct db_owners *owners, const struct db_group *g)
 {
-    _Static_assert(offsetof(struct db_owner, name) == 0, "for compare_names()");
+    static_assert(offsetof(struct db_owner, name) == 0, "for compare_names()");
     struct xpending pending;
     struct xid id;
     struct db_walk w = db_pending_walk(g, nullptr, XID_ZERO);

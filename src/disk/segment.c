@@ -19,7 +19,7 @@ enum {
     AT_FLAGS = 56,
     AT_HEADER_CHECKSUM = 60
 };
-_Static_assert(AT_HEADER_CHECKSUM + 4 == SEGMENT_HEADER_BYTES, "the checksum ends the header");
+static_assert(AT_HEADER_CHECKSUM + 4 == SEGMENT_HEADER_BYTES, "the checksum ends the header");
 
 enum {
     MARK_AT_PAYLOAD_BYTES = 4,
@@ -35,7 +35,7 @@ enum {
 #define MARK_FLAGS       0x80u
 #define MARK_PAYLOAD_MIN (MARK_AT_VECTORS - SEGMENT_PREFIX_BYTES + 2 * 4u)
 #define MARK_PAYLOAD_MAX (MARK_PAYLOAD_MIN + MARK_SHIFT_BYTES + 2 * 16u * VECTOR_ORIGINS_MAX)
-_Static_assert(MARK_FLAGS > (RECORD_EXPIRES | RECORD_SINCE), "no record has the flags of a mark");
+static_assert(MARK_FLAGS > (RECORD_EXPIRES | RECORD_SINCE), "no record has the flags of a mark");
 
 #define FLUSH_SIZE_SHIFT 8u /* in the word of the flags */
 

@@ -8,7 +8,6 @@
 #ifndef KV_OPTIONS_OPTIONS_FILE_H
 #define KV_OPTIONS_OPTIONS_FILE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #define OPTIONS_FILE_SECTION        "simple-kv"

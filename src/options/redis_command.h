@@ -10,8 +10,6 @@
 
 #include "redis_conf.h"
 
-#include <stdbool.h>
-
 struct redis_command {
     int argc; /* without a last "-" */
     char **argv; /* borrowed */

@@ -3,7 +3,7 @@
 
 #include <strings.h>
 
-_Static_assert(REDIS_CONF_WORDS_MAX <= OPTIONS_USER_WORDS_MAX, "the server has room for all rules");
+static_assert(REDIS_CONF_WORDS_MAX <= OPTIONS_USER_WORDS_MAX, "the server has room for all rules");
 
 static bool users_keep_word(struct options *o, const char *word)
 {

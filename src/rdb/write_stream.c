@@ -127,7 +127,7 @@ static void compress_stream_node(struct rdb_writer *w, size_t string_at, size_t 
 
 static void end_stream_node(struct rdb_writer *w)
 {
-    _Static_assert(WRITTEN_NODE_ENTRIES <= 127, "the number of entries takes one byte");
+    static_assert(WRITTEN_NODE_ENTRIES <= 127, "the number of entries takes one byte");
     struct rdb_written_stream *s = &w->stream;
     uint8_t id[XID_BYTES];
     size_t size = PACK_FRAME_BYTES + buffer_size(&s->node);

@@ -4,7 +4,6 @@
 #ifndef KV_SCRIPT_FIBER_H
 #define KV_SCRIPT_FIBER_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 /* The system gives memory only to the part of the stack that is used. A function that needs more

@@ -3,7 +3,6 @@
 #define KV_SCRIPT_JSON_SIZE_H
 
 #include <lua.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 struct json_size {

@@ -7,8 +7,6 @@
 
 #include "kv/base/allocator.h"
 
-#include <stdbool.h>
-
 /* The sanitizer only finds the use of a block that was really freed. */
 #ifdef __SANITIZE_ADDRESS__
 #define SPARES_BYTES_MAX 1024u

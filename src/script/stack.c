@@ -13,8 +13,8 @@
 /* The deepest pattern within the deepest calls fits into this, with room to spare. */
 #define HANDLER_BYTES (12u << 20)
 
-_Static_assert(FIBER_STACK_BYTES - HANDLER_BYTES >= 4u << 20,
-               "error handlers must run within the deepest calls");
+static_assert(FIBER_STACK_BYTES - HANDLER_BYTES >= 4u << 20,
+              "error handlers must run within the deepest calls");
 
 /* Calls Lua's own function in this frame, so that its errors name the script's line. */
 static int stack_pass_on(lua_State *lua)

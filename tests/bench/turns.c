@@ -11,8 +11,8 @@
 
 enum { KERNEL_SIGSET_BYTES = 8 };
 
-static _Thread_local volatile int64_t *longest_ns; /* only in the main thread */
-static _Thread_local int64_t begin_ns;
+static thread_local volatile int64_t *longest_ns; /* only in the main thread */
+static thread_local int64_t begin_ns;
 
 __attribute__((constructor)) static void map_file(void)
 {

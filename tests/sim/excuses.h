@@ -3,7 +3,6 @@
 #ifndef EXCUSES_H
 #define EXCUSES_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define EXCUSED_CHECKS(X)                                                                          \

@@ -2,7 +2,6 @@
 #ifndef NAMES_H
 #define NAMES_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 

@@ -6,7 +6,6 @@
 
 #include "kv/base/allocator.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct failing_allocator {

@@ -8,8 +8,6 @@
 #include "kv/base/allocator.h"
 #include "kv/base/bytes.h"
 
-#include <stdbool.h>
-
 struct buffer {
     struct allocator *allocator;
     uint8_t *data; /* owned; NULL while capacity is 0 */

@@ -2,7 +2,6 @@
 #ifndef KV_BASE_BYTES_H
 #define KV_BASE_BYTES_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <string.h>
@@ -61,7 +60,7 @@ size_t bytes_print_u64(uint64_t number, uint8_t *to);
 size_t bytes_print_i64(int64_t number, uint8_t *to);
 
 /* The functions below copy integers without swapping their bytes. */
-_Static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "the formats are little-endian");
+static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "the formats are little-endian");
 
 static inline void put_u16(uint8_t *at, uint16_t value)
 {

@@ -4,7 +4,6 @@
 
 #include "kv/base/allocator.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct hash_set {

@@ -2,8 +2,6 @@
 #ifndef KV_BASE_LIST_H
 #define KV_BASE_LIST_H
 
-#include <stdbool.h>
-
 struct list {
     struct list *next, *prev;
 };

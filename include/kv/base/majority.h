@@ -2,7 +2,6 @@
 #ifndef KV_BASE_MAJORITY_H
 #define KV_BASE_MAJORITY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Returns the size of the smallest majority. */

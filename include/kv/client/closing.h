@@ -16,8 +16,6 @@
 #include "kv/client/data_loss.h"
 #include "kv/client/session.h"
 
-#include <stdbool.h>
-
 #define CLOSING_RECORD       "transfer"
 #define CLOSING_REASON_BYTES 160u
 

@@ -6,7 +6,6 @@
 #include "kv/base/histogram.h"
 #include "kv/client/problems.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

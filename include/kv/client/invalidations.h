@@ -4,8 +4,6 @@
 
 #include "kv/base/moment.h"
 
-#include <stdbool.h>
-
 struct clients;
 
 /* Sends all messages that are due, and evicts some keys from a table that is overfull. No command may be running, but a

@@ -5,7 +5,6 @@
 
 #include "kv/base/moment.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct clients;

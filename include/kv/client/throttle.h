@@ -15,7 +15,6 @@
 
 #include "kv/base/moment.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct clients;

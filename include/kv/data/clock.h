@@ -10,8 +10,6 @@
 #include "kv/base/moment.h"
 #include "kv/data/stamp.h"
 
-#include <stdbool.h>
-
 /* Smaller steps of the wall clock are ignored. */
 #define CLOCK_STEP_MS 1000u
 

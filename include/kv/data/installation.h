@@ -3,7 +3,6 @@
 #ifndef KV_DATA_INSTALLATION_H
 #define KV_DATA_INSTALLATION_H
 
-#include <stdbool.h>
 #include <string.h>
 
 #define INSTALLATION_FILE      "installation.id"

@@ -5,7 +5,6 @@
 
 #include "kv/base/buffer.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* What a record is about. Files and links contain these numbers. */

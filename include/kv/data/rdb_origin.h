@@ -20,7 +20,6 @@
 #ifndef KV_DATA_RDB_ORIGIN_H
 #define KV_DATA_RDB_ORIGIN_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define RDB_STAMPS_END  (UINT64_C(1) << 52)

@@ -10,7 +10,6 @@
 #ifndef KV_DATA_STAMP_H
 #define KV_DATA_STAMP_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define STAMP_COUNTER_BITS 16

@@ -11,7 +11,6 @@
 #include "kv/base/buffer.h"
 #include "kv/base/list.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* A walk fails if its changes exceed the size of the data by this many bytes. */

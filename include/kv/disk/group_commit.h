@@ -4,8 +4,6 @@
 
 #include "kv/base/moment.h"
 
-#include <stdbool.h>
-
 /* A sync waits at most this long for the clients of the last one. */
 #define GROUP_COMMIT_WAIT_US 20000u
 

@@ -16,7 +16,6 @@
 
 #include "kv/base/moment.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

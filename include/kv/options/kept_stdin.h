@@ -3,8 +3,6 @@
 #ifndef KV_OPTIONS_KEPT_STDIN_H
 #define KV_OPTIONS_KEPT_STDIN_H
 
-#include <stdbool.h>
-
 #define KEPT_STDIN_PATH "/dev/stdin"
 
 /* Reads standard input to its end, and replaces it by a copy in memory, unless it is one already. Each open() of

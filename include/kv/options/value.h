@@ -5,7 +5,6 @@
 #ifndef KV_OPTIONS_VALUE_H
 #define KV_OPTIONS_VALUE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

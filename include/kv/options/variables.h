@@ -3,8 +3,6 @@
 #ifndef KV_OPTIONS_VARIABLES_H
 #define KV_OPTIONS_VARIABLES_H
 
-#include <stdbool.h>
-
 /* The name under which the docker-compose.yml of 0.11.0 passes KV_CLIENT_PASSWORD_FILE. */
 #define VARIABLES_CLIENT_FILE "KV_CLIENT_FILE"
 

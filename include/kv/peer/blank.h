@@ -5,8 +5,6 @@
 #ifndef KV_PEER_BLANK_H
 #define KV_PEER_BLANK_H
 
-#include <stdbool.h>
-
 /* Flag of heartbeats, and in member.refusals. */
 #define MEMBER_IS_BLANK 128u
 

@@ -9,8 +9,6 @@
 
 #include "kv/base/moment.h"
 
-#include <stdbool.h>
-
 struct link;
 struct mesh;
 struct vector;

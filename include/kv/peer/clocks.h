@@ -4,8 +4,6 @@
 
 #include "kv/base/moment.h"
 
-#include <stdbool.h>
-
 /* How long a peer counts as disagreeing after the clocks have ended a link to it. Longer than the
  * longest pause between two attempts to link. */
 #define CLOCKS_REFUSED_MS 15000u

@@ -5,7 +5,6 @@
 #ifndef KV_PEER_EXPECT_H
 #define KV_PEER_EXPECT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct mesh;

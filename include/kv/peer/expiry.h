@@ -5,8 +5,6 @@
 
 #include "kv/base/moment.h"
 
-#include <stdbool.h>
-
 struct mesh;
 struct record;
 struct replica;

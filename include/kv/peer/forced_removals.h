@@ -6,7 +6,6 @@
 #ifndef KV_PEER_FORCED_REMOVALS_H
 #define KV_PEER_FORCED_REMOVALS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Beyond it, the oldest one goes. */

@@ -8,8 +8,6 @@
 
 #include "kv/base/moment.h"
 
-#include <stdbool.h>
-
 struct mesh;
 
 /* Sends the frequencies that have risen since the last call, and some of the others. Returns true if more are due. */

@@ -7,7 +7,6 @@
 
 #include "kv/base/moment.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* After so many new parts, a node sends its heartbeats at the next tick. So the leader can soon trim these parts. */

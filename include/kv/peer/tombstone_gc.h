@@ -28,7 +28,6 @@
 
 #include "kv/base/moment.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct mesh;

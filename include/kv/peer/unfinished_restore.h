@@ -7,8 +7,6 @@
 
 #include "kv/base/moment.h"
 
-#include <stdbool.h>
-
 struct mesh;
 struct replica;
 

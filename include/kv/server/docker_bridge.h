@@ -4,7 +4,6 @@
 
 #include <net/if.h>
 #include <netinet/in.h>
-#include <stdbool.h>
 
 #define DOCKER_BRIDGE "docker0"
 

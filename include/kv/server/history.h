@@ -4,8 +4,6 @@
 
 #include "kv/base/histogram.h"
 
-#include <stdbool.h>
-
 #define HISTORY_STEP_MS 5000u
 #define HISTORY_SAMPLES 180u
 

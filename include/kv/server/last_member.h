@@ -3,8 +3,6 @@
 #ifndef KV_SERVER_LAST_MEMBER_H
 #define KV_SERVER_LAST_MEMBER_H
 
-#include <stdbool.h>
-
 struct mesh;
 
 /* Call it once the storage has stopped. If it fails, the next start only asks the operator needlessly. */

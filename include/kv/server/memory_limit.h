@@ -2,7 +2,6 @@
 #ifndef KV_SERVER_MEMORY_LIMIT_H
 #define KV_SERVER_MEMORY_LIMIT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Returns the most resident memory that the machine, the process' cgroup and its parents, and ulimit -v allow. */

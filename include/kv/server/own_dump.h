@@ -9,7 +9,6 @@
 #ifndef KV_SERVER_OWN_DUMP_H
 #define KV_SERVER_OWN_DUMP_H
 
-#include <stdbool.h>
 #include <stdio.h>
 
 #define OWN_DUMP_NOTE       ".dump-checksum"

@@ -2,7 +2,6 @@
 #ifndef KV_TOOLS_EXPORT_RDB_H
 #define KV_TOOLS_EXPORT_RDB_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 

@@ -2,8 +2,6 @@
 #ifndef KV_TOOLS_SUBCOMMANDS_H
 #define KV_TOOLS_SUBCOMMANDS_H
 
-#include <stdbool.h>
-
 struct subcommand;
 
 /* NULL if there is none of this name. */

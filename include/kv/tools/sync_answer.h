@@ -2,7 +2,6 @@
 #ifndef KV_TOOLS_SYNC_ANSWER_H
 #define KV_TOOLS_SYNC_ANSWER_H
 
-#include <stdbool.h>
 #include <stdio.h>
 
 /* Writes "$SIZE\r\n" and a dump.rdb, or an error of RESP. Keeps the backup and the dump in temporary files.

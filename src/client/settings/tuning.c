@@ -17,7 +17,7 @@
 /* The same for the default of --fsync up to 0.11.0. */
 #define TUNING_FORMER_FSYNC "everysec"
 
-_Static_assert(RDB_SAVES_RULES_BYTES <= TUNING_TEXT_BYTES, "peers get the rules of `save`");
+static_assert(RDB_SAVES_RULES_BYTES <= TUNING_TEXT_BYTES, "peers get the rules of `save`");
 
 /* --- where the numbers are ------------------------------------------------------------------- */
 

@@ -5,7 +5,6 @@
 #ifndef KV_COMMANDS_GEO_GEOHASH_H
 #define KV_COMMANDS_GEO_GEOHASH_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -22,7 +22,7 @@ struct roles {
     uint32_t count;
 };
 
-_Static_assert(SHARD_NODES_MAX <= 1 + MEMBERS_MAX, "struct roles has room for a shard");
+static_assert(SHARD_NODES_MAX <= 1 + MEMBERS_MAX, "struct roles has room for a shard");
 
 static void roles_list(const struct command_call *call, struct roles *roles)
 {

@@ -7,7 +7,7 @@
 #define HLL_HEADER_BYTES 16u
 #define HLL_DENSE_BYTES  (HLL_HEADER_BYTES + HLL_REGISTERS * HLL_REGISTER_BITS / 8)
 #define HLL_OUT_OF_DATE  (UINT64_C(1) << 63)
-_Static_assert(HLL_DENSE_BYTES == 12304, "the size in Redis");
+static_assert(HLL_DENSE_BYTES == 12304, "the size in Redis");
 
 enum hll_encoding { HLL_DENSE, HLL_SPARSE };
 

@@ -19,7 +19,7 @@ enum {
     AT_ORIGIN = 20,
     AT_EXPIRES = 28
 };
-_Static_assert(AT_EXPIRES == RECORD_HEADER_BYTES, "the expiry follows the header");
+static_assert(AT_EXPIRES == RECORD_HEADER_BYTES, "the expiry follows the header");
 
 #define PART_IS_SHARE 0x80u
 

@@ -2,8 +2,8 @@
 #include "kv/data/registers.h"
 
 #define PAIR_BYTES 2u
-_Static_assert(REGISTERS_PER_PAGE - 1 <= UINT8_MAX && REGISTERS_PAGES - 1 <= UINT8_MAX,
-               "an index and the number of a page each take one byte");
+static_assert(REGISTERS_PER_PAGE - 1 <= UINT8_MAX && REGISTERS_PAGES - 1 <= UINT8_MAX,
+              "an index and the number of a page each take one byte");
 
 struct bytes registers_name(unsigned page, uint64_t share, uint8_t at[REGISTERS_NAME_BYTES])
 {

@@ -7,7 +7,7 @@
 #include <errno.h>
 
 #define ENTRY_BYTES 16u
-_Static_assert(sizeof(struct vector_entry) == ENTRY_BYTES, "entries are two words");
+static_assert(sizeof(struct vector_entry) == ENTRY_BYTES, "entries are two words");
 
 void vector_init(struct vector *v, struct allocator *allocator)
 {

@@ -425,7 +425,7 @@ void oplog_trim(struct oplog *log, uint64_t needed, uint64_t after, uint64_t mos
 
 /* --- changes beside a tail that was rolled back ------------------------------------------------ */
 
-_Static_assert(OPLOG_CHANGED_WORDS * 64 == STORE_PARTITIONS, "one bit for each partition");
+static_assert(OPLOG_CHANGED_WORDS * 64 == STORE_PARTITIONS, "one bit for each partition");
 
 static bool concerns_all_keys(const struct record *rec)
 {

@@ -4,7 +4,7 @@
 
 #include "kv/base/check.h"
 
-_Static_assert(SCORE_SORT_MAX < 64, "`settled` has a bit for each rank, and one for the end");
+static_assert(SCORE_SORT_MAX < 64, "`settled` has a bit for each rank, and one for the end");
 
 /* Like score_read_order(), but reads the word that ends with the score. The head of the page is before it. */
 static inline uint64_t score_in_page(struct bytes score)

@@ -25,7 +25,7 @@ struct entry {
     uint16_t size_and_flags; /* value size, but with ENTRY_WIDE only flags */
     uint8_t data[];
 };
-_Static_assert(offsetof(struct entry, data) == 16, "drawn above");
+static_assert(offsetof(struct entry, data) == 16, "drawn above");
 
 #define ENTRY_VALUE_BITS 10
 enum entry_flag {
@@ -40,7 +40,7 @@ enum entry_flag {
 
 /* In `since`: the tombstone is that of an eviction. */
 #define ENTRY_EVICTED (UINT64_C(1) << 63)
-_Static_assert(ENTRY_EVICTED > STAMP_MAX, "no stamp has this bit");
+static_assert(ENTRY_EVICTED > STAMP_MAX, "no stamp has this bit");
 
 /* The low bits of `used` are those of the Unix time of the last use; 0 = none. The high bits are a counter, less
  * ENTRY_COUNT_NEW: see store_uses.c. */

@@ -113,7 +113,7 @@ void store_prefetch_partition(const struct store *s, uint32_t partition)
     }
 }
 
-_Static_assert(STORE_GROUP_PARTITIONS <= 64, "a word has a bit for each partition of a group");
+static_assert(STORE_GROUP_PARTITIONS <= 64, "a word has a bit for each partition of a group");
 
 /* A small table has only one chunk. A drop of its last entry also reads the head of the table. */
 void store_prefetch_small(const struct store *s, uint32_t group, uint64_t chosen)

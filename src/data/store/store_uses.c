@@ -12,7 +12,7 @@
 
 #define RISEN_HEAD_BYTES 4u
 
-_Static_assert(STORE_FREQUENCY_MAX == ENTRY_COUNT_MAX, "the counter of the entry has it");
+static_assert(STORE_FREQUENCY_MAX == ENTRY_COUNT_MAX, "the counter of the entry has it");
 
 /* The entry has only the low bits of the time, which repeat after two years. written: a stamp; 0 = unknown. */
 static uint64_t idle_s(const struct entry *e, uint64_t written, uint64_t now_s)

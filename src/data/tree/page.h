@@ -21,7 +21,7 @@
 /* A search passes small cells no faster than large ones, so their number has a limit, too. */
 #define PAGE_BYTES_PER_CELL 16u
 #define PAGE_CELLS_MAX      (PAGE_SORTED_BYTES / PAGE_BYTES_PER_CELL)
-_Static_assert(PAGE_CELLS_MAX <= UINT8_MAX, "see struct tree_node");
+static_assert(PAGE_CELLS_MAX <= UINT8_MAX, "see struct tree_node");
 
 /* Counts what it allocates. */
 struct memory {
@@ -85,7 +85,7 @@ struct tree_page {
     uint8_t cells[];
 };
 #define PAGE_HEAD_BYTES offsetof(struct tree_page, cells)
-_Static_assert(PAGE_HEAD_BYTES == 13, "drawn above");
+static_assert(PAGE_HEAD_BYTES == 13, "drawn above");
 
 static inline const struct anchor *page_anchor(const struct tree_page *p)
 {

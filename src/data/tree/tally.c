@@ -5,7 +5,7 @@
 #include "kv/data/record.h"
 #include "kv/data/score.h"
 
-_Static_assert(BYTES_DIGITS_MAX <= TALLY_ROOM_MASK, "a sign and 19 digits fit");
+static_assert(BYTES_DIGITS_MAX <= TALLY_ROOM_MASK, "a sign and 19 digits fit");
 
 #define NOT_A_NUMBER UINT8_MAX
 

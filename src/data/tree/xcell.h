@@ -18,7 +18,7 @@
 #define XCELL_AT_DISTANCE 4u
 #define XCELL_SIZE_BITS   12u
 #define XCELL_BYTES_MAX   (XID_BYTES + XENTRY_SHARED_BYTES)
-_Static_assert(XENTRY_SHARED_BYTES < 1u << XCELL_SIZE_BITS, "drawn above");
+static_assert(XENTRY_SHARED_BYTES < 1u << XCELL_SIZE_BITS, "drawn above");
 
 #define XNAMES_BYTES 32768u
 #define XNAMES_SLOTS 2048u
@@ -32,7 +32,7 @@ struct xnames {
     uint32_t seen[XNAMES_SEEN]; /* hashes of lists that have come once */
     uint8_t lists[XNAMES_BYTES];
 };
-_Static_assert(XNAMES_BYTES <= 1u << 16, "drawn above");
+static_assert(XNAMES_BYTES <= 1u << 16, "drawn above");
 
 /* Packs the id and the value of an entry into `to`, and lets them point there. What cannot be packed stays as it is. */
 void xcell_pack(struct xnames *names, uint64_t stamp, struct bytes *name, struct bytes *value,

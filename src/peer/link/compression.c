@@ -10,8 +10,8 @@
 #define OUTPUT_BYTES_MIN 48u
 #define OUTPUT_BYTES_MAX (32u << 20)
 
-_Static_assert(ZSTD_COMPRESSBOUND(COMPRESSION_PIECE_BYTES) <= COMPRESSION_PAYLOAD_BYTES,
-               "a frame holds a piece of random bytes");
+static_assert(ZSTD_COMPRESSBOUND(COMPRESSION_PIECE_BYTES) <= COMPRESSION_PAYLOAD_BYTES,
+              "a frame holds a piece of random bytes");
 
 void compression_close(struct compression *c)
 {

@@ -7,7 +7,7 @@
 #include <errno.h>
 
 enum { AT_CHECKSUM = 0, AT_PAYLOAD_BYTES = 4, AT_TYPE = 8, AT_ZERO = 9 };
-_Static_assert(AT_ZERO + 3 == FRAME_HEADER_BYTES, "the header ends with three zero bytes");
+static_assert(AT_ZERO + 3 == FRAME_HEADER_BYTES, "the header ends with three zero bytes");
 
 size_t frame_begin(struct buffer *out)
 {

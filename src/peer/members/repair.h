@@ -8,8 +8,6 @@
 #ifndef KV_PEER_MEMBERS_REPAIR_H
 #define KV_PEER_MEMBERS_REPAIR_H
 
-#include <stdbool.h>
-
 struct link;
 struct vector;
 

@@ -6,8 +6,8 @@
 /* A tracker has OBSTACLE_OBSERVER in the lower byte, and its real obstacle in the bits above this flag. */
 #define POINT_TRACKS        0x200u
 #define POINT_TRACKER_SHIFT 10u
-_Static_assert(OBSTACLES <= 1u << (16 - POINT_TRACKER_SHIFT),
-               "the obstacle of a tracker has 6 bits");
+static_assert(OBSTACLES <= 1u << (16 - POINT_TRACKER_SHIFT),
+              "the obstacle of a tracker has 6 bits");
 
 static const char *const OBSTACLE_NAMES[OBSTACLES] = {
     [OBSTACLE_NONE] = "none",

@@ -2,7 +2,6 @@
 #include "libcurl.h"
 
 #include <dlfcn.h>
-#include <stdbool.h>
 #include <string.h>
 
 /* function: the address of a pointer to a function, which C cannot convert from what dlsym() returns. */

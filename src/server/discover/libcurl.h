@@ -25,7 +25,7 @@
 
 /* lib.easy_init is curl_easy_init, and so on. */
 struct libcurl {
-#define LIBCURL_FIELD(name) __typeof__(curl_##name) *name;
+#define LIBCURL_FIELD(name) typeof(curl_##name) *name;
     LIBCURL_FUNCTIONS(LIBCURL_FIELD)
 #undef LIBCURL_FIELD
 };

@@ -2,7 +2,6 @@
 #ifndef KV_SERVER_FILES_NOTES_H
 #define KV_SERVER_FILES_NOTES_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 /* If the file is missing or too short, gives zeros and returns false. */

@@ -182,7 +182,7 @@ static void remove_if_abandoned(const char path[OPTIONS_SOCKET_BYTES])
 {
     struct sockaddr_un address = {.sun_family = AF_UNIX};
     struct stat status;
-    _Static_assert(sizeof address.sun_path == OPTIONS_SOCKET_BYTES, "the options check the length");
+    static_assert(sizeof address.sun_path == OPTIONS_SOCKET_BYTES, "the options check the length");
     if (lstat(path, &status) != 0 || !S_ISSOCK(status.st_mode))
         return;
     memcpy(address.sun_path, path, sizeof address.sun_path);

@@ -13,8 +13,8 @@ struct mail {
     struct mail *next; /* in mailbox.waiting: older */
     size_t used; /* bytes in `messages` */
     /* Each message begins at a multiple of its alignment. */
-    _Alignas(struct message) char messages[MAIL_BATCH_BYTES + 2 * sizeof(struct message) +
-                                           MAIL_BYTES_MAX];
+    alignas(struct message) char messages[MAIL_BATCH_BYTES + 2 * sizeof(struct message) +
+                                          MAIL_BYTES_MAX];
 };
 
 /* --- waking ---------------------------------------------------------------------------------- */
@@ -87,7 +87,7 @@ struct message *mail_add(struct mailbox *m, enum message_kind kind, void *to, st
 {
     char *room = mail_room(m);
     struct message *message = (struct message *)(void *)room - 1;
-    size_t align = _Alignof(struct message);
+    size_t align = alignof(struct message);
     CHECK(bytes.size <= MAIL_BYTES_MAX);
     if (bytes.size > 0 && bytes.data != (const uint8_t *)room)
         memcpy(room, bytes.data, bytes.size);
@@ -132,7 +132,7 @@ void mail_read(struct mailbox *m, void (*read)(void *context, const struct messa
     struct mail *mail = mail_is_waiting(m) ? mail_take(m) : nullptr;
     while (mail != nullptr) {
         struct mail *next = mail->next;
-        for (size_t at = 0, align = _Alignof(struct message); at < mail->used;) {
+        for (size_t at = 0, align = alignof(struct message); at < mail->used;) {
             const struct message *message = (const void *)(mail->messages + at);
             at += sizeof *message + (message->size + align - 1) / align * align;
             read(context, message);

@@ -7,7 +7,7 @@
 #include <stdio.h>
 
 #define NO_OWNER UINT8_MAX
-_Static_assert(SHARDS_MAX <= NO_OWNER, "an index of a shard fits into a byte");
+static_assert(SHARDS_MAX <= NO_OWNER, "an index of a shard fits into a byte");
 
 /* Arguments for "%.*s": a word of the file, cut if it is long. */
 #define SHOWN(word) (int)((word).size < 40 ? (word).size : 40), (const char *)(word).data

@@ -2,7 +2,6 @@
 #ifndef KV_SERVER_OS_CONTAINER_H
 #define KV_SERVER_OS_CONTAINER_H
 
-#include <stdbool.h>
 #include <unistd.h>
 
 static inline bool runs_in_container(void)

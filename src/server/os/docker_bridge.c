@@ -29,7 +29,7 @@ static int docker_bridge_arrival(int fd)
 {
     const int on = 1;
     struct in_pktinfo info;
-    _Alignas(struct cmsghdr) char control[CMSG_SPACE(sizeof info)] = {};
+    alignas(struct cmsghdr) char control[CMSG_SPACE(sizeof info)] = {};
     struct cmsghdr header;
     socklen_t size = sizeof control;
     if (setsockopt(fd, IPPROTO_IP, IP_PKTINFO, &on, sizeof on) != 0 ||

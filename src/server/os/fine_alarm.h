@@ -2,7 +2,6 @@
 #ifndef KV_SERVER_OS_FINE_ALARM_H
 #define KV_SERVER_OS_FINE_ALARM_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <uv.h>
 

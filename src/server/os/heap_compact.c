@@ -9,8 +9,8 @@
 /* A compaction begins when holes and marks take this part of the zones, and two zones more. A zone with a smaller part
  * is never drained: a hole that is too small for the largest block may be the best that any zone can do. */
 #define HEAP_HOLES_PART 12u
-_Static_assert(HEAP_ZONE_BYTES / HEAP_HOLES_PART > HEAP_BLOCK_BYTES + HEAP_ZONE_BYTES / 64,
-               "see above");
+static_assert(HEAP_ZONE_BYTES / HEAP_HOLES_PART > HEAP_BLOCK_BYTES + HEAP_ZONE_BYTES / 64,
+              "see above");
 
 /* A compaction ends before writers have allocated this part of the store again. */
 #define HEAP_PACE_PART 64u

@@ -7,7 +7,6 @@
 
 #include "kv/base/moment.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 
 struct log;

@@ -5,7 +5,6 @@
 #ifndef KV_TOOLS_BACKUP_KEEP_RULE_H
 #define KV_TOOLS_BACKUP_KEEP_RULE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct keep_facts {

@@ -14,7 +14,7 @@
 #define SIGHT_ELEMENTS_SHOWN 5u
 #define SIGHT_SEARCHED_MAX   1000u /* fields, at each deadline */
 
-_Static_assert(SIGHT_TEXT_BYTES <= PIECE_BYTES, "the head of a value has all that is shown");
+static_assert(SIGHT_TEXT_BYTES <= PIECE_BYTES, "the head of a value has all that is shown");
 
 /* --- looking ---------------------------------------------------------------------------------- */
 

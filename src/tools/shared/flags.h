@@ -2,7 +2,6 @@
 #ifndef KV_TOOLS_SHARED_FLAGS_H
 #define KV_TOOLS_SHARED_FLAGS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 struct tool;

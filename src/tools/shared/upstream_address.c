@@ -128,7 +128,7 @@ int upstream_parse_address(struct upstream *c, const char *text, struct upstream
         c, "other users can read this password in the process list; set REDIS_PASSWORD instead");
 }
 
-_Static_assert(UPSTREAM_PASSWORD_BYTES >= ACCESS_PASSWORD_BYTES_MAX + sizeof "\r\n", "a line fits");
+static_assert(UPSTREAM_PASSWORD_BYTES >= ACCESS_PASSWORD_BYTES_MAX + sizeof "\r\n", "a line fits");
 
 bool upstream_read_password_file(const char *path, char password[UPSTREAM_PASSWORD_BYTES])
 {

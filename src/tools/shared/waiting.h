@@ -2,7 +2,6 @@
 #ifndef KV_TOOLS_SHARED_WAITING_H
 #define KV_TOOLS_SHARED_WAITING_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define WAITING_QUIET_MS 2000u

@@ -31,8 +31,7 @@ int PKCS5_PBKDF2_HMAC(const char *password, int password_bytes, const unsigned c
                       int salt_bytes, int rounds, const EVP_MD *digest, int key_bytes,
                       unsigned char *key)
 {
-    __typeof__(PKCS5_PBKDF2_HMAC) *derive =
-        __extension__(__typeof__(derive)) dlsym(RTLD_NEXT, __func__);
+    typeof(PKCS5_PBKDF2_HMAC) *derive = __extension__(typeof(derive)) dlsym(RTLD_NEXT, __func__);
     uint64_t hash[EVP_MAX_MD_SIZE / sizeof(uint64_t)] = {};
     if (HMAC(digest, password, password_bytes, salt, (size_t)salt_bytes, (unsigned char *)hash,
              nullptr) == nullptr)

@@ -2,7 +2,6 @@
  * its stamps have a skew, while all times that a test sees are right.
  *
  * If SET_BACK_SUSPENDED names a file, its size is the number of seconds that the monotonic clock has missed. */
-#include <stdbool.h>
 #include <stdlib.h>
 #include <sys/epoll.h>
 #include <sys/stat.h>
@@ -13,7 +12,7 @@
 #define AHEAD_S 3600
 
 static _Atomic bool is_corrected;
-static _Thread_local bool follows_monotonic;
+static thread_local bool follows_monotonic;
 
 int set_back_gettime(clockid_t clock, struct timespec *t) __asm__("clock_gettime");
 int set_back_wait(int fd, struct epoll_event *events, int count, int ms) __asm__("epoll_wait");
