@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 /* Weak: the program simple-kv replaces it, to put the report into its log. */
-__attribute__((weak)) _Noreturn void check_failed(const char *condition, const char *file, int line)
+[[gnu::weak]] [[noreturn]] void check_failed(const char *condition, const char *file, int line)
 {
     fprintf(stderr, "%s:%d: check failed: %s\n", file, line, condition);
     abort();

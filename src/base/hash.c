@@ -15,7 +15,7 @@ uint64_t hash_key(struct bytes key)
 }
 
 /* Not inlined, so that short keys do not save the registers that long ones need. */
-static __attribute__((noinline)) uint64_t hash_long_seeded(struct bytes key, uint64_t seed)
+[[gnu::noinline]] static uint64_t hash_long_seeded(struct bytes key, uint64_t seed)
 {
     return XXH3_64bits_withSeed(key.data, key.size, seed);
 }

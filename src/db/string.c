@@ -182,8 +182,8 @@ void db_string_reply_range(struct command_call *call, struct db_string *s, uint6
 }
 
 /* Not inlined: its variables would slow down the reply of every plain string. */
-__attribute__((noinline)) static void reply_any(struct command_call *call, const struct db_key *key,
-                                                bool may_send)
+[[gnu::noinline]] static void reply_any(struct command_call *call, const struct db_key *key,
+                                        bool may_send)
 {
     struct db_string s;
     if (may_send && key->type == DB_STRING && !db_is_patched(key) &&

@@ -33,8 +33,8 @@ struct converting {
     uint64_t longest_bytes; /* of a value, if one is too long; the reason then names its key */
 };
 
-__attribute__((format(printf, 3, 4))) static int refuse(struct converting *c, int error,
-                                                        const char *format, ...)
+[[gnu::format(printf, 3, 4)]] static int refuse(struct converting *c, int error, const char *format,
+                                                ...)
 {
     va_list arguments;
     va_start(arguments, format);

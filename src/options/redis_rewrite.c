@@ -34,8 +34,8 @@ struct conf_rewrite {
     struct stat status;
 };
 
-__attribute__((format(printf, 3, 4))) static int rewrite_fail(struct conf_rewrite *r, int error,
-                                                              const char *format, ...)
+[[gnu::format(printf, 3, 4)]] static int rewrite_fail(struct conf_rewrite *r, int error,
+                                                      const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);

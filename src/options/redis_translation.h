@@ -32,12 +32,11 @@ struct redis_translation {
 };
 
 /* Writes the error "Redis setting ORIGIN: …", and returns -EINVAL. */
-__attribute__((format(printf, 3, 4))) int redis_fail(struct redis_translation *t,
-                                                     const char *origin, const char *format, ...);
+[[gnu::format(printf, 3, 4)]] int redis_fail(struct redis_translation *t, const char *origin,
+                                             const char *format, ...);
 
 /* Adds the line "Redis setting …" for the log, unless it is there already. */
-__attribute__((format(printf, 2, 3))) void redis_note(struct redis_translation *t,
-                                                      const char *format, ...);
+[[gnu::format(printf, 2, 3)]] void redis_note(struct redis_translation *t, const char *format, ...);
 
 /* Notes a setting without effect that clients or operators would miss. The node shows it as a problem. */
 void redis_ignore(struct redis_translation *t, const char *name, const char *why);

@@ -98,8 +98,8 @@ static void memory_note_shrunk(struct scripts *s, size_t by_bytes)
 }
 
 /* Not inlined, so that a free does not save the registers that this needs. */
-static __attribute__((noinline)) void *memory_resize(struct scripts *s, void *pointer,
-                                                     size_t before, size_t size)
+[[gnu::noinline]] static void *memory_resize(struct scripts *s, void *pointer, size_t before,
+                                             size_t size)
 {
     size_t wanted_bytes = s->bytes - before + size;
     bool collects = size > before && s->lua != nullptr && memory_collection_is_due(s, wanted_bytes);

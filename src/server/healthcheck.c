@@ -35,7 +35,7 @@ static uint64_t healthcheck_now_ms(void)
     return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
 }
 
-__attribute__((format(printf, 2, 3))) static int unhealthy(struct check *c, const char *format, ...)
+[[gnu::format(printf, 2, 3)]] static int unhealthy(struct check *c, const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);

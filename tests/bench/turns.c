@@ -14,7 +14,7 @@ enum { KERNEL_SIGSET_BYTES = 8 };
 static thread_local volatile int64_t *longest_ns; /* only in the main thread */
 static thread_local int64_t begin_ns;
 
-__attribute__((constructor)) static void map_file(void)
+[[gnu::constructor]] static void map_file(void)
 {
     const char *path = getenv("TURNS_FILE");
     int file = path ? open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600) : -1;

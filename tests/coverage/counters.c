@@ -75,7 +75,7 @@ static void add_up_the_files(void)
     }
 }
 
-__attribute__((constructor)) static void start(void)
+[[gnu::constructor]] static void start(void)
 {
     if (getenv("KV_WRITE_COVERAGE") != nullptr) {
         add_up_the_files();

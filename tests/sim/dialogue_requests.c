@@ -40,8 +40,8 @@ static void note_sent(const struct sim *s, struct dialogue *d, const char *text)
     d->sent.names_diary = strstr(text, "diary") != nullptr;
 }
 
-__attribute__((format(printf, 3, 4))) static void say(struct sim *s, struct dialogue *d,
-                                                      const char *format, ...)
+[[gnu::format(printf, 3, 4)]] static void say(struct sim *s, struct dialogue *d, const char *format,
+                                              ...)
 {
     char text[400];
     va_list arguments;
@@ -81,8 +81,8 @@ static void await_bytes(struct sim *s, struct dialogue *d, struct bytes reply)
     buffer_append(&d->awaited, bytes_of(&a, sizeof a));
 }
 
-__attribute__((format(printf, 3, 4))) static void await_text(struct sim *s, struct dialogue *d,
-                                                             const char *format, ...)
+[[gnu::format(printf, 3, 4)]] static void await_text(struct sim *s, struct dialogue *d,
+                                                     const char *format, ...)
 {
     char text[80];
     va_list arguments;

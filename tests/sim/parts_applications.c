@@ -43,8 +43,8 @@ static bool find_key(const struct sim *s, const struct sim_node *n, enum applica
 }
 
 /* Runs one command of a request, unless an earlier one has failed. */
-__attribute__((format(printf, 3, 4))) static void run(struct request *r, enum part_way way,
-                                                      const char *format, ...)
+[[gnu::format(printf, 3, 4)]] static void run(struct request *r, enum part_way way,
+                                              const char *format, ...)
 {
     struct order o = {.way = way, .adds = 1};
     va_list arguments;

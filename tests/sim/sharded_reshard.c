@@ -125,8 +125,8 @@ static void read_reply(struct tool *t, uint32_t shard)
 }
 
 /* Returns false if the run has failed, now or before. */
-__attribute__((format(printf, 3, 4))) static bool ask(struct tool *t, uint32_t shard,
-                                                      const char *format, ...)
+[[gnu::format(printf, 3, 4)]] static bool ask(struct tool *t, uint32_t shard, const char *format,
+                                              ...)
 {
     char command[80], words[sizeof command + 1];
     va_list arguments;

@@ -8,8 +8,8 @@
 #define VISITS_LINE_BYTES 4096u
 
 /* Runs lines as a client of the node. The replies are in s->scratch, with a NUL. Returns the stamp of the last write. */
-__attribute__((format(printf, 3, 4))) uint64_t visits_ask(struct sim *s, struct sim_node *n,
-                                                          const char *format, ...);
+[[gnu::format(printf, 3, 4)]] uint64_t visits_ask(struct sim *s, struct sim_node *n,
+                                                  const char *format, ...);
 
 /* A client of the node notes a visit, or changes other keys of these kinds in any way. */
 void visits_step(struct sim *s, struct sim_node *n);

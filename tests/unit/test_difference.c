@@ -22,7 +22,7 @@ static struct pair *start_filling(void **state)
     return p;
 }
 
-__attribute__((format(printf, 2, 3))) static void change(struct pair *p, const char *format, ...)
+[[gnu::format(printf, 2, 3)]] static void change(struct pair *p, const char *format, ...)
 {
     char words[100];
     va_list arguments;

@@ -99,6 +99,6 @@ FIXTURE_TEST(heap_returns_empty_zones_in_steps_and_uses_them_again)
 
 TEST(heap_leaves_each_block_to_memcheck_and_the_sanitizer)
 {
-    extern void __asan_init(void) __attribute__((weak)); /* NOLINT: the sanitizer's own name */
+    [[gnu::weak]] extern void __asan_init(void); /* NOLINT: the sanitizer's own name */
     assert_true((!unit_in_valgrind() && __asan_init == nullptr) || heap_region_bytes() == 0);
 }

@@ -24,11 +24,11 @@
 /* Defines a test with any of cmocka's set-up and tear-down functions, or NULL. */
 #define TEST_WITH(name, set_up, tear_down)                                                         \
     static void name(void **state);                                                                \
-    __attribute__((constructor)) static void name##_is_a_test(void)                                \
+    [[gnu::constructor]] static void name##_is_a_test(void)                                        \
     {                                                                                              \
         unit_add(&(struct CMUnitTest){#name, name, set_up, tear_down, nullptr});                   \
     }                                                                                              \
-    static void name(void **state __attribute__((unused)))
+    static void name([[maybe_unused]] void **state)
 void unit_add(const struct CMUnitTest *test);
 
 /* The seed of a test on random input: KV_SEED of the environment, else KV_FIRST_SEED, which tests/run.sh sets,

@@ -61,7 +61,7 @@ static inline void buffer_append_text(struct buffer *b, const char *text)
 }
 void buffer_append_u64(struct buffer *b, uint64_t number);
 void buffer_append_i64(struct buffer *b, int64_t number);
-__attribute__((format(printf, 2, 3))) void buffer_printf(struct buffer *b, const char *format, ...);
+[[gnu::format(printf, 2, 3)]] void buffer_printf(struct buffer *b, const char *format, ...);
 
 /* Removes `size` bytes, at most buffer_size(), from the front. */
 void buffer_consume(struct buffer *b, size_t size);

@@ -13,6 +13,6 @@
     ((type *)(void *)((char *)(pointer)-offsetof(type, member)))
 
 /* Prints the condition and its location to standard error, and aborts. */
-_Noreturn void check_failed(const char *condition, const char *file, int line);
+[[noreturn]] void check_failed(const char *condition, const char *file, int line);
 
 #endif

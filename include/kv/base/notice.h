@@ -34,13 +34,13 @@ struct notices {
 };
 
 /* Adds a notice. The text is one line: what happened, what it means, and what to do. */
-__attribute__((format(printf, 3, 4))) void notice_add(struct notices *n, enum notice_level level,
-                                                      const char *format, ...);
+[[gnu::format(printf, 3, 4)]] void notice_add(struct notices *n, enum notice_level level,
+                                              const char *format, ...);
 
 /* Adds a warning, unless one with the same cause was added less than NOTICE_QUIET_MS ago. Otherwise
  * a client or peer that is refused and tries again would flood the log. cause: NULL = the text. */
-__attribute__((format(printf, 4, 5))) void
-notice_warn_once(struct notices *n, uint64_t mono_ms, const char *cause, const char *format, ...);
+[[gnu::format(printf, 4, 5)]] void notice_warn_once(struct notices *n, uint64_t mono_ms,
+                                                    const char *cause, const char *format, ...);
 
 /* Takes the oldest notice. False if there is none. */
 bool notice_take(struct notices *n, struct notice *out);

@@ -25,7 +25,7 @@ struct author {
 struct author author_of(const struct command_call *call);
 
 /* format: such as "deleted the user …". Never give it a key, a value, a rule or a password. */
-__attribute__((format(printf, 3, 4))) void author_note(struct author author, enum deed deed,
-                                                       const char *format, ...);
+[[gnu::format(printf, 3, 4)]] void author_note(struct author author, enum deed deed,
+                                               const char *format, ...);
 
 #endif

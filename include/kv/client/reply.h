@@ -120,16 +120,16 @@ void reply_take_back(struct reply *r, const struct reply_mark *mark);
 
 /* Replies with an error that says what was wrong and what would be right. Control bytes that would
  * break the line are replaced. */
-__attribute__((format(printf, 2, 3))) void reply_error(struct reply *r, const char *format, ...);
+[[gnu::format(printf, 2, 3)]] void reply_error(struct reply *r, const char *format, ...);
 
 /* The same as reply_error, for errors that Redis clients recognise by their text. RESP clients get
  * `known`, with its code ("WRONGTYPE Operation …"), and the line protocol gets the format. */
-__attribute__((format(printf, 3, 4))) void reply_known_error(struct reply *r, const char *known,
-                                                             const char *format, ...);
+[[gnu::format(printf, 3, 4)]] void reply_known_error(struct reply *r, const char *known,
+                                                     const char *format, ...);
 
 /* The same as reply_error, with another code than ERR, such as "OOM". Only RESP has codes. */
-__attribute__((format(printf, 3, 4))) void reply_coded_error(struct reply *r, const char *code,
-                                                             const char *format, ...);
+[[gnu::format(printf, 3, 4)]] void reply_coded_error(struct reply *r, const char *code,
+                                                     const char *format, ...);
 
 void reply_error_syntax(struct reply *r);
 void reply_error_not_integer(struct reply *r);

@@ -29,8 +29,7 @@ void aof_list_close(struct aof_list *l);
 FILE *aof_list_open(struct aof_list *l, const char *path);
 
 /* Sets the reason, and returns false. */
-__attribute__((format(printf, 2, 3))) bool aof_list_refuse(struct aof_list *l, const char *format,
-                                                           ...);
+[[gnu::format(printf, 2, 3)]] bool aof_list_refuse(struct aof_list *l, const char *format, ...);
 
 static inline size_t aof_list_count(const struct aof_list *l)
 {

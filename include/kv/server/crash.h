@@ -32,6 +32,6 @@ void crash_watch(const struct command *const *running);
 void crash_guard_thread(void);
 
 /* Reports a failed CHECK. */
-_Noreturn void crash_check_failed(const char *condition, const char *file, int line);
+[[noreturn]] void crash_check_failed(const char *condition, const char *file, int line);
 
 #endif

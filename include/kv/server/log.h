@@ -23,8 +23,8 @@ struct log {
  *          A line longer than LOG_LINE_BYTES_MAX is cut and ends in an ellipsis (still valid JSON).
  * Errors   none. If the descriptor is closed or a full pipe, the event is lost: logging never
  *          blocks the event loop. errno is preserved. The process must ignore SIGPIPE. */
-__attribute__((format(printf, 3, 4))) void log_write(const struct log *log, enum log_level level,
-                                                     const char *format, ...);
+[[gnu::format(printf, 3, 4)]] void log_write(const struct log *log, enum log_level level,
+                                             const char *format, ...);
 
 void log_notice(const struct log *log, const struct notice *notice);
 

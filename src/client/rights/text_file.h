@@ -11,8 +11,8 @@
 /* Some editors begin a file with it. */
 #define TEXT_FILE_BOM "\xef\xbb\xbf"
 
-__attribute__((format(printf, 2, 3))) static inline bool
-text_file_fail(char error[ACCESS_ERROR_BYTES], const char *format, ...)
+[[gnu::format(printf, 2, 3)]] static inline bool text_file_fail(char error[ACCESS_ERROR_BYTES],
+                                                                const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);

@@ -145,8 +145,8 @@ void events_send_evicted(struct clients *clients, struct moment now, struct sess
 }
 
 /* Not inlined, so that command_notify() is a few instructions while events are off. */
-__attribute__((noinline)) static void send_of_call(const struct command_call *call,
-                                                   const char *event, struct bytes key)
+[[gnu::noinline]] static void send_of_call(const struct command_call *call, const char *event,
+                                           struct bytes key)
 {
     struct session *caller = call->session->caller; /* of a script */
     struct event e = {.clients = call->clients,

@@ -39,8 +39,8 @@ void fact_time(const struct facts *f, const char *field, uint64_t ms, const char
 
 /* Print a fact that is only in INFO. */
 void fact_info(const struct facts *f, const char *field, uint64_t value);
-__attribute__((format(printf, 3, 4))) void fact_text(const struct facts *f, const char *field,
-                                                     const char *format, ...);
+[[gnu::format(printf, 3, 4)]] void fact_text(const struct facts *f, const char *field,
+                                             const char *format, ...);
 
 /* Print the head of a metric with labels. The caller adds its samples. field: where INFO has the
  * same fact, for the help text; may be NULL. type: NULL = as above. */

@@ -129,7 +129,7 @@ static struct range range_in(const struct db_span *span, const struct range *r)
 }
 
 /* Without an instruction for it, the compiler calls a function of its own for each word. */
-__attribute__((always_inline)) static inline int64_t count_ones_in(struct bytes b)
+[[gnu::always_inline]] static inline int64_t count_ones_in(struct bytes b)
 {
     int64_t count = 0;
     size_t i = 0;
@@ -147,7 +147,7 @@ __attribute__((always_inline)) static inline int64_t count_ones_in(struct bytes 
 
 #ifdef __x86_64__
 /* The first processors of this kind do not have the instruction. */
-__attribute__((target("popcnt"))) static int64_t count_ones_by_popcnt(struct bytes b)
+[[gnu::target("popcnt")]] static int64_t count_ones_by_popcnt(struct bytes b)
 {
     return count_ones_in(b);
 }
@@ -295,7 +295,7 @@ struct sources {
 };
 
 /* 128 bits, which the compiler keeps in a vector register if the processor has one. */
-typedef uint64_t lanes __attribute__((vector_size(16)));
+typedef uint64_t lanes [[gnu::vector_size(16)]];
 
 /* Combines at most sizeof(lanes) bytes. */
 static inline void apply(enum operation operation, uint8_t *data, const uint8_t *with, size_t size)
@@ -307,8 +307,8 @@ static inline void apply(enum operation operation, uint8_t *data, const uint8_t 
     memcpy(data, &a, size);
 }
 
-__attribute__((always_inline)) static inline void apply_all(enum operation operation, uint8_t *data,
-                                                            struct bytes with)
+[[gnu::always_inline]] static inline void apply_all(enum operation operation, uint8_t *data,
+                                                    struct bytes with)
 {
     size_t i = 0;
 #pragma GCC unroll 4

@@ -5,7 +5,7 @@
 #include "restore.h"
 
 /* Adds the text to `reason`. */
-__attribute__((format(printf, 2, 3))) void restore_fail(struct restore *b, const char *format, ...);
+[[gnu::format(printf, 2, 3)]] void restore_fail(struct restore *b, const char *format, ...);
 
 /* Fails the restore if a write has returned an error. */
 void restore_check_write(struct restore *b, int error);

@@ -42,8 +42,8 @@ void hll_dense_set(uint8_t *dense, unsigned index, uint8_t value)
 }
 
 /* Two words, or their 16 bytes. The compiler keeps them in a vector register if the processor has one. */
-typedef uint64_t hll_words __attribute__((vector_size(16)));
-typedef uint8_t hll_bytes __attribute__((vector_size(16)));
+typedef uint64_t hll_words [[gnu::vector_size(16)]];
+typedef uint8_t hll_bytes [[gnu::vector_size(16)]];
 
 /* Gives each of the eight registers in the lowest 48 bits of a word its own byte: halves, then quarters, then eighths. */
 static inline hll_bytes spread(hll_words w)

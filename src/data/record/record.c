@@ -107,8 +107,7 @@ static bool take_part(struct record *rec)
 }
 
 /* Writes all but the checksum and the value. Returns where the value begins. */
-__attribute__((always_inline)) static inline uint8_t *put_head(const struct record *rec,
-                                                               uint8_t *at)
+[[gnu::always_inline]] static inline uint8_t *put_head(const struct record *rec, uint8_t *at)
 {
     CHECK(rec->key.size <= RECORD_KEY_BYTES_MAX);
     CHECK(rec->tombstone || !(rec->flush || rec->drop));

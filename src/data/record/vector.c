@@ -59,8 +59,7 @@ static int reserve(struct vector *v, uint32_t count)
 }
 
 /* Not inlined, to keep vector_advance() short: it runs for every write. */
-static __attribute__((noinline)) int insert(struct vector *v, uint32_t at,
-                                            struct vector_entry entry)
+[[gnu::noinline]] static int insert(struct vector *v, uint32_t at, struct vector_entry entry)
 {
     CHECK(entry.origin != 0); /* vector_decode() refuses it */
     CHECK(at == 0 || v->entries[at - 1].origin < entry.origin);

@@ -69,7 +69,7 @@ int64_t clock_tolerance_ms(const struct clock *c)
 }
 
 /* If the wall clock was changed, adjusts skew_ms, so that stamps continue steadily. */
-__attribute__((noinline)) static void follow(struct clock *c, struct moment now)
+[[gnu::noinline]] static void follow(struct clock *c, struct moment now)
 {
     int64_t step_ms = offset_of(now) - c->offset_ms;
     int64_t skew_ms = (int64_t)c->skew_ms - step_ms;

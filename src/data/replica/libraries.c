@@ -8,8 +8,7 @@
 
 /* --- the first line -------------------------------------------------------------------------- */
 
-__attribute__((format(printf, 2, 3))) static bool library_refuse(struct library *l,
-                                                                 const char *format, ...)
+[[gnu::format(printf, 2, 3)]] static bool library_refuse(struct library *l, const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);

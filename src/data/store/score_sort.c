@@ -38,7 +38,7 @@ void score_sort_init(struct score_sort *sort, const struct tree *t)
     sort->settled = UINT64_C(1) << sort->count;
 }
 
-static __attribute__((noinline)) bool name_is_before(const uint8_t *cell, const uint8_t *other)
+[[gnu::noinline]] static bool name_is_before(const uint8_t *cell, const uint8_t *other)
 {
     return bytes_compare(cell_name_at(cell), cell_name_at(other)) < 0;
 }

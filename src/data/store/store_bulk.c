@@ -38,7 +38,7 @@ static bool is_of_waiting_set(const struct bulk_merge *b, const struct record *r
 }
 
 /* Not inlined, like the next one, so that the merges stay short. */
-__attribute__((noinline)) bool store_bulk_defers(struct store *s, const struct record *member)
+[[gnu::noinline]] bool store_bulk_defers(struct store *s, const struct record *member)
 {
     struct bulk_merge *b = &s->bulk;
     struct entry *e = store_find_entry(s, member->database, member->key);
@@ -55,8 +55,7 @@ __attribute__((noinline)) bool store_bulk_defers(struct store *s, const struct r
     return ++b->deferred <= BULK_MERGE_MEMBERS_MAX - SCORE_SORT_MAX;
 }
 
-__attribute__((noinline)) void store_bulk_before_open_merge(struct store *s,
-                                                            const struct record *rec)
+[[gnu::noinline]] void store_bulk_before_open_merge(struct store *s, const struct record *rec)
 {
     if (!is_of_waiting_set(&s->bulk, rec))
         rank_waiting_set(s);

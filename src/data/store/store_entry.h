@@ -147,8 +147,8 @@ static inline bool entry_same_bytes(const uint8_t *a, const uint8_t *b, size_t s
 }
 
 /* Inlined, because every lookup runs it. */
-__attribute__((always_inline)) static inline bool entry_has_key(const struct entry *e,
-                                                                uint8_t database, struct bytes key)
+[[gnu::always_inline]] static inline bool entry_has_key(const struct entry *e, uint8_t database,
+                                                        struct bytes key)
 {
     return entry_key_bytes(e) == key.size && entry_database(e) == database &&
            entry_same_bytes(entry_key(e), key.data, key.size);

@@ -45,7 +45,7 @@ struct undo {
 };
 
 /* Returns false if out of memory. Then the caller still owns step.what. */
-__attribute__((always_inline)) static inline bool undo_note(struct undo *u, struct undo_step step)
+[[gnu::always_inline]] static inline bool undo_note(struct undo *u, struct undo_step step)
 {
     struct undo_step *at = (void *)buffer_reserve(&u->steps, sizeof step);
     if (at == nullptr) {
@@ -57,8 +57,8 @@ __attribute__((always_inline)) static inline bool undo_note(struct undo *u, stru
     return true;
 }
 
-__attribute__((always_inline)) static inline void undo_copy(struct undo *u, enum undo_kind kind,
-                                                            const void *from, size_t size)
+[[gnu::always_inline]] static inline void undo_copy(struct undo *u, enum undo_kind kind,
+                                                    const void *from, size_t size)
 {
     uint8_t *to = buffer_reserve(&u->bytes, size);
     if (to == nullptr) {
@@ -77,7 +77,7 @@ static inline bool undo_pointer(struct undo *u, enum undo_kind kind, void *what,
            undo_note(u, (struct undo_step){.kind = kind, .what = what, .table = table});
 }
 
-__attribute__((always_inline)) static inline void undo_bytes(struct undo *u, void *at, size_t size)
+[[gnu::always_inline]] static inline void undo_bytes(struct undo *u, void *at, size_t size)
 {
     if (u->spans != 0)
         undo_copy(u, UNDO_BYTES, at, size);

@@ -317,8 +317,8 @@ static inline void find_by_hash(const struct forest *f, const struct target *tar
 }
 
 /* Flattened, so that a comparison reads the head of its cell only once. */
-__attribute__((flatten)) static void find(const struct tree *t, const struct target *target,
-                                          bool gap, struct tree_place *at)
+[[gnu::flatten]] static void find(const struct tree *t, const struct target *target, bool gap,
+                                  struct tree_place *at)
 {
     struct tree_node *n = t->root;
     at->height = at->slot = at->offset = 0;
@@ -352,8 +352,8 @@ void tree_find(const struct tree *t, const struct target *target, struct tree_pl
     find(t, target, true, at);
 }
 
-__attribute__((flatten)) bool tree_find_end(const struct tree *t, const struct target *target,
-                                            struct tree_place *at)
+[[gnu::flatten]] bool tree_find_end(const struct tree *t, const struct target *target,
+                                    struct tree_place *at)
 {
     struct tree_node *n = t->root;
     if (n == nullptr)
@@ -392,7 +392,7 @@ bool tree_retrace(const struct tree *t, struct tree_place *at)
 
 /* Most collections are much smaller than a full page. Short heads need the anchor at its end. If this is not inlined,
  * GCC may drop the call as one without effect. */
-__attribute__((always_inline)) static inline void prefetch_page(const struct tree_page *p)
+[[gnu::always_inline]] static inline void prefetch_page(const struct tree_page *p)
 {
     for (size_t i = 0; i < p->size && i < PREFETCH_NODE_BYTES; i += 64)
         __builtin_prefetch(p->cells + i);

@@ -111,7 +111,7 @@ static int tree_make_room(struct tree *t, struct tree_place *at)
     return depth == at->height ? 0 : split_inner(t, at, depth);
 }
 
-static __attribute__((noinline)) int split_page(struct tree *t, struct tree_place *at, unsigned i)
+[[gnu::noinline]] static int split_page(struct tree *t, struct tree_place *at, unsigned i)
 {
     int outcome = tree_make_room(t, at);
     if (outcome != 0)
@@ -187,8 +187,8 @@ void tree_fit_last_page(struct tree *t)
 }
 
 /* Adds a page for only this cell next to the page of the place, which must be at one of its ends. */
-static __attribute__((noinline)) int put_beside(struct tree *t, struct tree_place *at,
-                                                const struct target *target, size_t size)
+[[gnu::noinline]] static int put_beside(struct tree *t, struct tree_place *at,
+                                        const struct target *target, size_t size)
 {
     int outcome = tree_make_room(t, at);
     if (outcome != 0)
@@ -267,8 +267,8 @@ uint8_t *tree_put(struct tree *t, const struct target *target, struct tree_place
 
 /* The first cell of a page that has a stamp gives it its anchor. Any form but CELL_REWRITTEN reaches from there to this cell.
  * Flattened, except for the rare changes of the shape. */
-__attribute__((flatten)) int tree_write(struct tree *t, const struct target *target,
-                                        struct tree_place *at, const struct cell *c)
+[[gnu::flatten]] int tree_write(struct tree *t, const struct target *target, struct tree_place *at,
+                                const struct cell *c)
 {
     struct anchor own = {.origin = (uint8_t)c->origin};
     put_u64(own.stamp, c->stamp);

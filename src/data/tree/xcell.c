@@ -5,7 +5,7 @@
 #include "kv/base/hash.h"
 
 /* Returns the bytes of the next name or value of a valid entry, with those of its size. */
-static __attribute__((noinline)) size_t long_text_bytes(const uint8_t *at)
+[[gnu::noinline]] static size_t long_text_bytes(const uint8_t *at)
 {
     struct bytes rest = bytes_of(at, XENTRY_SHARED_BYTES), text;
     xentry_next(&rest, &text);

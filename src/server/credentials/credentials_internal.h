@@ -13,7 +13,7 @@ bool credentials_is_null_device(const char *path);
 const char *credentials_path(const struct options *o, enum credentials_file file);
 
 /* Marks the file as invalid, and logs the reason. Returns false. */
-__attribute__((format(printf, 3, 4))) bool
+[[gnu::format(printf, 3, 4)]] bool
 credentials_refuse(struct credentials *c, enum credentials_file file, const char *format, ...);
 
 /* Returns 0 or a negative errno. text: empty. */

@@ -18,8 +18,7 @@ struct map_reader {
     char *error;
 };
 
-__attribute__((format(printf, 2, 3))) static bool map_refuse(struct map_reader *r,
-                                                             const char *format, ...)
+[[gnu::format(printf, 2, 3)]] static bool map_refuse(struct map_reader *r, const char *format, ...)
 {
     int used = r->line == 0 ? 0 : snprintf(r->error, SHARDS_FILE_ERROR_BYTES, "line %u: ", r->line);
     va_list arguments;

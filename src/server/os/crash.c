@@ -47,7 +47,7 @@ static struct {
 /* --- the lines ------------------------------------------------------------------------------- */
 
 /* Unlike the rest of the log, the report waits for a slow reader. */
-__attribute__((format(printf, 1, 2))) static void crash_say(const char *format, ...)
+[[gnu::format(printf, 1, 2)]] static void crash_say(const char *format, ...)
 {
     char text[LOG_LINE_BYTES_MAX];
     va_list arguments;
@@ -110,7 +110,7 @@ static void crash_say_backtrace(const void *trampoline)
 /* --- the end --------------------------------------------------------------------------------- */
 
 /* The kernel drops a signal that process 1 sends to itself. A container shows this status for the signal, too. */
-static _Noreturn void crash_end(int number)
+[[noreturn]] static void crash_end(int number)
 {
     signal(number, SIG_DFL);
     raise(number);
@@ -176,7 +176,7 @@ static void crash_on_signal(int number, siginfo_t *info, void *context)
     signal(number, SIG_DFL); /* the instruction fails again, which ends even process 1 */
 }
 
-_Noreturn void crash_check_failed(const char *condition, const char *file, int line)
+[[noreturn]] void crash_check_failed(const char *condition, const char *file, int line)
 {
     char cause[CRASH_CAUSE_BYTES];
     snprintf(cause, sizeof cause, "%s:%d: check failed: %s", file, line, condition);

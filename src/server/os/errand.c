@@ -26,7 +26,7 @@ void errand_note_progress(const struct errand *errand)
 }
 
 /* A child that hangs must not keep the ports of its parent open. */
-static _Noreturn void errand_do(errand_work *work, void *owner, int fd)
+[[noreturn]] static void errand_do(errand_work *work, void *owner, int fd)
 {
     const struct errand errand = {.fd = dup2(fd, STDERR_FILENO + 1)};
     closefrom(STDERR_FILENO + 2);

@@ -118,7 +118,7 @@ static inline struct heap_hole *heap_end_hole(uint64_t *memory, size_t first, si
 /* --- zones --------------------------------------------------------------------------------- */
 
 /* Returns the only hole of a new zone, or NULL. */
-__attribute__((noinline)) static struct heap_hole *heap_add_zone(struct heap *h)
+[[gnu::noinline]] static struct heap_hole *heap_add_zone(struct heap *h)
 {
     struct list *from = h->empty_zones > 0 ? &h->empty : &h->returned;
     if (list_is_empty(from)) {

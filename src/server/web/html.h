@@ -11,7 +11,7 @@ void html_bytes(struct buffer *out, struct bytes text);
 
 /* Formats a text, cuts it to less than HTML_TEXT_BYTES, and escapes it. */
 #define HTML_TEXT_BYTES 1024u
-__attribute__((format(printf, 2, 3))) void html_printf(struct buffer *out, const char *format, ...);
+[[gnu::format(printf, 2, 3)]] void html_printf(struct buffer *out, const char *format, ...);
 
 /* "12,345,678" */
 void html_number(struct buffer *out, uint64_t number);

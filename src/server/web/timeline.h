@@ -59,9 +59,9 @@ struct timeline {
 };
 
 /* The text must contain no keys or values. */
-__attribute__((format(printf, 4, 5))) void timeline_add(struct timeline *t, struct moment now,
-                                                        struct timeline_event event,
-                                                        const char *format, ...);
+[[gnu::format(printf, 4, 5)]] void timeline_add(struct timeline *t, struct moment now,
+                                                struct timeline_event event, const char *format,
+                                                ...);
 
 /* Appends a row of an earlier run, before the first timeline_add(). row: changed, and copied. */
 void timeline_inherit(struct timeline *t, struct moment started, struct timeline_row *row);

@@ -18,7 +18,7 @@
 /* A line may take this part of the memory limit: the conversion holds several copies of it. */
 #define LINE_MEMORY_PART 4u
 
-__attribute__((format(printf, 2, 3))) static int wrong(struct exchange *x, const char *format, ...)
+[[gnu::format(printf, 2, 3)]] static int wrong(struct exchange *x, const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);

@@ -104,11 +104,10 @@ struct move_contents {
 struct move_contents move_contents_of(struct remote *r);
 
 /* Prints a line. */
-__attribute__((format(printf, 2, 3))) void move_say(struct move *m, const char *format, ...);
+[[gnu::format(printf, 2, 3)]] void move_say(struct move *m, const char *format, ...);
 
 /* Prints a line that the next one replaces on a terminal. A log gets one in 10 seconds. */
-__attribute__((format(printf, 2, 3))) void move_show_progress(struct move *m, const char *format,
-                                                              ...);
+[[gnu::format(printf, 2, 3)]] void move_show_progress(struct move *m, const char *format, ...);
 
 /* Notes the failure of a remote in m->steps. Returns true if it has none. */
 bool move_take_failure(struct move *m, const struct remote *r);

@@ -12,7 +12,7 @@ struct setup_block {
     char bytes[];
 };
 
-static _Noreturn void give_up_setup(const struct setup *s, const char *lack)
+[[noreturn]] static void give_up_setup(const struct setup *s, const char *lack)
 {
     _exit(tool_fail(s->tool, STATUS_FAILED, "the system gives this program no %s", lack));
 }

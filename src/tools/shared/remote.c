@@ -179,7 +179,7 @@ static uint64_t count_items(struct upstream_reply a)
     return a.kind == '%' ? 2 * size : a.kind == '*' ? size : 0;
 }
 
-__attribute__((format(printf, 2, 0))) static struct upstream_reply
+[[gnu::format(printf, 2, 0)]] static struct upstream_reply
 exchange(struct remote *r, const char *format, va_list arguments)
 {
     char text[2 * UPSTREAM_TEXT_BYTES];

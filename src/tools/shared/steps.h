@@ -36,8 +36,8 @@ struct deletion {
 
 /* Notes an obstacle, unless the same one is noted. who: the server, shard or file that it is about; NULL = none.
  * Returns `status`. */
-__attribute__((format(printf, 4, 5))) int steps_object(struct steps *s, int status, const char *who,
-                                                       const char *format, ...);
+[[gnu::format(printf, 4, 5)]] int steps_object(struct steps *s, int status, const char *who,
+                                               const char *format, ...);
 
 /* Notes the obstacles of `more`, too. */
 void steps_add(struct steps *s, const struct steps *more);

@@ -141,7 +141,6 @@ int upstream_read_some(struct upstream *c, void *out, int out_bytes);
 uint64_t upstream_clock_ms(void);
 
 /* Sets `reason`, and returns -1. */
-__attribute__((format(printf, 2, 3))) int upstream_fail(struct upstream *c, const char *format,
-                                                        ...);
+[[gnu::format(printf, 2, 3)]] int upstream_fail(struct upstream *c, const char *format, ...);
 
 #endif

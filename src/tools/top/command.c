@@ -52,8 +52,8 @@ static void draw_frame(struct screen *s, const struct buffer *frame)
     screen_draw(s, buffer_bytes(frame), footer);
 }
 
-static _Noreturn void keep_redrawing(struct screen *s, struct tool *t, struct buffer *frame,
-                                     struct memory_use *memory)
+[[noreturn]] static void keep_redrawing(struct screen *s, struct tool *t, struct buffer *frame,
+                                        struct memory_use *memory)
 {
     for (uint64_t measured_ms = upstream_clock_ms();;) {
         struct look l;

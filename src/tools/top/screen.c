@@ -21,7 +21,7 @@ bool screen_is_there(void)
 }
 
 /* The caller has the lock. */
-static _Noreturn void leave_screen(struct screen *s)
+[[noreturn]] static void leave_screen(struct screen *s)
 {
     fputs(LEAVE_SCREEN, stdout);
     fflush(stdout);

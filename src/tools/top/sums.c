@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <uthash.h>
 
-static _Noreturn void end_without_memory(void)
+[[noreturn]] static void end_without_memory(void)
 {
     tool_say("simple-kv: out of memory");
     exit(STATUS_FAILED);
