@@ -1,6 +1,7 @@
 /* Comparing and parsing byte strings. */
 #include "kv/base/bytes.h"
 
+#include <stdckdint.h>
 #include <stdio.h>
 
 int bytes_compare(struct bytes a, struct bytes b)
@@ -50,8 +51,7 @@ bool bytes_parse_u64(struct bytes text, uint64_t *out)
         return false;
     for (size_t i = 0; i < text.size; i++) {
         uint64_t digit = (uint64_t)text.data[i] - '0';
-        if (digit > 9 || __builtin_mul_overflow(value, 10, &value) ||
-            __builtin_add_overflow(value, digit, &value))
+        if (digit > 9 || ckd_mul(&value, value, 10) || ckd_add(&value, value, digit))
             return false;
     }
     *out = value;

@@ -8,6 +8,7 @@
 #include "kv/data/score.h"
 
 #include <errno.h>
+#include <stdckdint.h>
 
 #define NOTHING ((struct bytes){nullptr, 0})
 
@@ -301,7 +302,7 @@ bool db_hash_add(struct db_elements *e, struct bytes name, int64_t delta, int64_
         reply_error(e->call->reply, "hash value is not an integer");
         return false;
     }
-    if (__builtin_add_overflow(*sum, delta, sum)) {
+    if (ckd_add(sum, *sum, delta)) {
         reply_error(e->call->reply, "increment or decrement would overflow");
         return false;
     }

@@ -7,6 +7,8 @@
 #include "kv/client/session.h"
 #include "kv/data/piece.h"
 
+#include <stdckdint.h>
+
 /* The copy itself, and that in the reply or in the payload of DUMP. */
 #define COPIES_UNTIL_REPLY 2u
 
@@ -323,7 +325,7 @@ bool db_string_add(struct command_call *call, struct bytes name, int64_t delta, 
     int64_t number = 0;
     if (db_find(call, name, DB_CHANGE, &key) && !read_integer(call, &key, &number))
         return false;
-    if (__builtin_add_overflow(number, delta, sum)) {
+    if (ckd_add(sum, number, delta)) {
         reply_error(call->reply, "increment or decrement would overflow");
         return false;
     }

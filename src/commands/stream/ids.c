@@ -1,6 +1,8 @@
 /* Reads the ids of entries from the words of a call. */
 #include "streams.h"
 
+#include <stdckdint.h>
+
 /* Redis refuses longer ones, even if they only begin with zeros. */
 #define ID_WORD_BYTES_MAX 127u
 
@@ -15,8 +17,7 @@ static bool parse_number(struct bytes text, uint64_t *number)
         return false;
     for (*number = 0; i < text.size; i++) {
         unsigned digit = (unsigned)text.data[i] - '0';
-        if (digit > 9 || __builtin_mul_overflow(*number, 10, number) ||
-            __builtin_add_overflow(*number, digit, number))
+        if (digit > 9 || ckd_mul(number, *number, 10) || ckd_add(number, *number, digit))
             return false;
     }
     return true;

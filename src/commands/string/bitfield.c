@@ -3,6 +3,8 @@
 #include "kv/commands/table.h"
 #include "kv/db/string_patch.h"
 
+#include <stdckdint.h>
+
 #define TYPE_TEXT                                                                                  \
     "Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 is."
 
@@ -130,8 +132,7 @@ static bool new_number(const struct step *step, int64_t old, int64_t *number)
     const struct field *f = &step->field;
     int64_t most = INT64_MAX >> (f->is_signed ? 64 - f->bits : 63 - f->bits);
     int64_t least = f->is_signed ? -most - 1 : 0, sum;
-    bool beyond =
-        __builtin_add_overflow(step->operation == FIELD_INCRBY ? old : 0, step->number, &sum);
+    bool beyond = ckd_add(&sum, step->operation == FIELD_INCRBY ? old : 0, step->number);
     bool above = beyond ? step->number > 0 : sum > most, below = beyond ? !above : sum < least;
     *number = sum;
     if (!above && !below)

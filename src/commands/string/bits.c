@@ -6,6 +6,7 @@
 #include "kv/db/string_patch.h"
 
 #include <inttypes.h>
+#include <stdckdint.h>
 
 /* Maximum bytes read by one BITOP: two values of the largest size, some tenths of a second. A value
  * counts as often as its key is named. */
@@ -20,10 +21,10 @@ bool command_bit_offset(struct command_call *call, size_t index, unsigned field_
     uint64_t size_max = db_config(call)->max_value_bytes;
     bool counts_fields = field_bits > 0 && word.size > 0 && word.data[0] == '#';
     int64_t number;
-    bool is_possible =
-        command_parse_integer(bytes_after(word, counts_fields), &number) && number >= 0 &&
-        !__builtin_mul_overflow(number, counts_fields ? (int64_t)field_bits : 1, &number) &&
-        (uint64_t)number / 8 < RECORD_VALUE_BYTES_MAX;
+    bool is_possible = command_parse_integer(bytes_after(word, counts_fields), &number) &&
+                       number >= 0 &&
+                       !ckd_mul(&number, number, counts_fields ? (int64_t)field_bits : 1) &&
+                       (uint64_t)number / 8 < RECORD_VALUE_BYTES_MAX;
     if (is_possible && (uint64_t)number / 8 < size_max) {
         *offset = (uint64_t)number;
         return true;
