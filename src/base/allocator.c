@@ -5,15 +5,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-static void *c_library_resize(struct allocator *allocator, void *pointer, size_t size)
+static void *c_library_resize(struct allocator *, void *pointer, size_t size)
 {
-    (void)allocator;
     return realloc(pointer, size);
 }
 
-static void c_library_release(struct allocator *allocator, void *pointer)
+static void c_library_release(struct allocator *, void *pointer)
 {
-    (void)allocator;
     free(pointer);
 }
 

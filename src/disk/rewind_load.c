@@ -90,10 +90,8 @@ static void view_close(struct disk *d, struct disk_file *file)
         rewind_close_file(f);
 }
 
-static const char *view_error_text(struct disk *d, int error)
+static const char *view_error_text(struct disk *, int)
 {
-    (void)d;
-    (void)error;
     return ""; /* rewind.reason has the text */
 }
 

@@ -148,11 +148,10 @@ bool entries_skip_known(struct link *l)
     }
 }
 
-void link_on_entries(struct link *l, struct moment now, struct frame_reader *payload)
+void link_on_entries(struct link *l, struct moment, struct frame_reader *payload)
 {
     uint64_t session = frame_read_u64(payload);
     bool begins = frame_read_u16(payload) != 0;
-    (void)now;
     if (payload->failed || !is_expected(l, session))
         return;
     if (begins)

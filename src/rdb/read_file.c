@@ -73,10 +73,8 @@ static void tell_lack(struct reading *f, const struct rdb_key *key, const char *
         f->visitor->lacks(f->visitor->sink.context, key, what, name);
 }
 
-static int ignore_record(void *context, struct record *rec)
+static int ignore_record(void *, struct record *)
 {
-    (void)context;
-    (void)rec;
     return 0;
 }
 

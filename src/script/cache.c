@@ -44,10 +44,9 @@ struct source {
     size_t next;
 };
 
-static const char *cache_read(lua_State *lua, void *context, size_t *size)
+static const char *cache_read(lua_State *, void *context, size_t *size)
 {
     struct source *source = context;
-    (void)lua;
     while (source->next < 2 && source->pieces[source->next].size == 0)
         source->next++;
     if (source->next == 2)

@@ -239,9 +239,8 @@ bool functions_find_clashes(const struct command_call *call, struct bytes list,
 
 /* --- FUNCTION DUMP --------------------------------------------------------------------------- */
 
-static bool functions_log_clashes(lua_State *lua, const struct question *q)
+static bool functions_log_clashes(lua_State *lua, const struct question *)
 {
-    (void)q;
     scripts_of(lua)->catalog.is_made = false;
     catalog_refresh(lua);
     return true;

@@ -45,10 +45,9 @@ static void pause_answer_job(const struct job *j, struct reply *reply)
 }
 
 /* If the client goes, a script that has written must still complete. */
-static void pause_close_job(struct job *j, struct session *s)
+static void pause_close_job(struct job *j, struct session *)
 {
     struct script_job *script = pause_job_of(j);
-    (void)s;
     script->session = nullptr;
     if (script->scripts == nullptr)
         pause_free_job(script);
@@ -125,9 +124,8 @@ static void pause_if_due(struct scripts *s)
     s->clients->running = running;
 }
 
-static void pause_on_count(lua_State *lua, lua_Debug *unused)
+static void pause_on_count(lua_State *lua, lua_Debug *)
 {
-    (void)unused;
     lua_sethook(lua, pause_on_count, LUA_MASKCOUNT, INSTRUCTIONS_PER_CHECK);
     pause_check(lua);
 }

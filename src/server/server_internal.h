@@ -54,10 +54,7 @@ struct server {
     char name[OPTIONS_TEXT_MAX];
 };
 
-static inline void server_keep_awake(uv_idle_t *busy)
-{
-    (void)busy;
-}
+static inline void server_keep_awake(uv_idle_t *) {}
 
 /* While it is busy, the loop does not wait for events. */
 static inline void server_set_busy(struct server *s, bool is_busy)

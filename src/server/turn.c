@@ -33,10 +33,7 @@ static void send_replies(struct server *s)
     }
 }
 
-static void server_on_alarm(uv_timer_t *alarm)
-{
-    (void)alarm;
-}
+static void server_on_alarm(uv_timer_t *) {}
 
 static void set_alarm(struct server *s)
 {

@@ -125,9 +125,8 @@ static void parse_with_config(struct bytes file, struct texts *arguments, struct
 }
 
 /* No other files than the one here. */
-static int stop_at_include(void *user, struct redis_line *line)
+static int stop_at_include(void *, struct redis_line *line)
 {
-    (void)user;
     return line->count > 0 && strcasecmp(line->words[0], "include") == 0 ? -1 : 0;
 }
 

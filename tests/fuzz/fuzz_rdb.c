@@ -14,11 +14,10 @@ enum choice { IS_FILE = 1, ALLOCATION_FAILS = 2 };
 #define BYTES_FOR_EACH 1000u
 #define BYTES_AT_LEAST (2u << 20)
 
-static int take_record(void *context, struct record *rec)
+static int take_record(void *, struct record *rec)
 {
     static const uint8_t position[POSITION_BYTES];
     struct record decoded;
-    (void)context;
     rec->key = bytes_text("key");
     rec->stamp = rec->origin = 1;
     if (rec->kind == RECORD_ITEM)
@@ -45,16 +44,14 @@ static int64_t read_piece(void *context, uint8_t *at, size_t room)
     return (int64_t)size;
 }
 
-static void take_fact(void *context, struct bytes name, struct bytes value)
+static void take_fact(void *, struct bytes name, struct bytes value)
 {
-    (void)context;
     free(fuzz_copy(name));
     free(fuzz_copy(value));
 }
 
-static int take_key(void *context, const struct rdb_key *key)
+static int take_key(void *, const struct rdb_key *key)
 {
-    (void)context;
     CHECK(key->name.size <= RECORD_KEY_BYTES_MAX && key->expires_ms <= RECORD_EXPIRES_MAX);
     return 0;
 }

@@ -252,9 +252,8 @@ static void seed_disks(void)
     stored_close(&t);
 }
 
-static bool note_setup(const void *clients, struct record *rec, struct buffer *text)
+static bool note_setup(const void *, struct record *rec, struct buffer *text)
 {
-    (void)clients;
     buffer_append_text(text, SETUP_INSTALLATION ":1\ntimeout:9\n");
     *rec = setup_record(buffer_bytes(text), bytes_text(""));
     return true;

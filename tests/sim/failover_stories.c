@@ -290,33 +290,28 @@ static void outlive(struct sim *s, void (*fault)(struct sim *, struct sim_node *
     }
 }
 
-static void tell_crash(struct sim *s, struct sim_node *leader)
+static void tell_crash(struct sim *s, struct sim_node *)
 {
-    (void)leader;
     outlive(s, crash);
 }
 
-static void tell_stop(struct sim *s, struct sim_node *leader)
+static void tell_stop(struct sim *s, struct sim_node *)
 {
-    (void)leader;
     outlive(s, stop);
 }
 
-static void tell_handover(struct sim *s, struct sim_node *leader)
+static void tell_handover(struct sim *s, struct sim_node *)
 {
-    (void)leader;
     outlive(s, hand_over);
 }
 
-static void tell_cut_off(struct sim *s, struct sim_node *leader)
+static void tell_cut_off(struct sim *s, struct sim_node *)
 {
-    (void)leader;
     outlive(s, cut_off);
 }
 
-static void tell_chain(struct sim *s, struct sim_node *leader)
+static void tell_chain(struct sim *s, struct sim_node *)
 {
-    (void)leader;
     outlive(s, crash_twice);
 }
 
@@ -549,16 +544,14 @@ static void risk(struct sim *s, uint32_t asks, bool is_tame)
     }
 }
 
-static void tell_everything(struct sim *s, struct sim_node *leader)
+static void tell_everything(struct sim *s, struct sim_node *)
 {
-    (void)leader;
     risk(s, ALL_ASKS & ~LONG_ASKS, false);
 }
 
 /* Rule 3. */
-static void tell_transactions(struct sim *s, struct sim_node *leader)
+static void tell_transactions(struct sim *s, struct sim_node *)
 {
-    (void)leader;
     risk(s, ASK_BIT(TRANSACTION) | ASK_BIT(WATCH) | ASK_BIT(READ) | ASK_BIT(SKIP), false);
 }
 
@@ -783,15 +776,13 @@ static bool all_are_relayed(struct sim *s)
     return gateways_relay(s, 0) != nullptr && gateways_relay(s, GATEWAYS - 1) != nullptr;
 }
 
-static void crash_relay(struct sim *s, struct sim_node *leader)
+static void crash_relay(struct sim *s, struct sim_node *)
 {
-    (void)leader;
     operator_restart(s, gateways_relay(s, 0), MEMORY_KILL, 3000);
 }
 
-static void stop_relay(struct sim *s, struct sim_node *leader)
+static void stop_relay(struct sim *s, struct sim_node *)
 {
-    (void)leader;
     let_close(s, gateways_relay(s, 0));
     operator_stop(s, gateways_relay(s, 0), false);
 }
@@ -802,9 +793,8 @@ static void reset_link_of_relay(struct sim *s, struct sim_node *leader)
 }
 
 /* Rule 7: the direct way overtakes the last requests of the relay. */
-static void overtake_relay(struct sim *s, struct sim_node *leader)
+static void overtake_relay(struct sim *s, struct sim_node *)
 {
-    (void)leader;
     gateways_heal(s);
     for (uint32_t i = 0; i < GATEWAYS; i++)
         gateways_strand(s, i, REPLY_MS);

@@ -190,9 +190,8 @@ static void run_del(struct model_call *c, char **w)
     clear(c, w[1]);
 }
 
-static void run_flushdb(struct model_call *c, char **w)
+static void run_flushdb(struct model_call *c, char **)
 {
-    (void)w;
     for (uint32_t key = 0; key < MODEL_KEYS; key++)
         clear(c, model_keys[key]);
     say_word(c, "OK");
@@ -376,16 +375,14 @@ static void run_library(struct model_call *c, char **w)
     say_word(c, w[1]);
 }
 
-static void run_function_flush(struct model_call *c, char **w)
+static void run_function_flush(struct model_call *c, char **)
 {
-    (void)w;
     c->model->version = 0;
     say_word(c, "OK");
 }
 
-static void run_fcall(struct model_call *c, char **w)
+static void run_fcall(struct model_call *c, char **)
 {
-    (void)w;
     if (c->model->version == 0)
         say_word(c, "ERR Function not found");
     else

@@ -476,10 +476,9 @@ static void tell_leadership_transfer(struct sim *s, struct sim_node *leader)
 }
 
 /* --forget-after: a minority is away for long, and then one more node changes to its side. */
-static void tell_away(struct sim *s, struct sim_node *leader)
+static void tell_away(struct sim *s, struct sim_node *)
 {
     uint32_t first = leader_draw(s, s->size), count = (s->size - 1) / 2;
-    (void)leader;
     for (uint32_t away = count; away <= count + 1; away++) {
         sim_tell(s, "network: %u nodes from %s on are cut off", away, s->nodes[first].name);
         for (uint32_t i = 0; i < s->size; i++) {

@@ -127,9 +127,8 @@ struct tally {
 /* A crash or a failed CHECK ends the simulator, which must still name the seed. */
 static char last_words[80];
 
-static void on_abort(int number)
+static void on_abort(int)
 {
-    (void)number;
     _exit(write(STDOUT_FILENO, last_words, strlen(last_words)) < 0 ? 2 : 1);
 }
 

@@ -56,10 +56,9 @@ static void forget(struct sim *s, struct sim_node *at, struct sim_node *gone)
 }
 
 /* Rule 3: five nodes become three, and then two of them are gone for good. The last one still has the old option. */
-static void tell_shrunk(struct sim *s, struct sim_node *leader)
+static void tell_shrunk(struct sim *s, struct sim_node *)
 {
     struct sim_node *last = &s->nodes[0];
-    (void)leader;
     last->node->replica.config.bootstrap_expect = 5;
     for (uint32_t i = 3; i < 5; i++) {
         forget(s, last, &s->nodes[i]);

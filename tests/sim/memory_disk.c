@@ -228,9 +228,8 @@ static void disk_close(struct disk *disk, struct disk_file *handle)
     close_handle(memory_of(disk), handle);
 }
 
-static const char *disk_error_text(struct disk *disk, int error)
+static const char *disk_error_text(struct disk *, int error)
 {
-    (void)disk;
     return error == -ENOSPC ? "no space" : error == -ENOMEM ? "no memory" : "an error";
 }
 

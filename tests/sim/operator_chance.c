@@ -110,9 +110,8 @@ static void do_failover(struct sim *s, struct sim_node *n)
     operator_send(s, n, "FAILOVER", "");
 }
 
-static void do_mend(struct sim *s, struct sim_node *n)
+static void do_mend(struct sim *s, struct sim_node *)
 {
-    (void)n;
     operator_mend(s);
     operator_tidy(s);
 }

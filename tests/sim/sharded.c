@@ -165,9 +165,8 @@ static void operate(struct sim *s, struct layout *l)
 
 /* --- the beginning and the end --------------------------------------------------------------- */
 
-static bool maps_are_stored(struct sim *s, const void *context)
+static bool maps_are_stored(struct sim *s, const void *)
 {
-    (void)context;
     for (uint32_t shard = 0; shard < SIM_SHARDS; shard++) {
         const struct sim_node *n = sharded_leader(s, shard);
         if (s->sharded->shards[shard].runs &&

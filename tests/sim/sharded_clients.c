@@ -505,9 +505,8 @@ void sharded_clients_open(struct sim *s)
     }
 }
 
-static bool all_are_idle(struct sim *s, const void *context)
+static bool all_are_idle(struct sim *s, const void *)
 {
-    (void)context;
     for (uint32_t i = 0; i < CLIENTS; i++) {
         if (s->sharded->clients->list[i].task != TASK_NONE)
             return false;

@@ -42,10 +42,9 @@ struct gateway_shard *sharded_gateway_port(const struct sim *s, uint32_t port)
     return find_port(sharded_gateway(s), port);
 }
 
-static uint16_t open_port(struct gateway_shards *shards, struct gateway_shard *shard, uint16_t wish)
+static uint16_t open_port(struct gateway_shards *shards, struct gateway_shard *, uint16_t wish)
 {
     uint16_t port = GATEWAY_PORT;
-    (void)shard;
     if (wish != 0)
         return find_port(shards, wish) == nullptr ? wish : 0;
     while (find_port(shards, port) != nullptr)

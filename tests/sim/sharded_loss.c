@@ -34,10 +34,9 @@ static void back_up(struct sim *s, struct sim_node *n, struct buffer *backup)
     dump_end(&dump);
 }
 
-static bool has_answer(struct sim *s, const void *line)
+static bool has_answer(struct sim *, const void *line)
 {
     const struct line *l = line;
-    (void)s;
     return !l->has_session || buffer_size(&l->down.bytes) > 0;
 }
 

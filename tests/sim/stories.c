@@ -165,18 +165,16 @@ static void block(struct sim *s, uint32_t a, bool blocked)
 /* --- an older record is in a delta while its delete is confirmed by all --------------------- */
 
 /* What role 0 writes reaches all but role 1 before role 0 ends. */
-static bool overtaken_begin(struct sim *s, struct story *t)
+static bool overtaken_begin(struct sim *s, struct story *)
 {
-    (void)t;
     if (s->size < 4 || !is_calm(s))
         return false;
     network_stand(s, role(s, 0)->index, role(s, 1)->index, false, true);
     return write(s, role(s, 0));
 }
 
-static bool overtaken_end_origin(struct sim *s, struct story *t)
+static bool overtaken_end_origin(struct sim *s, struct story *)
 {
-    (void)t;
     if (!all_hold_but(s, role(s, 1)))
         return false;
     network_reset(s, role(s, 0)->index, role(s, 1)->index);
@@ -235,25 +233,22 @@ static bool wait_until_due(struct sim *s, struct story *t)
 
 /* --- a third node, served by one that has not held the tombstones itself ------------------- */
 
-static bool third_begin(struct sim *s, struct story *t)
+static bool third_begin(struct sim *s, struct story *)
 {
-    (void)t;
     return is_calm(s) && write(s, role(s, 0));
 }
 
-static bool third_leave(struct sim *s, struct story *t)
+static bool third_leave(struct sim *s, struct story *)
 {
-    (void)t;
     if (!all_hold_but(s, nullptr) || !delete (s, role(s, 0)))
         return false;
     block(s, role(s, 2)->index, true);
     return true;
 }
 
-static bool third_forget(struct sim *s, struct story *t)
+static bool third_forget(struct sim *s, struct story *)
 {
     const char *name = role(s, 2)->name;
-    (void)t;
     for (uint32_t i = 0; i < s->size; i++) {
         const struct node *n = s->nodes[i].node;
         const struct member *m =
@@ -269,9 +264,8 @@ static bool third_forget(struct sim *s, struct story *t)
     return true;
 }
 
-static bool third_restart(struct sim *s, struct story *t)
+static bool third_restart(struct sim *s, struct story *)
 {
-    (void)t;
     for (uint32_t i = 0; i < s->size; i++) {
         if (&s->nodes[i] != role(s, 2) && !lacks(s, &s->nodes[i]))
             return false;
@@ -280,9 +274,8 @@ static bool third_restart(struct sim *s, struct story *t)
     return true;
 }
 
-static bool third_meet(struct sim *s, struct story *t)
+static bool third_meet(struct sim *s, struct story *)
 {
-    (void)t;
     if (!covers_delete(s, role(s, 1)))
         return false;
     uint32_t a = role(s, 1)->index, b = role(s, 2)->index;
@@ -291,35 +284,31 @@ static bool third_meet(struct sim *s, struct story *t)
     return true;
 }
 
-static bool third_end(struct sim *s, struct story *t)
+static bool third_end(struct sim *s, struct story *)
 {
-    (void)t;
     return covers_delete(s, role(s, 2));
 }
 
 /* --- a deleted record arrives by another link while a delta is received --------------------- */
 
-static bool late_begin(struct sim *s, struct story *t)
+static bool late_begin(struct sim *s, struct story *)
 {
-    (void)t;
     if (!is_calm(s))
         return false;
     network_stand(s, role(s, 0)->index, role(s, 1)->index, false, true);
     return write(s, role(s, 0));
 }
 
-static bool late_delete(struct sim *s, struct story *t)
+static bool late_delete(struct sim *s, struct story *)
 {
-    (void)t;
     if (!delete (s, role(s, 2)))
         return false;
     network_stand(s, role(s, 2)->index, role(s, 1)->index, false, true);
     return true;
 }
 
-static bool late_interrupt(struct sim *s, struct story *t)
+static bool late_interrupt(struct sim *s, struct story *)
 {
-    (void)t;
     if (!lacks(s, role(s, 2)))
         return false;
     interrupt(s, role(s, 2), role(s, 1));
@@ -339,9 +328,8 @@ static bool late_arrive(struct sim *s, struct story *t)
 
 /* --- tombstones go by force while a delta is served ----------------------------------------- */
 
-static bool forced_delete(struct sim *s, struct story *t)
+static bool forced_delete(struct sim *s, struct story *)
 {
-    (void)t;
     if (!all_hold_but(s, nullptr))
         return false;
     network_stand(s, role(s, 0)->index, role(s, 1)->index, false, true);
@@ -373,10 +361,9 @@ static bool walked_snapshot(struct sim *s, struct story *t)
     return true;
 }
 
-static bool walked_arrive(struct sim *s, struct story *t)
+static bool walked_arrive(struct sim *s, struct story *)
 {
     const struct storage *storage = role(s, 1)->disk.storage;
-    (void)t;
     if (storage == nullptr || storage->snapshot.dump.stage != DUMP_FILE_WRITING ||
         !storage->snapshot.dump.dump.begun)
         return false;
@@ -544,9 +531,8 @@ static bool together_die(struct sim *s, struct story *t)
 }
 
 /* What each of them has when it is ready, the checker looks at. */
-static bool together_ready(struct sim *s, struct story *t)
+static bool together_ready(struct sim *s, struct story *)
 {
-    (void)t;
     for (uint32_t i = 0; i < s->size; i++) {
         if (s->nodes[i].node == nullptr || s->nodes[i].node->replica.joining)
             return false;
@@ -557,9 +543,8 @@ static bool together_ready(struct sim *s, struct story *t)
 /* --- an EXPIRE from before a delete is on its way while its node confirms the delete ---------- */
 
 /* Role 1 gets the delete late. */
-static bool confirmed_delete(struct sim *s, struct story *t)
+static bool confirmed_delete(struct sim *s, struct story *)
 {
-    (void)t;
     if (!all_hold_but(s, nullptr))
         return false;
     network_stand(s, role(s, 0)->index, role(s, 1)->index, false, true);
@@ -683,9 +668,8 @@ static bool image_return(struct sim *s, struct story *t)
 
 /* --- a PERSIST from before an expiry is on its way when the key expires ----------------------- */
 
-static bool hidden_begin(struct sim *s, struct story *t)
+static bool hidden_begin(struct sim *s, struct story *)
 {
-    (void)t;
     return is_calm(s) && parts_command(s, role(s, 0), "INCRBY n0 1", 1);
 }
 
@@ -877,9 +861,8 @@ static bool is_written_to_disk(const struct sim *s, const struct story *t)
 }
 
 /* The new run has written nothing, so the second node gets its stream from the beginning, and the data by a delta. */
-static bool witness_restart(struct sim *s, struct story *t)
+static bool witness_restart(struct sim *s, struct story *)
 {
-    (void)t;
     stop_for(s, &s->nodes[0], RESTART_MS);
     stop_for(s, &s->nodes[1], RESTART_MS);
     s->bytes_per_s[0][1] = LINK_FRAME_BYTES;
@@ -1033,10 +1016,9 @@ static uint32_t hollow_key(char key[24])
     return partition;
 }
 
-static bool hollow_write(struct sim *s, struct story *t)
+static bool hollow_write(struct sim *s, struct story *)
 {
     char key[24];
-    (void)t;
     if (!is_calm(s))
         return false;
     hollow_key(key);
@@ -1045,10 +1027,9 @@ static bool hollow_write(struct sim *s, struct story *t)
     return true;
 }
 
-static bool hollow_snapshot(struct sim *s, struct story *t)
+static bool hollow_snapshot(struct sim *s, struct story *)
 {
     struct storage *storage = role(s, 0)->disk.storage;
-    (void)t;
     return storage != nullptr && storage_snapshot(storage) == 0;
 }
 

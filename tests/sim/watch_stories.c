@@ -251,9 +251,8 @@ static void change_others_outside_log(struct sim *s)
     end_watches(s, &w, false);
 }
 
-static void tell_watches(struct sim *s, struct sim_node *leader)
+static void tell_watches(struct sim *s, struct sim_node *)
 {
-    (void)leader;
     change_long_before(s);
     change_unheard(s, crash);
     change_in_vain(s);
@@ -262,9 +261,8 @@ static void tell_watches(struct sim *s, struct sim_node *leader)
     change_others_outside_log(s);
 }
 
-static void tell_watches_in_chain(struct sim *s, struct sim_node *leader)
+static void tell_watches_in_chain(struct sim *s, struct sim_node *)
 {
-    (void)leader;
     change_unheard(s, crash_twice);
     change_unheard(s, crash_twice);
 }
@@ -328,9 +326,8 @@ static void undo_in_log(struct sim *s, uint32_t database, const char *removal)
     end_watches(s, &w, true);
 }
 
-static void tell_watches_in_doubt(struct sim *s, struct sim_node *leader)
+static void tell_watches_in_doubt(struct sim *s, struct sim_node *)
 {
-    (void)leader;
     for (uint32_t round = 0; round < 3; round++) {
         change_outside_log(s);
         change_forgotten(s);

@@ -66,10 +66,9 @@ struct rig_wire *rig_leader_wire(struct rig *r)
 
 /* --- carriers -------------------------------------------------------------------------------- */
 
-static void write_addresses(void *owner, const struct session *s, char *theirs, char *ours,
+static void write_addresses(void *owner, const struct session *, char *theirs, char *ours,
                             size_t size)
 {
-    (void)s;
     snprintf(theirs, size, RIG_IP ":4000");
     snprintf(ours, size, "%s:%u", ((const struct pair_node *)owner)->host, RIG_PORT);
 }

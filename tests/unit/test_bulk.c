@@ -8,11 +8,8 @@
 /* Each record repeats it, so few elements are a bulk. */
 #define NAME_BYTES 600
 
-static bool has_no_room(void *owner, uint64_t bytes, uint64_t limit_bytes)
+static bool has_no_room(void *, uint64_t, uint64_t)
 {
-    (void)owner;
-    (void)bytes;
-    (void)limit_bytes;
     return false;
 }
 
@@ -129,11 +126,9 @@ CLIENT_TEST(bulk_adds_up_the_small_writes_of_a_request)
     assert_non_null(strstr(repeat(p, "'SET',k,i"), "-OOM this script"));
 }
 
-static bool has_room_until_a_write(void *owner, uint64_t bytes, uint64_t limit_bytes)
+static bool has_room_until_a_write(void *owner, uint64_t, uint64_t)
 {
     const struct replica *r = owner;
-    (void)bytes;
-    (void)limit_bytes;
     return r->request.records == 0;
 }
 

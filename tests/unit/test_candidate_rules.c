@@ -209,11 +209,8 @@ PAIR_TEST(3, leader_rule_3_a_candidate_refuses_a_vector_from_the_future)
     assert_null(scene_link_to(&s, C));
 }
 
-static void *refuse_memory(struct allocator *allocator, void *pointer, size_t size)
+static void *refuse_memory(struct allocator *, void *, size_t)
 {
-    (void)allocator;
-    (void)pointer;
-    (void)size;
     return nullptr;
 }
 

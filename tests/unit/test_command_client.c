@@ -2,10 +2,8 @@
 #include "client.h"
 
 /* Addresses as a shell would tell them: by the session's number. */
-static void tell_addresses(void *owner, const struct session *s, char *theirs, char *ours,
-                           size_t size)
+static void tell_addresses(void *, const struct session *s, char *theirs, char *ours, size_t size)
 {
-    (void)owner;
     snprintf(theirs, size, "10.0.0.9:%u", (unsigned)s->id);
     snprintf(ours, size, "10.0.0.1:8080");
 }

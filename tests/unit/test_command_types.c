@@ -176,10 +176,7 @@ static bool still_runs(struct pair *p, const char *key, void (*change)(struct pa
     return strcmp(client_send(p, "EXEC"), "*-1") != 0;
 }
 
-static void change_nothing(struct pair *p)
-{
-    (void)p;
-}
+static void change_nothing(struct pair *) {}
 
 static void change_a_field(struct pair *p)
 {

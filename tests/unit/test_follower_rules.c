@@ -184,10 +184,8 @@ PAIR_TEST(3, leader_rule_5_a_snapshot_keeps_the_promise_the_voters_and_the_tail)
     assert_int_equal(store_live_count(s.replica->store), 0);
 }
 
-static int refuse_record(void *owner, const struct record *rec)
+static int refuse_record(void *, const struct record *)
 {
-    (void)owner;
-    (void)rec;
     return -1;
 }
 

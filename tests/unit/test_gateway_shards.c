@@ -16,10 +16,9 @@ struct hall {
     bool has_no_ports; /* all are taken */
 };
 
-static uint16_t open_port(struct gateway_shards *s, struct gateway_shard *shard, uint16_t wish)
+static uint16_t open_port(struct gateway_shards *s, struct gateway_shard *, uint16_t wish)
 {
     uint16_t greatest = 0;
-    (void)shard;
     for (uint32_t i = 0; i < s->count; i++)
         greatest = s->list[i].port > greatest ? s->list[i].port : greatest;
     if (container_of(s, struct hall, s)->has_no_ports)

@@ -11,17 +11,15 @@ static struct failing_allocator allocator;
 static struct buffer scratch;
 static struct bytes words[LINE_WORDS_MAX];
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     failing_allocator_init(&allocator);
     buffer_init(&scratch, &allocator.allocator);
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     buffer_close(&scratch);
     return allocator.live != 0;
 }

@@ -24,10 +24,7 @@ struct end {
     uv_sem_t waits; /* posted when it waits for a message for the first time */
 };
 
-static void on_idle(uv_idle_t *idle)
-{
-    (void)idle;
-}
+static void on_idle(uv_idle_t *) {}
 
 /* The size of message `number`: a few are long, so that batches are handed over early. */
 static size_t size_of(ssize_t number)

@@ -5,9 +5,8 @@
 
 static struct notices notices;
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     memset(&notices, 0, sizeof notices);
     return 0;
 }

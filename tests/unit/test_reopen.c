@@ -107,9 +107,8 @@ PAIR_TEST(3, reopen_wakes_a_local_client_that_has_not_seen_the_tail)
     end_with_count(&v, "1");
 }
 
-static void *refuse_memory(struct allocator *allocator, void *pointer, size_t size)
+static void *refuse_memory(struct allocator *, void *, size_t)
 {
-    (void)allocator, (void)pointer, (void)size;
     return nullptr;
 }
 

@@ -10,10 +10,8 @@ static uint64_t slow_clock(void *owner)
     return *(uint64_t *)owner += 250000;
 }
 
-static void addresses(void *owner, const struct session *s, char *theirs, char *ours, size_t size)
+static void addresses(void *, const struct session *, char *theirs, char *ours, size_t size)
 {
-    (void)owner;
-    (void)s;
     snprintf(theirs, size, "client");
     snprintf(ours, size, "node");
 }

@@ -98,9 +98,8 @@ TEST(gap_ends_the_journal_of_a_copy)
     for_each_gap(start_copy);
 }
 
-static void start_original(struct stored *t, uint32_t count)
+static void start_original(struct stored *t, uint32_t)
 {
-    (void)count;
     assert_is_damaged(t);
 }
 
@@ -109,9 +108,8 @@ TEST(gap_is_damage_in_an_original)
     for_each_gap(start_original);
 }
 
-static void salvage_copy(struct stored *t, uint32_t count)
+static void salvage_copy(struct stored *t, uint32_t)
 {
-    (void)count;
     t->disk.disk.may_have_gap = t->config.salvage = true;
     assert_int_equal(stored_start(t), 0);
     assert_true(restarting_has(t, "key3"));

@@ -294,10 +294,8 @@ TEST(storage_history_removes_a_file_later_if_the_first_try_fails)
     stored_close(&t);
 }
 
-static int refuse_listing(struct disk *disk, struct buffer *files)
+static int refuse_listing(struct disk *, struct buffer *)
 {
-    (void)disk;
-    (void)files;
     return -EIO;
 }
 
@@ -759,9 +757,8 @@ TEST(storage_history_compares_flushes_by_bytes_and_does_not_add_up_small_ones)
     stored_close(&t);
 }
 
-static enum history_lock answer_locked(struct disk *disk)
+static enum history_lock answer_locked(struct disk *)
 {
-    (void)disk;
     return HISTORY_LOCKED;
 }
 

@@ -12,9 +12,8 @@
 
 static char keys[KEYS_MAX][16];
 
-static int make_keys(void **state)
+static int make_keys(void **)
 {
-    (void)state;
     if (keys[0][0] == 0)
         records_keys_of_partition(PARTITION, keys, KEYS_MAX);
     return 0;

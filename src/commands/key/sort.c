@@ -376,9 +376,8 @@ static void reply_result(struct sorting *s)
     }
 }
 
-static bool add_to_copies(struct sorting *s, void *context, struct bytes value)
+static bool add_to_copies(struct sorting *, void *context, struct bytes value)
 {
-    (void)s;
     db_copies_add(context, value, 0);
     return !buffer_failed(context);
 }

@@ -7,10 +7,8 @@
 #include "kv/client/waits.h"
 #include "kv/commands/table.h"
 
-static void count_sample(void *count, const struct call_sample *sample, struct call_load load)
+static void count_sample(void *count, const struct call_sample *, struct call_load)
 {
-    (void)sample;
-    (void)load;
     ++*(uint64_t *)count;
 }
 

@@ -110,9 +110,8 @@ static void metrics_print_commands(const struct facts *f)
 
 /* --- peers ---------------------------------------------------------------------------------- */
 
-static double metrics_is_linked(const struct facts *f, const struct member *m)
+static double metrics_is_linked(const struct facts *, const struct member *m)
 {
-    (void)f;
     return mesh_is_linked(m);
 }
 
@@ -127,39 +126,33 @@ static double lag_records(const struct facts *f, const struct member *m)
     return (double)mesh_lag_records(f->clients->mesh, m, &all);
 }
 
-static double queued_bytes(const struct facts *f, const struct member *m)
+static double queued_bytes(const struct facts *, const struct member *m)
 {
-    (void)f;
     return m->sender == nullptr ? 0 : (double)link_queued_bytes(m->sender);
 }
 
-static double clock_offset_s(const struct facts *f, const struct member *m)
+static double clock_offset_s(const struct facts *, const struct member *m)
 {
-    (void)f;
     return (double)m->clock_difference_ms / 1000;
 }
 
-static double round_trip_s(const struct facts *f, const struct member *m)
+static double round_trip_s(const struct facts *, const struct member *m)
 {
-    (void)f;
     return (double)distance_round_trip_ms(m) / 1000;
 }
 
-static double is_compressed(const struct facts *f, const struct member *m)
+static double is_compressed(const struct facts *, const struct member *m)
 {
-    (void)f;
     return m->sender != nullptr && compression_is_on(m->sender);
 }
 
-static double sent_bytes(const struct facts *f, const struct member *m)
+static double sent_bytes(const struct facts *, const struct member *m)
 {
-    (void)f;
     return (double)m->sent_bytes;
 }
 
-static double received_bytes(const struct facts *f, const struct member *m)
+static double received_bytes(const struct facts *, const struct member *m)
 {
-    (void)f;
     return (double)m->received_bytes;
 }
 

@@ -22,9 +22,8 @@ static bool claims_find_word(const struct command_call *call, size_t first, cons
     return false;
 }
 
-bool claims_always(const struct command_call *call)
+bool claims_always(const struct command_call *)
 {
-    (void)call;
     return true;
 }
 

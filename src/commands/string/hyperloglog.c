@@ -28,9 +28,8 @@ static void cmd_pfmerge(struct command_call *call)
 }
 
 /* Redis stores the estimate in the key, so its PFCOUNT waits in a pause of writes. */
-static bool pfcount_may_write(const struct command_call *call)
+static bool pfcount_may_write(const struct command_call *)
 {
-    (void)call;
     return true;
 }
 

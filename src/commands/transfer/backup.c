@@ -12,10 +12,9 @@ struct backup {
     struct dump dump;
 };
 
-static void send(struct job *j, struct session *s, struct moment now)
+static void send(struct job *j, struct session *s, struct moment)
 {
     struct backup *b = container_of(j, struct backup, job);
-    (void)now;
     j->done = !dump_read(&b->dump, BACKUP_TURN_BYTES / s->clients->backups, &s->out);
     s->closing = s->closing || j->done;
 }
@@ -28,11 +27,8 @@ static void backup_close_job(struct job *j, struct session *s)
     allocator_free(s->clients->replica->allocator, b);
 }
 
-size_t backup_ignore_input(struct job *j, struct session *s, struct moment now, struct bytes from)
+size_t backup_ignore_input(struct job *, struct session *, struct moment, struct bytes from)
 {
-    (void)j;
-    (void)s;
-    (void)now;
     return from.size;
 }
 

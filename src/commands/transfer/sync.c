@@ -73,9 +73,8 @@ static void sync_step(struct job *j, struct session *s, struct moment now)
         feed_converter(y, s->clients);
 }
 
-static void sync_answer(const struct job *j, struct reply *reply)
+static void sync_answer(const struct job *, struct reply *reply)
 {
-    (void)j;
     reply_error(reply, "the process that writes the dump has ended early; it may have run out of "
                        "memory");
 }

@@ -149,9 +149,8 @@ bool xstate_is_valid(struct bytes name, const struct bytes *value)
     return name.size == 0 && (value == nullptr || value->size == XSTATE_BYTES);
 }
 
-bool xgroup_is_valid(struct bytes name, const struct bytes *value)
+bool xgroup_is_valid(struct bytes, const struct bytes *value)
 {
-    (void)name;
     return value == nullptr || value->size == XGROUP_BYTES;
 }
 

@@ -84,12 +84,11 @@ static bool ensure_decoder(struct compression *c)
     return true;
 }
 
-void link_on_compressed(struct link *l, struct moment now, struct frame_reader *payload)
+void link_on_compressed(struct link *l, struct moment, struct frame_reader *payload)
 {
     struct compression *c = &l->compression;
     const size_t room = COMPRESSION_PIECE_BYTES + 1; /* shows a piece that is too large */
     ZSTD_inBuffer from = {payload->rest.data, payload->rest.size, 0};
-    (void)now;
     /* The decoders for the formats before zstd 1.0 ignore the limit of the window. */
     if (c->decoder == nullptr && frame_read_u32(payload) != ZSTD_MAGICNUMBER) {
         payload->failed = true;

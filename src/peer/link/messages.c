@@ -131,12 +131,11 @@ bool messages_step(struct link *l)
 
 /* --- receiving ------------------------------------------------------------------------------- */
 
-void link_on_subscribers(struct link *l, struct moment now, struct frame_reader *payload)
+void link_on_subscribers(struct link *l, struct moment, struct frame_reader *payload)
 {
     uint16_t kind = frame_read_u16(payload);
     uint32_t clients = frame_read_u32(payload);
     struct bytes name = frame_read_text(payload);
-    (void)now;
     payload->failed = payload->failed || kind >= TOPIC_KINDS || payload->rest.size > 0;
     if (payload->failed)
         return;
@@ -181,10 +180,9 @@ static struct message read_message(struct frame_reader *from)
                             (kind & MESSAGE_OF_LOG) != 0};
 }
 
-void link_on_message(struct link *l, struct moment now, struct frame_reader *payload)
+void link_on_message(struct link *l, struct moment, struct frame_reader *payload)
 {
     struct message m = read_message(payload);
-    (void)now;
     payload->failed = payload->failed || (m.kind != TOPIC_CHANNEL && m.kind != TOPIC_SHARD);
     if (!payload->failed && !messages_add_arrived(l->mesh, &m))
         link_fail(l, "out of memory");

@@ -64,13 +64,12 @@ void script_copies_begin(struct link *l)
 
 /* --- receiving ------------------------------------------------------------------------------- */
 
-void link_on_script(struct link *l, struct moment now, struct frame_reader *payload)
+void link_on_script(struct link *l, struct moment, struct frame_reader *payload)
 {
     struct script_copies *copies = &l->mesh->scripts;
     uint64_t flushes = frame_read_u64(payload);
     bool has_copy = payload->rest.size > 0;
     uint16_t shelf = has_copy ? frame_read_u16(payload) : 0;
-    (void)now;
     payload->failed = payload->failed || shelf >= SCRIPT_SHELVES ||
                       (has_copy && payload->rest.size < SCRIPT_COPY_SHA_BYTES);
     if (payload->failed || flushes < copies->flushes)

@@ -10,9 +10,8 @@ void link_open_gap(struct link *l)
     l->pending_after = l->pending_through = 0;
 }
 
-void link_on_gap(struct link *l, struct moment now, struct frame_reader *payload)
+void link_on_gap(struct link *l, struct moment, struct frame_reader *payload)
 {
-    (void)now;
     l->floor = frame_read_u64(payload);
     buffer_close(&l->unfinished);
     link_open_gap(l);
@@ -78,9 +77,8 @@ void link_on_records(struct link *l, struct moment now, struct frame_reader *pay
         link_fail(l, LINK_VECTOR_FULL);
 }
 
-void link_on_ack_wanted(struct link *l, struct moment now, struct frame_reader *payload)
+void link_on_ack_wanted(struct link *l, struct moment now, struct frame_reader *)
 {
-    (void)payload;
     /* If the last heartbeat has confirmed everything, the confirmation is on its way. */
     if (!vector_covers_vector(&l->told, &l->replica->vector))
         link_send_heartbeat(l, now);
@@ -99,10 +97,9 @@ void link_close_gap(struct link *l)
         link_fail(l, LINK_VECTOR_FULL);
 }
 
-void link_on_digest(struct link *l, struct moment now, struct frame_reader *payload)
+void link_on_digest(struct link *l, struct moment, struct frame_reader *payload)
 {
     struct link_scrub *s = &l->scrub;
-    (void)now;
     for (uint32_t g = 0; g < STORE_GROUPS; g++)
         s->told[g] = frame_read_u64(payload);
     /* After a flush or a late DEL, digests differ until all nodes have removed what it has ended. */

@@ -14,10 +14,9 @@ static void send_gap(struct link *l)
     l->in_request = false;
 }
 
-void link_on_stream(struct link *l, struct moment now, struct frame_reader *payload)
+void link_on_stream(struct link *l, struct moment, struct frame_reader *payload)
 {
     uint64_t after = frame_read_u64(payload);
-    (void)now;
     l->state = LINK_LIVE;
     if (!backlog_seek(&l->replica->backlog, after, &l->reader))
         send_gap(l);

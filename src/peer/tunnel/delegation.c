@@ -20,19 +20,17 @@ static bool goes_on(struct link *l, int outcome)
     return outcome == 0;
 }
 
-void link_on_tunnel_open(struct link *l, struct moment now, struct frame_reader *payload)
+void link_on_tunnel_open(struct link *l, struct moment, struct frame_reader *payload)
 {
     struct tunnel *t;
     int error = tunnels_read_open(&l->tunnels, payload, &t);
-    (void)now;
     payload->failed = error == -EBADMSG;
     if (!payload->failed)
         goes_on(l, error);
 }
 
-void link_on_progress(struct link *l, struct moment now, struct frame_reader *payload)
+void link_on_progress(struct link *l, struct moment, struct frame_reader *payload)
 {
-    (void)now;
     payload->failed = tunnels_read_progress(&l->tunnels, payload) != 0;
 }
 
@@ -89,13 +87,12 @@ static void tunnel_hold(struct link *l, struct tunnel *t, struct bytes frame)
 }
 
 /* A delegated reply takes the place of a round: this node confirms the leader, and notes its clock. */
-void link_on_tunnel(struct link *l, struct moment now, struct frame_reader *payload)
+void link_on_tunnel(struct link *l, struct moment, struct frame_reader *payload)
 {
     struct election *e = &l->mesh->election;
     struct tunnel *t = tunnel_find(&l->tunnels, frame_read_u64(payload));
     struct bytes rest = payload->rest;
     struct tunnel_frame f = tunnel_read_frame(payload);
-    (void)now;
     if (t == nullptr || payload->failed)
         return; /* this end has closed it meanwhile */
     if (f.condition.term != 0 && f.condition.term != l->replica->log.now.promised) {

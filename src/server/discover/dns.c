@@ -31,12 +31,10 @@ static void take_status(struct dns *dns, int status)
     dns->answered = true;
 }
 
-static void on_records(void *user, int status, int timeouts, unsigned char *answer,
-                       int answer_bytes)
+static void on_records(void *user, int status, int, unsigned char *answer, int answer_bytes)
 {
     struct dns *dns = user;
     struct ares_srv_reply *records = nullptr;
-    (void)timeouts;
     if (status == ARES_EDESTRUCTION)
         return;
     if (status == ARES_SUCCESS)

@@ -103,20 +103,17 @@ static void etcd_on_ready(struct watches *w, int socket, bool readable, bool wri
          (readable ? CURL_CSELECT_IN : 0) | (writable ? CURL_CSELECT_OUT : 0));
 }
 
-static int etcd_on_socket(CURL *request, curl_socket_t socket, int wanted, void *user, void *unused)
+static int etcd_on_socket(CURL *, curl_socket_t socket, int wanted, void *user, void *)
 {
     struct etcd *e = user;
-    (void)request;
-    (void)unused;
     watches_set(&e->watches, socket, wanted == CURL_POLL_IN || wanted == CURL_POLL_INOUT,
                 wanted == CURL_POLL_OUT || wanted == CURL_POLL_INOUT);
     return 0;
 }
 
-static int etcd_on_timeout(CURLM *curl, long timeout_ms, void *user)
+static int etcd_on_timeout(CURLM *, long timeout_ms, void *user)
 {
     struct etcd *e = user;
-    (void)curl;
     if (timeout_ms < 0)
         uv_timer_stop(&e->timer);
     else

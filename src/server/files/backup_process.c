@@ -25,10 +25,8 @@ static int backup_process_spawn(pid_t *pid, int input, int socket)
 }
 
 /* The next turn does the work, and starts the poll again if it must wait again. */
-static void backup_process_on_ready(uv_poll_t *poll, int status, int events)
+static void backup_process_on_ready(uv_poll_t *poll, int, int)
 {
-    (void)status;
-    (void)events;
     uv_poll_stop(poll);
 }
 

@@ -130,11 +130,9 @@ void *converter_open_save(struct host *h, enum converter_files files, bool *wait
 /* --- bytes --------------------------------------------------------------------------------- */
 
 /* After an error, the next read or write reports it. */
-static void converter_on_ready(uv_poll_t *poll, int status, int events)
+static void converter_on_ready(uv_poll_t *poll, int, int)
 {
     const struct converter *c = container_of(poll, struct converter, poll);
-    (void)status;
-    (void)events;
     uv_poll_stop(poll);
     if (c->session != nullptr)
         job_wake(c->session);

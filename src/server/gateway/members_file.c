@@ -46,11 +46,10 @@ static bool members_file_is_foreign(const struct members_file *f)
     return f->size > 0 && f->content[0] != 0 && frame_read_u64(&start) != GATEWAY_MEMORY_MAGIC;
 }
 
-static void members_file_on_read(uv_work_t *work, int status)
+static void members_file_on_read(uv_work_t *work, int)
 {
     struct shell *s = container_of(work, struct shell, members.work);
     struct members_file *f = &s->members;
-    (void)status;
     f->is_busy = false;
     f->awaited_mono_ms = 0;
     if (f->error != 0 && f->error != -ENOENT)
@@ -89,11 +88,10 @@ static void members_file_write(uv_work_t *work)
     f->error = notes_write(AT_FDCWD, f->path, f->content, f->size);
 }
 
-static void members_file_on_written(uv_work_t *work, int status)
+static void members_file_on_written(uv_work_t *work, int)
 {
     struct shell *s = container_of(work, struct shell, members.work);
     struct members_file *f = &s->members;
-    (void)status;
     f->is_busy = false;
     if (f->error != 0 && f->retry_mono_ms == 0)
         log_write(&s->loop.log, LOG_LEVEL_WARN,

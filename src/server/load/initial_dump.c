@@ -95,14 +95,7 @@ static int survey_library(void *context, const struct record *rec)
     return 0;
 }
 
-static void survey_lack(void *context, const struct rdb_key *key, const char *what,
-                        struct bytes name)
-{
-    (void)context;
-    (void)key;
-    (void)what;
-    (void)name;
-}
+static void survey_lack(void *, const struct rdb_key *, const char *, struct bytes) {}
 
 /* Reads the whole dump, and returns to its beginning. Expired keys count, so the result does not depend on the time.
  * redis: for a dump without a repl-id; 0 = unknown. *origin: 0 if the dump has no keys. Damage is no error here, because
@@ -151,10 +144,8 @@ static void dating_fact(void *context, struct bytes name, struct bytes value)
 }
 
 /* The facts come before the keys. */
-static int dating_key(void *context, const struct rdb_key *key)
+static int dating_key(void *, const struct rdb_key *)
 {
-    (void)context;
-    (void)key;
     return -ECANCELED;
 }
 

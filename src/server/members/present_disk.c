@@ -112,11 +112,10 @@ static void write_in_thread(uv_work_t *work)
         w->error = -errno;
 }
 
-static void present_on_written(uv_work_t *work, int status)
+static void present_on_written(uv_work_t *work, int)
 {
     struct present *p = container_of(work, struct present, write.work);
     const struct present_write *w = &p->write;
-    (void)status;
     p->is_busy = false;
     p->loop->members_file_works = w->error == 0;
     if (w->error == 0) {

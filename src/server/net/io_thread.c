@@ -168,11 +168,7 @@ static void open_socket(struct io_thread *t, struct remote *r, int fd)
     CHECK(uv_tcp_open(&r->socket.tcp, fd) == 0);
 }
 
-static void keep_nothing(struct allocator *allocator, void *pointer)
-{
-    (void)allocator;
-    (void)pointer;
-}
+static void keep_nothing(struct allocator *, void *) {}
 
 static void send_kept(struct remote *r, const struct message *m)
 {
@@ -244,10 +240,7 @@ static void on_message(void *context, const struct message *m)
 
 /* --- the thread ----------------------------------------------------------------------------- */
 
-static void io_thread_keep_awake(uv_idle_t *busy)
-{
-    (void)busy;
-}
+static void io_thread_keep_awake(uv_idle_t *) {}
 
 static void io_thread_on_turn(uv_prepare_t *turn)
 {

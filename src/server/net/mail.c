@@ -19,12 +19,10 @@ struct mail {
 
 /* --- waking ---------------------------------------------------------------------------------- */
 
-static void on_wake(uv_poll_t *poll, int status, int events)
+static void on_wake(uv_poll_t *poll, int, int)
 {
     struct waker *w = container_of(poll, struct waker, poll);
     eventfd_t count;
-    (void)status;
-    (void)events;
     eventfd_read(w->fd, &count);
     waker_awake(w);
 }

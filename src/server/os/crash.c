@@ -117,9 +117,8 @@ static void crash_say_backtrace(const void *trampoline)
     _exit(128 + number);
 }
 
-static void crash_on_deadline(int number)
+static void crash_on_deadline(int)
 {
-    (void)number;
     crash_end(crash.number);
 }
 
@@ -154,9 +153,8 @@ static void crash_report(int number, const char *cause, const void *trampoline)
               "addr2line -fipe SYMBOLS OFFSET...");
 }
 
-static void crash_on_signal(int number, siginfo_t *info, void *context)
+static void crash_on_signal(int number, siginfo_t *info, void *)
 {
-    (void)context;
     char cause[CRASH_CAUSE_BYTES];
     const char *name = sigabbrev_np(number);
     const bool is_fault = info->si_code > 0;
@@ -201,10 +199,8 @@ static void crash_read_notes(const uint8_t *at, size_t size)
 }
 
 /* The first file is the program. */
-static int crash_read_build_id(struct dl_phdr_info *file, size_t size, void *context)
+static int crash_read_build_id(struct dl_phdr_info *file, size_t, void *)
 {
-    (void)size;
-    (void)context;
     for (const ElfW(Phdr) *part = file->dlpi_phdr; part < file->dlpi_phdr + file->dlpi_phnum;
          part++) {
         if (part->p_type == PT_NOTE && part->p_align == 4)

@@ -4,10 +4,8 @@
 #include <sys/timerfd.h>
 #include <unistd.h>
 
-static void fine_alarm_on_ring(uv_poll_t *poll, int status, int events)
+static void fine_alarm_on_ring(uv_poll_t *poll, int, int)
 {
-    (void)status;
-    (void)events;
     fine_alarm_set(poll->data, 0); /* this also makes the descriptor unreadable */
 }
 

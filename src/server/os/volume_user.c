@@ -108,10 +108,9 @@ struct backup_gift {
     uid_t user;
 };
 
-static int give_on_errand(void *backup_gift, const struct errand *errand)
+static int give_on_errand(void *backup_gift, const struct errand *)
 {
     const struct backup_gift *g = backup_gift;
-    (void)errand;
     give_empty_backup_dir(g->options, g->user);
     return 0;
 }

@@ -61,13 +61,11 @@ static bool http_is_read(const char *method)
 }
 
 static enum MHD_Result on_request(void *owner, struct MHD_Connection *c, const char *name,
-                                  const char *method, const char *version, const char *upload,
+                                  const char *method, const char *, const char *,
                                   size_t *upload_bytes, void **state)
 {
     struct http *h = owner;
     struct http_answer a = {.status = MHD_HTTP_OK, .type = "text/plain; charset=utf-8"};
-    (void)version;
-    (void)upload;
     /* The first call is too early for an answer: the connection could not be used again. */
     if (*state == nullptr && http_is_read(method)) {
         *state = h;
@@ -135,10 +133,8 @@ static void http_on_timeout(uv_timer_t *timer)
     http_run(container_of(timer, struct http, timer));
 }
 
-static void http_on_ready(uv_poll_t *poll, int status, int events)
+static void http_on_ready(uv_poll_t *poll, int, int)
 {
-    (void)status;
-    (void)events;
     http_run(container_of(poll, struct http, poll));
 }
 
@@ -213,14 +209,11 @@ void http_close(struct http *h)
 /* --- before the event loop ------------------------------------------------------------------ */
 
 static enum MHD_Result on_early_request(void *progress, struct MHD_Connection *c, const char *name,
-                                        const char *method, const char *version, const char *upload,
-                                        size_t *upload_bytes, void **state)
+                                        const char *method, const char *, const char *,
+                                        size_t *upload_bytes, void **)
 {
     char step[PROGRESS_TEXT_BYTES], text[PROGRESS_TEXT_BYTES + 16] = "ok\n";
     bool is_alive = strcmp(name, "/livez") == 0 && http_is_read(method);
-    (void)version;
-    (void)upload;
-    (void)state;
     *upload_bytes = 0;
     progress_describe(progress, step);
     if (!is_alive)

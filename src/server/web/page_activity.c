@@ -111,10 +111,9 @@ void page_slow_commands_note(struct page *p)
     html_printf(p->out, "on the leader, %s.", p->followed->name);
 }
 
-static double rank_slow_row(const struct page *p, struct bytes row)
+static double rank_slow_row(const struct page *, struct bytes row)
 {
     const uint64_t time_s = take_activity_number(&row);
-    (void)p;
     return (double)time_s;
 }
 

@@ -36,10 +36,8 @@ static bool rewound_hides(const struct dump_view *v, const struct record *rec)
     return !rec->flush && backup_slots_hide(v->clients, rec);
 }
 
-static bool rewound_holds(struct dump_view *v, bool is_last)
+static bool rewound_holds(struct dump_view *, bool)
 {
-    (void)v;
-    (void)is_last;
     return true;
 }
 

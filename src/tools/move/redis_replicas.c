@@ -214,9 +214,8 @@ static bool is_replica(struct remote *r, const struct walk *w)
     return r->status == 0;
 }
 
-static void check_replica(struct move *m, struct remote *r, const struct walk *w)
+static void check_replica(struct move *, struct remote *r, const struct walk *w)
 {
-    (void)m;
     if (is_replica(r, w) && !fence_read(r, &(struct fence){}))
         remote_fail(r, STATUS_SERVER, "it forbids CONFIG");
 }
