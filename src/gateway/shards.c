@@ -234,7 +234,7 @@ static void shard_unlist(struct gateway_shard *shard, struct moment now)
 /* Files differ during a change, so one map suffices to keep a shard, and to count its slots. */
 static void shards_read_maps(struct gateway_shards *s, struct moment now)
 {
-    struct listing listings[GATEWAY_SHARDS_MAX] = {{0}};
+    struct listing listings[GATEWAY_SHARDS_MAX] = {{}};
     bool is_complete = false;
     s->is_outdated = false;
     shards_name_first(s);

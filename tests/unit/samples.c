@@ -399,7 +399,7 @@ const struct sample SAMPLES[] = {
     {ACCESS_ADMIN, "SLOWLOG RESET"},
     {ACCESS_ADMIN, "SNAPSHOT", SAMPLE_FAILS},
     {ACCESS_ADMIN, "SWAPDB 0 1"},
-    {0},
+    {},
 };
 
 void samples_fill(struct pair *p, uint32_t node)

@@ -32,11 +32,11 @@ struct offer {
     struct setup_match match;
 };
 
-static const struct offer NOTHING = {SETUP_NO_TOKEN, {0}};
+static const struct offer NOTHING = {SETUP_NO_TOKEN, {}};
 static const struct offer AS_FIRST = {SETUP_NO_TOKEN, {.is_first = true}};
 static const struct offer SAME_LIST = {SETUP_NO_TOKEN, {.has_list = true}};
-static const struct offer FOR_APP = {SETUP_GATEWAY_TOKEN, {0}};
-static const struct offer STRANGE = {SETUP_MEMBER_TOKEN, {0}};
+static const struct offer FOR_APP = {SETUP_GATEWAY_TOKEN, {}};
+static const struct offer STRANGE = {SETUP_MEMBER_TOKEN, {}};
 static const struct offer OWN = {
     SETUP_MEMBER_TOKEN,
     {.has_password = true, .has_cluster = true, .has_address = true, .is_heard = true}};

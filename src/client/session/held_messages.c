@@ -17,7 +17,7 @@ struct head {
 void held_messages_add(struct clients *clients, const struct message *m, enum reach reach)
 {
     struct buffer *all = &clients->held.messages;
-    struct head h = {m->kind, reach, m->channel.size, m->text.size, {0}};
+    struct head h = {m->kind, reach, m->channel.size, m->text.size, {}};
     if (buffer_reserve(all, sizeof h + h.channel_bytes + h.text_bytes) == nullptr) {
         all->failed = false; /* the earlier messages are intact */
         return;

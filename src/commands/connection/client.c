@@ -575,7 +575,7 @@ static const struct command subcommands_client[] = {
      .info = "+admin +@admin +@dangerous"},
     {"UNPAUSE", cmd_client_unpause, .access = ACCESS_ADMIN, .arity = 2,
      .info = "+admin +@admin +@dangerous"},
-    {0},
+    {},
 };
 
 const struct command commands_client[] = {
@@ -583,5 +583,5 @@ const struct command commands_client[] = {
      .flags = SLOW | LOADING | NO_SCRIPT, .usage = "subcommand [argument ...]",
      .summary = "Lists, configures and closes client connections. See CLIENT HELP.",
      .subcommands = subcommands_client},
-    {0},
+    {},
 };

@@ -225,5 +225,5 @@ const struct command commands_connection[] = {
     {"SELECT", cmd_select, "connection", ACCESS_MONITOR, .arity = 2,
      .flags = FAST | LOADING | COMMAND_SETS_UP, .usage = "index",
      .summary = "Selects the database of this connection. A connection starts in database 0."},
-    {0},
+    {},
 };

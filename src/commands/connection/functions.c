@@ -258,7 +258,7 @@ static const struct command subcommands_function[] = {
     {"RESTORE", cmd_function_restore, .access = ACCESS_WRITE, .arity = -3,
      .info = "+write +denyoom +@write -allow_busy"},
     {"STATS", cmd_function_stats, .access = ACCESS_READ, .arity = 2},
-    {0},
+    {},
 };
 
 const struct command commands_functions[] = {
@@ -275,5 +275,5 @@ const struct command commands_functions[] = {
      .flags = BUSY | SLOW | NO_SCRIPT, .usage = "subcommand [argument ...]",
      .summary = "Manages the libraries of functions. See FUNCTION HELP.",
      .subcommands = subcommands_function, .may_write = function_may_write},
-    {0},
+    {},
 };

@@ -290,7 +290,7 @@ static const struct command subcommands_pubsub[] = {
     {"NUMSUB", cmd_pubsub_numsub, .access = ACCESS_READ, .arity = -2},
     {"SHARDCHANNELS", cmd_pubsub_shardchannels, .access = ACCESS_READ, .arity = -2},
     {"SHARDNUMSUB", cmd_pubsub_shardnumsub, .access = ACCESS_READ, .arity = -2},
-    {0},
+    {},
 };
 
 const struct command commands_pubsub[] = {
@@ -323,5 +323,5 @@ const struct command commands_pubsub[] = {
     {"UNSUBSCRIBE", cmd_unsubscribe, "pubsub", ACCESS_READ, .arity = -1,
      .flags = LOADING | NO_SCRIPT | SUBSCRIBED, .usage = "[channel ...]",
      .summary = "Unsubscribes from the given channels, or from all."},
-    {0},
+    {},
 };

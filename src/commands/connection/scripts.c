@@ -64,7 +64,7 @@ static const struct command subcommands_script[] = {
     {"HELP", cmd_script_help, .access = ACCESS_MONITOR, .arity = 2},
     {"KILL", cmd_script_kill, .access = ACCESS_WRITE, .arity = 2},
     {"LOAD", cmd_script_load, .access = ACCESS_READ, .arity = 3, .info = "+stale -allow_busy"},
-    {0},
+    {},
 };
 
 /* Users may run scripts if they may read: each command of the script is checked by itself. */
@@ -89,5 +89,5 @@ const struct command commands_scripts[] = {
      .usage = "EXISTS|FLUSH|HELP|KILL|LOAD [word ...]",
      .summary = "Manages the script cache, or stops the running script. See SCRIPT HELP.",
      .subcommands = subcommands_script},
-    {0},
+    {},
 };

@@ -152,5 +152,5 @@ const struct command commands_geo[] = {
     {"GEOPOS", cmd_geopos, "geo", ACCESS_READ, .arity = -2, .keys = {KEY(1, "RO access")},
      .flags = READONLY, .usage = "key [member ...]",
      .summary = "Returns the longitudes and latitudes of locations."},
-    {0},
+    {},
 };

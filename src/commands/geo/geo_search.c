@@ -414,5 +414,5 @@ const struct command commands_geo_search[] = {
      .keys = {KEY(1, "RO access")}, .flags = READONLY | SLOW | LONG,
      .usage = "key member radius unit " SHOW,
      .summary = "Returns the locations within a radius of a member."},
-    {0},
+    {},
 };

@@ -289,5 +289,5 @@ const struct command commands_field_expiry[] = {
      .usage = "key [FNX|FXX] [EX s|PX ms|EXAT s|PXAT ms|KEEPTTL] FIELDS numfields field value "
               "[field value ...]",
      .summary = "Sets fields of a hash, with one expiry for all.", .claims = claims_of_hsetex},
-    {0},
+    {},
 };

@@ -302,5 +302,5 @@ const struct command commands_hashes[] = {
     {"HSCAN", cmd_hscan, "hash", ACCESS_READ, .arity = -3, .keys = {KEY(1, "RO access")},
      .flags = READONLY | SLOW | LONG, .usage = "key cursor [MATCH glob] [COUNT number] [NOVALUES]",
      .summary = "Iterates over a hash. The first and the last cursor are 0."},
-    {0},
+    {},
 };

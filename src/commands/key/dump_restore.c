@@ -108,5 +108,5 @@ const struct command commands_dump_restore[] = {
      .usage = "key ms payload [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ number]",
      .summary = "Creates a key from the output of DUMP. Without arguments, reads a whole backup.",
      .info = "+@dangerous", .alone = &command_restore_backup, .claims = claims_unless_replacing},
-    {0},
+    {},
 };

@@ -343,5 +343,5 @@ const struct command commands_keys[] = {
      .keys = {KEY(1, "RO access"), KEY(2, "OW update")}, .flags = WRITE | READS_FIRST | GROWS,
      .usage = "key new-key [DB number] [REPLACE]", .summary = "Copies a value to another key.",
      .claims = claims_unless_replacing},
-    {0},
+    {},
 };

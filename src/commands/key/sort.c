@@ -445,5 +445,5 @@ const struct command commands_sort[] = {
      .usage = "key [BY pattern] [LIMIT first count] [GET pattern ...] [ASC|DESC] [ALPHA]",
      .summary = "Sorts a list, a set or a sorted set, and returns the result.",
      .info = "+@set +@sortedset +@list +@dangerous -@keyspace"},
-    {0},
+    {},
 };

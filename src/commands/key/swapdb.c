@@ -30,5 +30,5 @@ const struct command commands_swapdb[] = {
     {"SWAPDB", cmd_swapdb, "server", ACCESS_ADMIN, .arity = 3, .flags = WRITE | SLOW | ALL_KEYS,
      .usage = "database database", .summary = "Exchanges the keys of two databases.",
      .info = "+fast +@keyspace +@fast +@dangerous -@slow", .claims = claims_always},
-    {0},
+    {},
 };

@@ -281,5 +281,5 @@ const struct command commands_list_ends[] = {
     {"LTRIM", cmd_ltrim, "list", ACCESS_WRITE, .arity = 4, .keys = {KEY(1, "RW delete")},
      .flags = WRITE | READS_FIRST | SLOW, .usage = "key first last",
      .summary = "Removes all list items outside a range of indexes."},
-    {0},
+    {},
 };

@@ -273,5 +273,5 @@ const struct command commands_lists[] = {
     {"LINSERT", cmd_linsert, "list", ACCESS_WRITE, .arity = 5, .keys = {KEY(1, "RW insert")},
      .flags = WRITE | READS_FIRST | GROWS | SLOW, .usage = "key BEFORE|AFTER pivot value",
      .summary = "Inserts an item before or after the first item that equals the pivot."},
-    {0},
+    {},
 };

@@ -181,5 +181,5 @@ const struct command commands_cluster[] = {
      .summary =
          "Waits until this connection's last write is on the disks of this node and of peers.",
      .info = "+blocking +@connection -@keyspace +@blocking"},
-    {0},
+    {},
 };

@@ -77,7 +77,7 @@ static void cmd_hotkeys_help(struct command_call *call)
 static const struct command subcommands_hotkeys[] = {
     {"HELP", cmd_hotkeys_help, .access = ACCESS_MONITOR, .arity = 2},
     {"SAMPLES", cmd_hotkeys_samples, .access = ACCESS_MONITOR, .arity = 2, .flags = COMMAND_LONG},
-    {0},
+    {},
 };
 
 const struct command commands_hotkeys[] = {
@@ -85,5 +85,5 @@ const struct command commands_hotkeys[] = {
      .flags = ADMIN | LOADING | NO_SCRIPT | COMMAND_BUSY, .usage = "subcommand",
      .summary = "Lists samples of the last minute, for `simple-kv top`. See HOTKEYS HELP.",
      .subcommands = subcommands_hotkeys},
-    {0},
+    {},
 };

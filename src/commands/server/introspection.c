@@ -439,7 +439,7 @@ static const struct command subcommands_command[] = {
     {"HELP", cmd_command_help, .access = ACCESS_MONITOR, .arity = 2, .info = "+@connection"},
     {"INFO", cmd_command_info, .access = ACCESS_MONITOR, .arity = -2, .info = "+@connection"},
     {"LIST", cmd_command_list, .access = ACCESS_MONITOR, .arity = -2, .info = "+@connection"},
-    {0},
+    {},
 };
 
 static void cmd_command(struct command_call *call)
@@ -455,5 +455,5 @@ const struct command commands_introspection[] = {
      .usage = "[subcommand [argument ...]]",
      .summary = "Describes the commands of this server. See COMMAND HELP.", .info = "+@connection",
      .subcommands = subcommands_command},
-    {0},
+    {},
 };

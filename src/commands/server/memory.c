@@ -134,7 +134,7 @@ static const struct command subcommands_memory[] = {
     {"PURGE", cmd_memory_purge, .access = ACCESS_ADMIN, .arity = 2, .info = READS_NO_KEY},
     {"STATS", cmd_memory_stats, .access = ACCESS_MONITOR, .arity = 2, .info = READS_NO_KEY},
     {"USAGE", cmd_memory_usage, .access = ACCESS_READ, .arity = -3, .keys = {KEY(2, "RO")}},
-    {0},
+    {},
 };
 
 const struct command commands_memory[] = {
@@ -142,5 +142,5 @@ const struct command commands_memory[] = {
      .usage = "subcommand [argument ...]",
      .summary = "Reports the memory of a key, or of this node. See MEMORY HELP.",
      .subcommands = subcommands_memory},
-    {0},
+    {},
 };

@@ -137,5 +137,5 @@ const struct command commands_set_algebra[] = {
      .keys = {KEY(1, "OW update"), KEYS(2, -1, 1, "RO access")},
      .flags = WRITE | READS_FIRST | GROWS | SLOW, .usage = "new-key key [key ...]",
      .summary = "Stores the difference of sets, and returns its size.", .claims = claims_of_store},
-    {0},
+    {},
 };

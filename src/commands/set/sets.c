@@ -174,5 +174,5 @@ const struct command commands_sets[] = {
     {"SSCAN", cmd_sscan, "set", ACCESS_READ, .arity = -3, .keys = {KEY(1, "RO access")},
      .flags = READONLY | SLOW | LONG, .usage = "key cursor [MATCH glob] [COUNT number]",
      .summary = "Iterates over a set. The first and the last cursor are 0."},
-    {0},
+    {},
 };

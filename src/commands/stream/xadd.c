@@ -274,5 +274,5 @@ const struct command commands_xadd[] = {
     {"XSETID", cmd_xsetid, "stream", ACCESS_WRITE, .arity = -3, .keys = {KEY(1, "RW update")},
      .flags = WRITE | GROWS | FAST, .usage = "key id [ENTRIESADDED number] [MAXDELETEDID id]",
      .summary = "Sets the last ID of a stream."},
-    {0},
+    {},
 };

@@ -256,5 +256,5 @@ const struct command commands_xclaim[] = {
      .usage = "key group consumer idle-ms start [COUNT number] [JUSTID]",
      .summary = "Transfers idle pending entries to a consumer, starting at an ID.",
      .claims = claims_always},
-    {0},
+    {},
 };

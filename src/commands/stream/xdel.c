@@ -174,5 +174,5 @@ const struct command commands_xdel[] = {
      .usage = "key group [KEEPREF|DELREF|ACKED] IDS number id [id ...]",
      .summary = "Acknowledges pending stream entries, and deletes them.",
      .claims = claims_of_stream_removal},
-    {0},
+    {},
 };

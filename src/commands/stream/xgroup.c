@@ -173,7 +173,7 @@ static const struct command subcommands_xgroup[] = {
      .keys = {KEY(2, "RW delete")}},
     {"HELP", cmd_xgroup_help, .access = ACCESS_MONITOR, .arity = 2},
     {"SETID", cmd_xgroup_setid, .access = ACCESS_WRITE, .arity = -5, .keys = {KEY(2, "RW update")}},
-    {0},
+    {},
 };
 
 const struct command commands_xgroup[] = {
@@ -181,5 +181,5 @@ const struct command commands_xgroup[] = {
      .usage = "subcommand [argument ...]",
      .summary = "Manages consumer groups and their consumers. See XGROUP HELP.",
      .subcommands = subcommands_xgroup},
-    {0},
+    {},
 };

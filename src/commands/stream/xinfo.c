@@ -242,7 +242,7 @@ static const struct command subcommands_xinfo[] = {
     {"GROUPS", cmd_xinfo_groups, .access = ACCESS_READ, .arity = 3, .keys = {KEY(2, "RO access")}},
     {"HELP", cmd_xinfo_help, .access = ACCESS_MONITOR, .arity = 2},
     {"STREAM", cmd_xinfo_stream, .access = ACCESS_READ, .arity = -3, .keys = {KEY(2, "RO access")}},
-    {0},
+    {},
 };
 
 const struct command commands_xinfo[] = {
@@ -250,5 +250,5 @@ const struct command commands_xinfo[] = {
      .usage = "subcommand [argument ...]",
      .summary = "Describes a stream, its groups or their consumers. See XINFO HELP.",
      .subcommands = subcommands_xinfo},
-    {0},
+    {},
 };

@@ -129,5 +129,5 @@ const struct command commands_xpending[] = {
     {"XPENDING", cmd_xpending, "stream", ACCESS_READ, .arity = -3, .keys = {KEY(1, "RO access")},
      .flags = READONLY | SLOW | LONG, .usage = "key group [[IDLE ms] start end number [consumer]]",
      .summary = "Returns the entries that a group has delivered, but that are not acknowledged."},
-    {0},
+    {},
 };

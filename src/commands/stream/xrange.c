@@ -63,5 +63,5 @@ const struct command commands_xrange[] = {
     {"XREVRANGE", cmd_xrevrange, "stream", ACCESS_READ, .arity = -4, .keys = {KEY(1, "RO access")},
      .flags = READONLY | SLOW | LONG, .usage = "key end start [COUNT number]",
      .summary = "Returns the stream entries between two IDs, newest first."},
-    {0},
+    {},
 };

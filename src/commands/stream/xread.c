@@ -455,5 +455,5 @@ const struct command commands_xread[] = {
               "[id ...]",
      .summary = "Delivers new entries (ID >) or pending entries to a consumer of a group.",
      .claims = claims_always},
-    {0},
+    {},
 };

@@ -273,5 +273,5 @@ const struct command commands_bitfield[] = {
     {"BITFIELD_RO", cmd_bitfield_ro, "bitmap", ACCESS_READ, .arity = -2,
      .keys = {KEY(1, "RO access")}, .flags = READONLY | FAST, .usage = "key [GET type offset ...]",
      .summary = "Reads integers of 1 to 64 bits within a string."},
-    {0},
+    {},
 };

@@ -456,5 +456,5 @@ const struct command commands_bits[] = {
      .keys = {KEY(2, "OW update"), KEYS(3, -1, 1, "RO access")},
      .flags = WRITE | READS_FIRST | GROWS | SLOW, .usage = "AND|OR|XOR|NOT new-key key [key ...]",
      .summary = "Combines strings bit by bit, and stores the result.", .claims = claims_of_store},
-    {0},
+    {},
 };

@@ -45,5 +45,5 @@ const struct command commands_hyperloglog[] = {
      .keys = {KEY(1, "RW access insert"), KEYS(2, -1, 1, "RO access")},
      .flags = WRITE | READS_FIRST | GROWS | SLOW, .usage = "key [other-key ...]",
      .summary = "Merges other HyperLogLogs into the first one."},
-    {0},
+    {},
 };

@@ -270,5 +270,5 @@ const struct command commands_lcs[] = {
     {"LCS", cmd_lcs, "string", ACCESS_READ, .arity = -3, .keys = {KEYS(1, 2, 1, "RO access")},
      .flags = READONLY | SLOW, .usage = "key key [LEN] [IDX] [MINMATCHLEN size] [WITHMATCHLEN]",
      .summary = "Returns the longest common subsequence of two strings."},
-    {0},
+    {},
 };

@@ -82,5 +82,5 @@ const struct command commands_numbers[] = {
      .keys = {KEY(1, "RW access update")}, .flags = WRITE | READS_FIRST | GROWS | FAST,
      .usage = "key number", .summary = "Adds to a floating-point number, and returns the result.",
      .claims = claims_always},
-    {0},
+    {},
 };

@@ -528,5 +528,5 @@ const struct command commands_strings[] = {
      .flags = WRITE | READS_FIRST | GROWS, .rest_index = 3, .usage = "key offset value",
      .summary = "Overwrites part of a string, and returns its new length.",
      .claims = claims_always},
-    {0},
+    {},
 };

@@ -211,5 +211,5 @@ const struct command commands_saving[] = {
      .info = "+no_async_loading"},
     {"SNAPSHOT", cmd_snapshot, "server", ACCESS_ADMIN, .arity = 1, .flags = ADMIN, .usage = "",
      .summary = "Starts writing a snapshot to --data-dir in the background."},
-    {0},
+    {},
 };

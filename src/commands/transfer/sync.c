@@ -147,5 +147,5 @@ const struct command commands_sync[] = {
      .flags = ADMIN | ALL_KEYS | NO_MULTI | NO_SCRIPT, .usage = "",
      .summary = "Sends all data as a dump.rdb for redis-cli --rdb, and closes the connection.",
      .info = "+no_async_loading"},
-    {0},
+    {},
 };

@@ -221,5 +221,5 @@ const struct command commands_sorted_algebra[] = {
      .flags = WRITE | READS_FIRST | GROWS | SLOW, .usage = "new-key numkeys key [key ...]",
      .summary = "Stores the difference of sorted sets, and returns its size.",
      .claims = claims_of_store},
-    {0},
+    {},
 };

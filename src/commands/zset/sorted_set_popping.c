@@ -104,5 +104,5 @@ const struct command commands_sorted_pops[] = {
      .usage = "seconds numkeys key [key ...] MIN|MAX [COUNT number]",
      .summary = "Pops members from the first non-empty sorted set. Blocks while all are empty.",
      .claims = claims_always},
-    {0},
+    {},
 };

@@ -348,5 +348,5 @@ const struct command commands_sorted_ranges[] = {
     {"ZREMRANGEBYLEX", cmd_zremrangebylex, "sorted-set", ACCESS_WRITE, .arity = 4,
      .keys = {KEY(1, "RW delete")}, .flags = WRITE | SLOW, .usage = "key least greatest",
      .summary = "Removes the members in a lexicographic range."},
-    {0},
+    {},
 };

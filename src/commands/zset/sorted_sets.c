@@ -290,5 +290,5 @@ const struct command commands_sorted_sets[] = {
     {"ZSCAN", cmd_zscan, "sorted-set", ACCESS_READ, .arity = -3, .keys = {KEY(1, "RO access")},
      .flags = READONLY | SLOW | LONG, .usage = "key cursor [MATCH glob] [COUNT number]",
      .summary = "Iterates over a sorted set. The first and the last cursor are 0."},
-    {0},
+    {},
 };

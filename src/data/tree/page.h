@@ -89,7 +89,7 @@ static_assert(PAGE_HEAD_BYTES == 13, "drawn above");
 
 static inline const struct anchor *page_anchor(const struct tree_page *p)
 {
-    static const struct anchor none = {{0}, 0};
+    static const struct anchor none = {{}, 0};
     return p->anchor_bytes == 0 ? &none : (const struct anchor *)(p->cells + p->size);
 }
 

@@ -139,7 +139,7 @@ static int tree_make_room(struct tree *t, struct tree_place *at)
 static struct tree_page *page_with(struct tree *t, const struct target *target, size_t size,
                                    size_t more)
 {
-    struct anchor unset = {{0}, 0};
+    struct anchor unset = {{}, 0};
     bool counter = target->order >> PART_ORDER_BITS == record_kinds[RECORD_COUNT].place;
     struct tree_page *p = page_new(&t->forest->memory, size + more, counter ? nullptr : &unset);
     if (p != nullptr)

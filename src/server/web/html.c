@@ -68,7 +68,7 @@ void html_duration(struct buffer *out, uint64_t us)
                                         {60000000, " min"},
                                         {3600000000, " h"},
                                         {86400000000, " d"},
-                                        {0}};
+                                        {}};
     print_in(out, us, units);
 }
 
@@ -91,6 +91,6 @@ void html_size(struct buffer *out, uint64_t bytes)
 {
     static const struct unit units[] = {
         {1, " B"},         {1 << 10, " KiB"},           {1 << 20, " MiB"},
-        {1 << 30, " GiB"}, {(uint64_t)1 << 40, " TiB"}, {0}};
+        {1 << 30, " GiB"}, {(uint64_t)1 << 40, " TiB"}, {}};
     print_in(out, bytes, units);
 }
