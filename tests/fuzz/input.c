@@ -8,10 +8,8 @@
 
 /* cmocka, whose checks the shared fixtures use, ends the program quietly otherwise. */
 int LLVMFuzzerInitialize(int *argc, char ***argv);
-int LLVMFuzzerInitialize(int *argc, char ***argv)
+int LLVMFuzzerInitialize(int *, char ***)
 {
-    (void)argc;
-    (void)argv;
     return setenv("CMOCKA_TEST_ABORT", "1", 1);
 }
 

@@ -64,7 +64,6 @@ TEST(passwords_read_takes_one_password_or_two)
 {
     struct passwords p;
     char error[ACCESS_ERROR_BYTES];
-    (void)state;
     assert_true(passwords_read(&p, bytes_text("\n" SECRET "\r\n \t\n" OTHER), error));
     assert_int_equal(p.count, 2);
     assert_false(p.none);
@@ -79,7 +78,6 @@ TEST(passwords_read_notes_where_none_stands)
 {
     struct passwords p;
     char error[ACCESS_ERROR_BYTES];
-    (void)state;
     assert_true(passwords_read(&p, bytes_text("none\n" SECRET "\n"), error));
     assert_true(p.none && p.none_first && p.count == 1);
     assert_true(passwords_read(&p, bytes_text(SECRET "\nnone\n"), error));
@@ -98,7 +96,6 @@ TEST(passwords_read_says_what_is_wrong)
                  {"with\ta tab and more", "control characters"}};
     struct passwords p;
     char error[ACCESS_ERROR_BYTES];
-    (void)state;
     for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
         assert_false(passwords_read(&p, bytes_text(wrong[i].text), error));
         assert_non_null(strstr(error, wrong[i].error));

@@ -98,7 +98,6 @@ TEST(backup_is_sent_a_slice_a_turn_and_restores_to_the_same)
 {
     struct pair from, to;
     uint32_t turns;
-    (void)state;
     struct session *s = start(&from);
     fill(&from, 10000);
     struct bytes data = pull(&from, s, &turns);
@@ -144,7 +143,6 @@ TEST(restore_replaces_hashes_and_counters)
     struct pair from, to;
     uint32_t turns;
     char name[16];
-    (void)state;
     struct session *s = start(&from);
     for (int i = 0; i < 1000; i++) {
         snprintf(name, sizeof name, "%d", i);
@@ -263,7 +261,6 @@ TEST(backup_and_restore_share_out_a_turn)
 {
     struct pair p;
     uint32_t turns;
-    (void)state;
     struct session *s = start(&p);
     fill(&p, 5000);
     p.nodes[0].node->clients.backups = 9; /* nine others are under way */
@@ -295,7 +292,6 @@ TEST(backup_and_restore_share_out_a_turn)
 TEST(restore_takes_input_cut_at_any_byte)
 {
     struct bytes data = small_backup();
-    (void)state;
     for (size_t piece = 1; piece <= data.size; piece++) {
         struct pair p;
         start(&p);
@@ -309,7 +305,6 @@ TEST(restore_takes_input_cut_at_any_byte)
 TEST(restore_of_a_part_is_an_error_at_every_size)
 {
     struct bytes data = small_backup();
-    (void)state;
     for (size_t size = 0; size < data.size; size++) {
         struct pair p;
         char expected[128];
@@ -328,7 +323,6 @@ TEST(restore_finds_every_flipped_byte)
 {
     struct bytes data = small_backup();
     uint8_t *bad = malloc(data.size);
-    (void)state;
     for (size_t at = 0; at < data.size; at++) {
         struct pair p;
         memcpy(bad, data.data, data.size);
@@ -347,7 +341,6 @@ TEST(restore_is_refused_while_the_clock_disagrees)
 {
     struct bytes data = small_backup();
     struct pair p;
-    (void)state;
     struct session *s = start(&p);
     p.nodes[0].node->mesh.clock_disagrees = true;
     assert_memory_equal(push_backup(&p, data, 1000, false), "ERROR this node's clock", 23);
@@ -366,7 +359,6 @@ TEST(restore_waits_for_its_peers)
 {
     struct bytes data = small_backup();
     struct pair p;
-    (void)state;
     pair_open(&p, 2);
     p.nodes[0].config.min_acks = 1;
     p.nodes[0].config.ack_timeout_ms = 60000;
@@ -467,7 +459,6 @@ TEST(what_is_malformed_behind_restore_is_answered_in_its_turn)
 TEST(what_is_malformed_behind_a_whole_restore_is_not_read)
 {
     struct bytes data = small_backup();
-    (void)state;
     for (size_t i = 0; i < 2 * MALFORMED_COUNT; i++) {
         struct pair p;
         struct session *s = start(&p);
@@ -514,7 +505,6 @@ TEST(what_is_malformed_behind_restore_waits_for_the_answers_before)
 TEST(backup_and_restore_survive_a_failure_at_every_allocation)
 {
     struct bytes data = small_backup();
-    (void)state;
     for (uint64_t n = 1;; n++) {
         struct pair p;
         struct session *s = start(&p);

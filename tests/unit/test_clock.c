@@ -509,7 +509,6 @@ TEST(node_logs_what_is_refused_over_a_clock_once_a_minute)
 TEST(a_peer_whose_clock_is_behind_does_not_keep_expired_keys_in_memory)
 {
     struct pair p;
-    (void)state;
     pair_open(&p, 3);
     pair_start_all(&p);
     pair_run(&p, 1000);

@@ -38,7 +38,6 @@ static bool starts_with(const char *text, const char *prefix)
 COMMAND_TEST(command_find_knows_every_command_in_any_case)
 {
     struct command_index index;
-    (void)state;
     command_index_init(&index, command_tables);
     for (size_t i = 0; i < COMMAND_COUNT; i++) {
         char name[16];
@@ -55,7 +54,6 @@ COMMAND_TEST(command_find_knows_every_command_in_any_case)
 COMMAND_TEST(command_find_knows_no_others)
 {
     struct command_index index;
-    (void)state;
     command_index_init(&index, command_tables);
     static const char *const OTHERS[] = {
         "",     "GE",   "GETT",  "AAAA",
@@ -68,7 +66,6 @@ COMMAND_TEST(command_find_knows_no_others)
 COMMAND_TEST(command_index_rename_to_nothing_leaves_all_other_commands)
 {
     struct command_index index;
-    (void)state;
     command_index_init(&index, command_tables);
     assert_int_equal(command_index_rename(&index, bytes_text("GETT"), ""), -ENOENT);
     for (size_t left = index.count; left > 0; left--) {
@@ -86,7 +83,6 @@ COMMAND_TEST(command_index_rename_can_swap_names_but_not_share_one)
 {
     static const char SECRET[] = "A NAME THAT IS LONGER THAN THAT OF ANY COMMAND";
     struct command_index index;
-    (void)state;
     command_index_init(&index, command_tables);
     assert_int_equal(command_index_rename(&index, bytes_text("get"), SECRET), 0);
     assert_int_equal(command_index_rename(&index, bytes_text("set"), "GET"), 0);

@@ -73,7 +73,6 @@ static bool fail_to_wait(uint64_t n)
 CLIENT_TEST(a_wait_that_cannot_begin_leaves_no_trace)
 {
     uint64_t n = 1;
-    (void)state;
     while (fail_to_wait(n))
         n++;
     assert_true(n > 3);

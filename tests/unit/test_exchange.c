@@ -19,7 +19,6 @@ TEST(base64_is_that_of_the_rfc)
                                            {"foobar", "Zm9vYmFy"}};
     struct allocator allocator = allocator_of_c_library();
     struct buffer out;
-    (void)state;
     buffer_init(&out, &allocator);
     for (size_t i = 0; i < sizeof pairs / sizeof pairs[0]; i++) {
         buffer_truncate(&out, 0);
@@ -37,7 +36,6 @@ TEST(base64_returns_every_byte)
     struct allocator allocator = allocator_of_c_library();
     struct buffer text, back;
     uint8_t all[512];
-    (void)state;
     buffer_init(&text, &allocator);
     buffer_init(&back, &allocator);
     for (size_t i = 0; i < sizeof all; i++)
@@ -60,7 +58,6 @@ TEST(base64_refuses_what_is_none)
         "Zm9 ", "Zm9\n", "Z===", "====",     "Zm-_", "Zm9vYg= "};
     struct allocator allocator = allocator_of_c_library();
     struct buffer out;
-    (void)state;
     buffer_init(&out, &allocator);
     buffer_append_text(&out, "kept");
     for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
@@ -102,7 +99,6 @@ TEST(exchange_returns_the_lines_that_it_was_given)
                                 "{\"key\":\"c\",\"value\":\"x\",\"expires_ms\":9999999999999}\n";
     char *backup = nullptr, *back = nullptr;
     size_t backup_bytes, back_bytes;
-    (void)state;
     assert_int_equal(run(import_all, lines, sizeof lines - 1, &backup, &backup_bytes), 0);
     assert_int_equal(run(exchange_export, backup, backup_bytes, &back, &back_bytes), 0);
     assert_bytes_are(bytes_of(back, back_bytes), lines);
@@ -248,7 +244,6 @@ TEST(exchange_leaves_out_what_has_expired)
     static const char line[] = "{\"key\":\"a\",\"value\":\"x\",\"expires_ms\":1}\n";
     char *backup = nullptr, *back = nullptr;
     size_t backup_bytes, back_bytes;
-    (void)state;
     assert_int_equal(run(import_all, line, sizeof line - 1, &backup, &backup_bytes), 0);
     assert_int_equal(run(exchange_export, backup, backup_bytes, &back, &back_bytes), 0);
     assert_int_equal(back_bytes, 0);
@@ -262,7 +257,6 @@ TEST(exchange_finds_every_flipped_byte_and_every_cut)
         "{\"key\":\"a\",\"value\":\"one\"}\n{\"key\":\"b\",\"value\":\"2\"}\n";
     char *backup = nullptr, *back = nullptr;
     size_t backup_bytes, back_bytes;
-    (void)state;
     assert_int_equal(run(import_all, lines, sizeof lines - 1, &backup, &backup_bytes), 0);
     for (size_t at = 0; at < backup_bytes; at++) {
         backup[at] = (char)(backup[at] ^ (1 << at % 8));
@@ -282,7 +276,6 @@ TEST(exchange_reads_lines_as_windows_writes_them)
     static const char utf16[] = "\xff\xfe{\0\"\0";
     char *backup = nullptr, *back = nullptr;
     size_t backup_bytes, back_bytes;
-    (void)state;
     assert_int_equal(run(import_all, lines, sizeof lines - 1, &backup, &backup_bytes), 0);
     assert_int_equal(run(exchange_export, backup, backup_bytes, &back, &back_bytes), 0);
     assert_bytes_are(bytes_of(back, back_bytes),
@@ -298,7 +291,6 @@ TEST(exchange_exports_what_zstd_has_packed_unless_it_is_cut)
     static const char line[] = "{\"key\":\"a\",\"value\":\"one\"}\n";
     char *backup = nullptr, *back = nullptr, packed[1024];
     size_t backup_bytes, back_bytes;
-    (void)state;
     assert_int_equal(run(import_all, line, sizeof line - 1, &backup, &backup_bytes), 0);
     size_t packed_bytes = ZSTD_compress(packed, sizeof packed, backup, backup_bytes, 1);
     assert_false(ZSTD_isError(packed_bytes));

@@ -6,7 +6,6 @@
 TEST(histogram_add_chooses_the_first_bucket_that_fits)
 {
     struct histogram h = {};
-    (void)state;
     for (uint64_t us = 0; us <= 5; us++)
         histogram_add(&h, us, 1);
     assert_int_equal(h.counts[0], 2); /* 0 and 1 */
@@ -20,7 +19,6 @@ TEST(histogram_add_chooses_the_first_bucket_that_fits)
 TEST(histogram_add_counts_a_sample_by_its_weight)
 {
     struct histogram h = {};
-    (void)state;
     histogram_add(&h, 10, 127);
     assert_int_equal(histogram_count(&h), 127);
     assert_int_equal(h.sum_us, 1270);
@@ -29,7 +27,6 @@ TEST(histogram_add_counts_a_sample_by_its_weight)
 TEST(histogram_percentile_spreads_a_bucket_evenly)
 {
     struct histogram h = {};
-    (void)state;
     assert_int_equal(histogram_percentile_us(&h, 50), 0);
     histogram_add(&h, 100, 1);
     assert_int_equal(histogram_percentile_us(&h, 100), 128);
@@ -42,7 +39,6 @@ TEST(histogram_percentile_spreads_a_bucket_evenly)
 TEST(histogram_subtract_leaves_what_came_later)
 {
     struct histogram h = {}, earlier;
-    (void)state;
     histogram_add(&h, 10, 3);
     earlier = h;
     histogram_add(&h, 1000, 2);
@@ -54,7 +50,6 @@ TEST(histogram_subtract_leaves_what_came_later)
 TEST(histogram_subtract_ignores_a_copy_from_before_a_reset)
 {
     struct histogram h = {}, earlier = {};
-    (void)state;
     histogram_add(&earlier, 10, 3);
     histogram_add(&h, 10, 2);
     histogram_subtract(&h, &earlier);

@@ -110,7 +110,6 @@ TEST(mail_wakes_a_thread_whenever_it_waits)
     struct end *ends = calloc(2, sizeof *ends);
     uv_thread_t thread;
     ssize_t last = (ssize_t)unit_rounds(ECHOES_USUAL);
-    (void)state;
     assert_non_null(ends);
     for (size_t i = 0; i < 2; i++)
         open_end(&ends[i], &ends[1 - i], last);
@@ -138,7 +137,6 @@ TEST(mail_is_read_only_after_it_was_sent)
 {
     struct end *e = calloc(1, sizeof *e);
     size_t sum = 0;
-    (void)state;
     assert_non_null(e);
     mailbox_init(&e->received, &e->waker);
     assert_false(mail_is_waiting(&e->received));

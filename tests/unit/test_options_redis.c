@@ -249,7 +249,6 @@ FIXTURE_TEST(redis_secrets_are_hidden_and_other_arguments_stay)
                                  "**",        "--requirepass **",
                                  "--fetch",   "redis://****@host"};
     char *argv[COUNT_OF(words) + 1] = {nullptr};
-    (void)state;
     for (size_t i = 0; i < COUNT_OF(words); i++)
         argv[i] = words[i];
     char **copy = secrets_hide((int)COUNT_OF(words), argv);

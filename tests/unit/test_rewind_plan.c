@@ -66,7 +66,6 @@ TEST(rewind_plan_follows_its_table)
         {{.changes = &SOME, .only_tries = true, .saved_bytes = 1001}, {REWIND_ONLY_SHOWS, 0}},
         {{.changes = &EQUAL, .agrees = true, .saved_bytes = 1001}, {REWIND_HAS_NO_WORK, 0}}};
     /* clang-format on */
-    (void)state;
     for (size_t i = 0; i < sizeof ROWS / sizeof *ROWS; i++) {
         struct rewind_facts f = ROWS[i].facts;
         f.temporary = f.temporary.device != 0 ? f.temporary : (struct room)ROOMY;
@@ -79,7 +78,6 @@ TEST(rewind_plan_follows_its_table)
 
 TEST(rewind_plan_is_shown_again_if_clearly_more_gets_lost)
 {
-    (void)state;
     assert_false(plan_has_drifted(9, &SOME));
     assert_true(plan_has_drifted(8, &SOME));
     assert_false(plan_has_drifted(90, &ALL_NEW));

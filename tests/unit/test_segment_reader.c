@@ -60,7 +60,6 @@ TEST(segment_reader_refuses_binary_bytes_before_the_header)
     struct allocator allocator = allocator_of_c_library();
     struct buffer file, whole;
     struct segment_reader r;
-    (void)state;
     buffer_init(&file, &allocator);
     buffer_init(&whole, &allocator);
     put_file(&file, SEGMENT_BACKUP);
@@ -78,7 +77,6 @@ TEST(segment_reader_reads_pieces_of_every_size_after_text)
     struct allocator allocator = allocator_of_c_library();
     struct buffer file, whole;
     struct segment_reader r;
-    (void)state;
     buffer_init(&file, &allocator);
     put_file(&file, SEGMENT_BACKUP);
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
@@ -115,7 +113,6 @@ TEST(segment_reader_finds_no_header_in_other_files)
     static const char *const others[] = {"ERROR log in first\n", "{\"key\":\"SIMPLEKV\"}\n",
                                          "OK SIMPLEKV", "\x01\nSIMPLEKV"};
     struct segment_reader r;
-    (void)state;
     for (size_t i = 0; i < sizeof others / sizeof others[0]; i++)
         assert_int_equal(read_in_pieces(&r, bytes_text(others[i]), 3), -EBADMSG);
 }
@@ -126,7 +123,6 @@ TEST(segment_reader_accepts_only_zeros_after_the_entries_of_a_segment)
     struct buffer file;
     struct segment_reader r;
     const uint8_t zeros[100] = {};
-    (void)state;
     buffer_init(&file, &allocator);
     put_file(&file, SEGMENT_JOURNAL);
     buffer_truncate(&file, buffer_size(&file) - 52); /* without the end mark */

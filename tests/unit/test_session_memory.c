@@ -69,7 +69,6 @@ TEST(session_without_memory_gives_no_half_a_reply)
 {
     static const char *const REQUESTS[] = {
         "GET k\nGET k\n", "*2\r\n$3\r\nGET\r\n$1\r\nk\r\n*2\r\n$3\r\nGET\r\n$1\r\nk\r\n"};
-    (void)state;
     for (size_t i = 0; i < 2; i++) {
         for (int size = 1; size < 300; size++) {
             char set[400], one[400];

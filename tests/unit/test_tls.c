@@ -199,7 +199,6 @@ TEST(tls_derive_depends_on_password_and_cluster)
 {
     struct tls_shared none = {};
     struct tls_key a, b;
-    (void)state;
     unit_skip_in_valgrind(); /* it takes long on purpose: minutes there */
     assert_true(tls_derive(&none, bytes_text("correct-horse-battery"), "simple-kv", &a));
     assert_true(tls_derive(&none, bytes_text("correct-horse-battery"), "simple-kv", &b));
@@ -215,7 +214,6 @@ TEST(tls_derive_keeps_the_key_of_a_password_that_it_has)
 {
     struct tls_shared shared = {.key_count = TLS_KEYS_MAX};
     struct tls_key key;
-    (void)state;
     for (uint8_t i = 0; i < TLS_KEYS_MAX; i++) {
         struct tls_key *old = &shared.keys[i];
         memset(old, i, sizeof *old); /* no key that could be derived */
