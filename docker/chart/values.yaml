@@ -114,7 +114,7 @@ backup:
   remote: ""              # as rclone names it, such as s3:bucket/production
   existingSecret: ""      # a secret with the key "rclone.conf". Without it, s3: uses the role of the service account
   interval: ""            # only with "history: 0" in options: the time between backups. The default is 1h
-  image: rclone/rclone:1.71.2
+  image: rclone/rclone:1.73.3
   resources: {}           # the default requests 128Mi, and allows 512Mi
 
 # Of the pods. With annotations, the chart creates the account; its default name is that of the service.

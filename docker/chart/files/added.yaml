@@ -29,7 +29,7 @@ backup:
   remote: ""
   existingSecret: ""
   interval: ""
-  image: rclone/rclone:1.71.2
+  image: rclone/rclone:1.73.3
   resources: {}
 serviceAccount:
   name: ""
