@@ -20,7 +20,7 @@ env:
 jobs:
   # It runs the compilers and the packages of others, so it may not write or sign anything.
   build:
-    runs-on: ubuntu-24.04
+    runs-on: ubuntu-26.04
     timeout-minutes: 60
     permissions:
       actions: read
@@ -44,7 +44,7 @@ jobs:
       - name: Let Docker run arm64 containers
         run: |
           sudo apt-get update -q
-          sudo apt-get install -q -y --no-install-recommends qemu-user-static
+          sudo apt-get install -q -y --no-install-recommends qemu-user-binfmt
       - uses: mamba-org/setup-micromamba@v3
         with:
           environment-name: release
@@ -62,7 +62,7 @@ jobs:
 
   publish:
     needs: build
-    runs-on: ubuntu-24.04
+    runs-on: ubuntu-26.04
     timeout-minutes: 30
     permissions:
       artifact-metadata: write
