@@ -145,7 +145,7 @@ def read_options() -> argparse.Namespace:
     parser.add_argument("--kills", type=int, default=8, help="in each run [%(default)s]")
     parser.add_argument("--rounds", type=int, default=30, help="of the costs, in each row [%(default)s]")
     parser.add_argument("--keep", type=Path, help="a new directory for the logs and the applications' reports")
-    parser.add_argument("--python", type=Path, default=PROGRAMS / "celery/bin/python",
+    parser.add_argument("--python", type=Path, default=PROGRAMS / "redis-py/bin/python",
                         help="the Python whose redis-py runs, such as /usr/bin/python3 [that of tests/run.sh bench]")
     parser.add_argument("--write", action="store_true", help="also replace the tables in README.md")
     options = parser.parse_args()

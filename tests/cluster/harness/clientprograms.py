@@ -3,6 +3,7 @@
 import os
 import socket
 import subprocess
+import sys
 from pathlib import Path
 
 from kvtest import REPOSITORY, SLOWNESS, eventually
@@ -22,6 +23,12 @@ defaults
     timeout server 30s
     default-server check inter 3s fastinter 100ms downinter 100ms fall 2 rise 2 on-marked-down shutdown-sessions
 """
+
+
+def python_with(library):
+    """The interpreter with the latest "redis-py" or "celery". If tests/run.sh has not installed it, Debian's."""
+    latest = REPOSITORY / "build-test" / library / "bin" / "python"
+    return latest if latest.exists() else sys.executable
 
 
 def run(*command, data=None, status=0, env=None):

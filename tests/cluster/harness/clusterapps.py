@@ -1,11 +1,11 @@
 """Runs the Cluster clients of tests/clients/failover through a resharding and kills, and counts what they notice."""
 
 import subprocess
-import sys
 from collections import Counter
 from collections.abc import Sequence
 from pathlib import Path
 
+from clientprograms import python_with
 from kvtest import BINARY, SLOWNESS, clean_environment
 from shardtest import Shards, leader_address
 from unchanged import SOURCES, Application, Applications
@@ -24,13 +24,13 @@ def _program(command: list, *kinds: str) -> tuple:
 PROGRAMS = {
     **{name: _program(["node", SOURCES / "with-cluster.js", name], "incr", "multi")
        for name in ("ioredis", "node-redis", "GLIDE")},
-    "redis-py": _program([sys.executable, "-B", SOURCES / "with_redis_py_cluster.py"], "incr"),
+    "redis-py": _program([python_with("redis-py"), "-B", SOURCES / "with_redis_py_cluster.py"], "incr"),
     "BullMQ": _program(["node", SOURCES / "with-cluster.js", "BullMQ"], "job"),
 }
 
 
 class ClusterApplications(Applications):
-    """ports: the seeds. ca: for TLS. python: one with another redis-py than Debian's."""
+    """ports: the seeds. ca: for TLS. python: one with another redis-py than the latest."""
 
     def __init__(self, directory: Path, node_packages: Path, ports: Sequence[int], *,
                  names: Sequence[str] = tuple(PROGRAMS), timeout_s: float | None = None, ca: Path | None = None,

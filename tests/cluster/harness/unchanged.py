@@ -11,6 +11,7 @@ from collections import Counter, defaultdict
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
+from clientprograms import python_with
 from kvtest import REPOSITORY, eventually
 from leadertest import ask, wait_leader, wait_voters
 from resp import Resp
@@ -20,12 +21,12 @@ PLAIN_FLOWS = ("incr", "multi", "job", "message")
 # The commands, the flows, and the number of producers.
 APPLICATIONS = {
     "Sidekiq": ([["sidekiq", "--require", SOURCES / "with-sidekiq.rb"]], ("job",), 1),
-    "Celery": ([[sys.executable, "-B", SOURCES / "with_celery.py", role] for role in ("worker", "producer")],
+    "Celery": ([[python_with("celery"), "-B", SOURCES / "with_celery.py", role] for role in ("worker", "producer")],
                ("job", "message"), 1),
     "RQ": ([[sys.executable, "-B", SOURCES / "with_rq.py", role] for role in ("worker", "producer")], ("job",), 1),
     "BullMQ": ([["node", SOURCES / "with-bullmq.js"]], ("job", "message"), 1),
     "node-redis": ([["node", SOURCES / "with-node-redis.js"]], PLAIN_FLOWS, 4),
-    "redis-py": ([[sys.executable, "-B", SOURCES / "with_redis_py.py"]], PLAIN_FLOWS, 4),
+    "redis-py": ([[python_with("redis-py"), "-B", SOURCES / "with_redis_py.py"]], PLAIN_FLOWS, 4),
     "check-and-set": ([[sys.executable, "-B", SOURCES / "with_watch.py"]], ("watch",), 1),
 }
 REPORT = re.compile(r"(\d+(?:\.\d+)?) (accepted|done|counted|error|finished) (\S+) (.*)")
@@ -156,7 +157,7 @@ class Applications(ExitStack):
     ports          of the servers; without sentinels, the applications use the first one
     timeout_s      replaces the libraries' timeouts, and HANG_S
     names          of the applications
-    celery_python  a Python with another Celery than Debian's
+    celery_python  a Python with another Celery than the latest
     """
 
     def __init__(self, directory, node_packages, ports, sentinels=(), timeout_s=None, names=APPLICATIONS,

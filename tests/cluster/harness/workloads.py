@@ -17,6 +17,7 @@ from contextlib import ExitStack, suppress
 
 import redis
 
+from clientprograms import python_with
 from delayed import Forwarder, Watcher
 from kvtest import REPOSITORY, eventually
 from leadertest import connect, leader_port
@@ -232,7 +233,7 @@ class Sidekiq(Queue):
 
 
 class Celery(Queue):
-    COMMAND = ["/usr/bin/python3", CLIENTS / "jobs_celery.py"]
+    COMMAND = [python_with("celery"), CLIENTS / "jobs_celery.py"]
     LISTS = ["celery"]
 
     def left_by_library(self):
