@@ -1,11 +1,12 @@
 """Flushes, and changes of users, settings and slots, name their user and its address."""
 
 import socket
+from contextlib import closing
 
 from kvtest import eventually, free_ports
 from leadertest import followers, leader_port, start_cluster, wait_leader
 from resp import Resp, encode
-from shardbackuptest import HALVES, ONLY_A, Installation
+from shardbackuptest import HALVES, ONLY_A, HandOver, Installation
 from webtest import page_of, shows
 
 
@@ -74,6 +75,14 @@ def test_a_flush_of_functions_names_its_author_if_it_deletes_any(kv):
         client.value("FUNCTION", "LOAD", "#!lua name=lib\nredis.register_function('f', function() return 1 end)")
         client.value("FUNCTION", "FLUSH")
     eventually(lambda: authors(kv, node) == ['"default" at 127.0.0.1 sent FUNCTION FLUSH'], 30, "the event")
+
+
+def test_a_shard_that_learns_of_a_move_from_the_other_one_names_the_author_of_the_plan(kv):
+    shards = Installation(kv, HALVES)
+    with closing(HandOver(shards)) as move:
+        move.give()
+    moved = '"default" at 127.0.0.1 moved 8192 slots to shard b, which now has 16384'
+    eventually(lambda: moved in authors(kv, shards["b"][0]), 30, "shard b names the author")
 
 
 def test_each_shard_names_who_has_moved_its_slots(kv):
