@@ -124,14 +124,20 @@ void sight_copy_text(const struct viewer *v, const struct record *of, struct buf
 
 /* --- words ------------------------------------------------------------------------------------ */
 
+/* Returns true if it had to cut the text. */
+static bool sight_escape(char to[SIGHT_TEXT_BYTES], struct bytes text)
+{
+    static const char CUT[] = "…";
+    const size_t used =
+        escape_text(to, SIGHT_TEXT_BYTES, (const char *)text.data, text.size, ESCAPE_TEXT);
+    return used >= strlen(CUT) && strcmp(to + used - strlen(CUT), CUT) == 0;
+}
+
 /* head: the beginning of a text that has `size` bytes. */
 static void sight_quote_head(struct buffer *out, struct bytes head, uint64_t size)
 {
-    static const char CUT[] = "…";
     char text[SIGHT_TEXT_BYTES];
-    const size_t used =
-        escape_text(text, sizeof text, (const char *)head.data, head.size, ESCAPE_TEXT);
-    const bool is_cut = used >= strlen(CUT) && strcmp(text + used - strlen(CUT), CUT) == 0;
+    const bool is_cut = sight_escape(text, head);
     buffer_append_text(out, "\"");
     for (const char *at = text; *at != '\0';) {
         const size_t plain = strcspn(at, "\"");
@@ -153,8 +159,8 @@ void sight_quote(struct buffer *out, struct bytes text)
 static bool sight_looks_alike(struct bytes a, struct bytes b)
 {
     char of_a[SIGHT_TEXT_BYTES], of_b[SIGHT_TEXT_BYTES];
-    escape_text(of_a, sizeof of_a, (const char *)a.data, a.size, ESCAPE_TEXT);
-    escape_text(of_b, sizeof of_b, (const char *)b.data, b.size, ESCAPE_TEXT);
+    sight_escape(of_a, a);
+    sight_escape(of_b, b);
     return strcmp(of_a, of_b) == 0;
 }
 
@@ -187,6 +193,20 @@ void sight_describe_difference(const char *lead, struct bytes before, struct byt
     sight_quote(out, bytes_of(before.data + head, before.size - head - tail));
     buffer_append_text(out, " became ");
     sight_quote(out, bytes_of(after.data + head, after.size - head - tail));
+}
+
+void sight_describe_likeness(uint8_t kind, struct bytes text, struct buffer *last_cut,
+                             struct buffer *out)
+{
+    char shown[SIGHT_TEXT_BYTES];
+    if (type_of_kind(kind)->value == TYPE_VALUE_STREAM || !sight_escape(shown, text))
+        return;
+    if (!buffer_failed(last_cut)) /* a lack of memory only leaves the line shorter */
+        sight_describe_difference(kind == RECORD_FIELD ? ", named like the one before, but"
+                                                       : ", like the one before, but",
+                                  buffer_bytes(last_cut), text, out);
+    buffer_close(last_cut);
+    buffer_append(last_cut, text);
 }
 
 void sight_describe_size(const struct key_sight *seen, struct buffer *out)
@@ -312,7 +332,7 @@ static void sight_describe_string(const struct viewer *v, const struct record *k
     sight_quote_head(out, head, sight_string_bytes(v, key));
 }
 
-void sight_describe(const struct viewer *v, struct buffer *out)
+void sight_describe(const struct viewer *v, struct buffer *last_cut, struct buffer *out)
 {
     const struct key_sight whole = sight_of_key(v);
     struct record key;
@@ -333,11 +353,14 @@ void sight_describe(const struct viewer *v, struct buffer *out)
         buffer_append_text(out, i == 0 ? ": " : ", ");
         sight_describe_part(&(struct record){.kind = whole.type->kind, .part = part.name}, &seen,
                             false, out);
+        sight_describe_likeness(whole.type->kind, whole.type->has_names ? part.name : part.value,
+                                last_cut, out);
     }
     buffer_append_text(out, whole.size > SIGHT_ELEMENTS_SHOWN ? ", …" : "");
 }
 
-void sight_describe_due(const struct viewer *v, uint64_t deadline_ms, struct buffer *out)
+void sight_describe_due(const struct viewer *v, uint64_t deadline_ms, struct buffer *last_cut,
+                        struct buffer *out)
 {
     struct record key;
     struct part part;
@@ -351,6 +374,7 @@ void sight_describe_due(const struct viewer *v, uint64_t deadline_ms, struct buf
             continue;
         buffer_append_text(out, count == 1 ? ": " : ", ");
         sight_quote(out, part.name);
+        sight_describe_likeness(RECORD_FIELD, part.name, last_cut, out);
     }
     buffer_append_text(out, count > SIGHT_ELEMENTS_SHOWN ? ", …" : "");
 }

@@ -44,10 +44,15 @@ void sight_copy_text(const struct viewer *v, const struct record *of, struct buf
 void sight_describe_difference(const char *lead, struct bytes before, struct bytes after,
                                struct buffer *out);
 
+/* Call it after showing an element. An element that replaces nothing is compared with the last one that was cut.
+ * text: its name, or an item's value. last_cut: begins empty, and gets a copy of the text if that was cut. */
+void sight_describe_likeness(uint8_t kind, struct bytes text, struct buffer *last_cut,
+                             struct buffer *out);
+
 void sight_quote(struct buffer *out, struct bytes text);
 
 /* The whole key, which exists: a string's value, or the type and the first elements. */
-void sight_describe(const struct viewer *v, struct buffer *out);
+void sight_describe(const struct viewer *v, struct buffer *last_cut, struct buffer *out);
 
 /* Such as "3 fields". */
 void sight_describe_size(const struct key_sight *seen, struct buffer *out);
@@ -61,6 +66,7 @@ void sight_describe_part(const struct record *of, const struct part_sight *seen,
                          struct buffer *out);
 
 /* The names of the fields that have this deadline; nothing if the hash is too large to search. */
-void sight_describe_due(const struct viewer *v, uint64_t deadline_ms, struct buffer *out);
+void sight_describe_due(const struct viewer *v, uint64_t deadline_ms, struct buffer *last_cut,
+                        struct buffer *out);
 
 #endif

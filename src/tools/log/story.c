@@ -103,16 +103,14 @@ static void story_tell_item(struct story *s, const struct record *of, bool is_go
         buffer_append(&text, buffer_bytes(&s->replaced));
     else
         sight_copy_text(&s->viewer, of, &text);
-    if (!buffer_failed(&text) && !buffer_failed(&s->item))
-        sight_describe_difference(", like the one before, but", buffer_bytes(&s->item),
-                                  buffer_bytes(&text), line);
-    buffer_close(&s->item);
-    s->item = text;
+    if (!buffer_failed(&text))
+        sight_describe_likeness(RECORD_ITEM, buffer_bytes(&text), &s->last_cut, line);
+    buffer_close(&text);
 }
 
 static void story_tell_whole(struct story *s, struct buffer *line)
 {
-    sight_describe(&s->viewer, line);
+    sight_describe(&s->viewer, &s->last_cut, line);
     story_tell_difference(s, &(struct record){.kind = RECORD_KEY}, line);
     story_tell_expiry(s, "; ", line);
 }
@@ -144,7 +142,7 @@ static void story_pass_time(struct story *s, uint64_t until_ms)
         sight_describe_size(&(struct key_sight){.type = s->seen.type, .size = size - s->seen.size},
                             &line->text);
         buffer_append_text(&line->text, " expired");
-        sight_describe_due(&before, ms, &line->text);
+        sight_describe_due(&before, ms, &s->last_cut, &line->text);
     }
     v->now_ms = stamp_greater(v->now_ms, until_ms);
 }
@@ -177,6 +175,8 @@ static bool story_tell_part(struct story *s, const struct record *rec, const str
             story_tell_item(s, rec, !new.exists, line);
         else
             story_tell_difference(s, rec, line);
+        if (type_of_kind(rec->kind)->has_names)
+            sight_describe_likeness(rec->kind, rec->part, &s->last_cut, line);
     }
     return true;
 }
@@ -332,6 +332,7 @@ static void story_take_base(struct story *s, uint64_t stamp)
 static void story_begin_pass(struct story *s)
 {
     s->lines.count = s->changes = 0;
+    buffer_close(&s->last_cut);
     s->earlier = s->latest = (struct story_state){};
     s->seen = (struct key_sight){};
     s->has_expired = s->has_span = s->is_away = false;
@@ -387,14 +388,14 @@ void story_init(struct story *s, struct allocator *allocator, struct bytes key, 
     s->present_ms = present_ms;
     log_lines_init(&s->lines, allocator);
     buffer_init(&s->replaced, allocator);
-    buffer_init(&s->item, allocator);
+    buffer_init(&s->last_cut, allocator);
     buffer_init(&s->tombstones, allocator);
 }
 
 void story_close(struct story *s)
 {
     log_lines_close(&s->lines);
-    buffer_close(&s->item);
+    buffer_close(&s->last_cut);
     buffer_close(&s->tombstones);
     if (s->viewer.store != nullptr)
         store_free(s->viewer.store);

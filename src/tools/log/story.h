@@ -43,7 +43,7 @@ struct story {
     struct story_state latest;
     struct buffer
         replaced; /* the text that the present record replaces, if its line may need that */
-    struct buffer item; /* the last one that a line has shown */
+    struct buffer last_cut; /* see sight_describe_likeness() */
     struct buffer tombstones; /* the last encoded ones of parts */
 };
 

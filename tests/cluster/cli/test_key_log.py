@@ -113,6 +113,24 @@ def test_it_shows_where_long_values_differ(client, cli):
     assert cli.story("short")[1].endswith(f'at byte 133 "{"x" * 17}" became "{"x" * 16}y"')
 
 
+def test_it_shows_where_long_members_and_field_names_differ(client, cli):
+    one, two = ("x" * 300 + end for end in ("one", "two"))
+    send(client, ("SADD", "tags", one), "SADD tags short", ("SADD", "tags", two), ("SREM", "tags", one),
+         ("ZADD", "ranks", "1", one), ("ZADD", "ranks", "1", two), ("HSET", "urls", one, "v"),
+         ("HSET", "urls", two, "v"), ("HSET", "urls", one, "w"), "HSET urls stays v",
+         ("HPEXPIRE", "urls", "100", "FIELDS", "2", one, two), "SET last v")
+    cli.wait_line("last", 'value "v"')
+
+    def differences(key, lead):
+        pattern = f', {lead} the one before, but at byte 284 "x{{16}}(...)" became "x{{16}}(...)"'
+        return re.findall(pattern, "\n".join(cli.story(key)))
+
+    there, back = ("one", "two"), ("two", "one")
+    assert differences("ranks", "like") == [there] and differences("tags", "like") == [there, back]
+    assert differences("urls", "named like")[:2] == [there, back]
+    eventually(lambda: re.search("expired: .*, named like the one before", cli.story("urls")[-1]), 30, "the expiry")
+
+
 def test_a_follower_shows_the_same_and_adds_up_the_increments_of_all_nodes(kv, tmp_path):
     nodes = start_cluster(kv, leader_timeout="10s")
     cli = Reader(followers(nodes)[:1], tmp_path)
