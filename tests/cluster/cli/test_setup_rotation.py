@@ -13,9 +13,11 @@ import pytest
 import redis
 
 from kvtest import BINARY, eventually, free_ports
+from machineprobes import skip_without_mounts
+from packagedmachine import PackagedMachine
 from released import LAST, released_program
-from setuptest import (Machine, Site, add_first_shard, begin, environment, join_shard, site_fixture,  # noqa: F401
-                       wait_shards_green)
+from setuptest import (Machine, Site, add_first_shard, address, begin, environment, join_shard,  # noqa: F401
+                       site_fixture, wait_shards_green)
 
 SLOW_S = 120
 Done = subprocess.CompletedProcess
@@ -43,6 +45,8 @@ def reloading(*machines: Machine) -> AbstractContextManager[None]:
 
 
 def try_step(member: Machine, *words: str) -> Done:
+    if isinstance(member, PackagedMachine):
+        return member.attempt("init", "--rotate", *words)
     return subprocess.run([BINARY, "init", "--rotate", *words, "--dir", member.home], env=environment(),
                           capture_output=True, text=True, timeout=SLOW_S)
 
@@ -195,6 +199,32 @@ def test_a_member_and_a_gateway_that_were_left_behind_catch_up_with_one_join(sit
         first.wait_whole(3)
         next_count(url)
     assert absent.is_trusted_by(app.home / "cluster.crt") and password_of(absent) == password_of(first)
+
+
+def test_a_gateway_beside_a_member_takes_the_steps_with_that_member(site: Site) -> None:
+    skip_without_mounts()
+    other, member = site.machine(1), PackagedMachine(site.directory / "packaged", address(2))
+    site.made.append(member)
+    other.add("a-made-up-cluster-password", "kv.secret")
+    token = other.run("init", "--tls", other.host, member.host).stdout
+    other.start()
+    member.join(token)
+    other.wait_whole(2)
+    member.add(f"port = {free_ports(1)[0]}", "gateway/simple-kv.conf")
+    url = member.run("join", token=other.token("--gateway")).stdout.strip()
+    trusted = member.home / "gateway/cluster.crt"
+    old_ca = trusted.read_text()
+    wait_status(other, "gateways: 1")
+
+    with reloading(other):
+        member.join(step(other).stdout)
+        assert trusted.read_text() == member.files()["cluster.crt"] != old_ca
+        for number in "2", "3":
+            for one in other, member:
+                step(one, number)
+    assert old_ca not in trusted.read_text() and other.is_trusted_by(trusted)
+    wait_status(other, r"(?s)\A(?!.*rotation).*gateways: 1")
+    next_count(url)
 
 
 def test_two_shards_without_tls_rotate_twice_and_ignore_the_token_of_another_cluster(site: Site) -> None:
