@@ -45,7 +45,7 @@ def job_login(tmp_path: Path, keys: str = "%R~*") -> tuple[Path, dict[str, Any]]
 
 @pytest.mark.parametrize("version", ["this", LAST])
 def test_the_job_saves_and_dates_all_shards(kv: Lab, tmp_path: Path, version: str) -> None:
-    acl, login = job_login(tmp_path, "%R~*")
+    acl, login = job_login(tmp_path, "%R~*" if version == "this" else "~*")
     shards = Installation(kv, HALVES, acl_file=acl, binary=BINARY if version == "this" else released_program(version))
     shards.fill("v")
     assert shards.run("b", *SHOP) == b"OK"
