@@ -44,14 +44,24 @@ static bool reach_misses(const struct gateway *g, struct bytes host, uint16_t po
     return false;
 }
 
+static void reach_put_self(const struct gateway *g, struct buffer *out)
+{
+    for (size_t i = 0; i < 3; i++)
+        frame_put_u16(out, g->config.version[i]);
+    frame_put_u16(out, g->has_said_goodbye ? GREETING_GOODBYE : GREETING_STAYS);
+    if (g->has_said_goodbye)
+        return;
+    frame_put_u64(out, g->heard_mono_ms - g->config.started_mono_ms);
+    if (g->config.ca_mark != nullptr)
+        frame_put_u32(out, *g->config.ca_mark);
+}
+
 /* missed: indexes into the places of `news`. */
 static void reach_put_report(struct gateway *g, const struct greeting *news, const size_t *missed,
                              size_t count)
 {
     struct buffer *out = &g->leader->out;
-    const uint16_t *version = g->config.version;
-    const bool has_version = (version[0] | version[1] | version[2]) != 0;
-    if ((count == 0 && !has_version) ||
+    if ((count == 0 && !g->config.reports_itself) ||
         (news != nullptr && buffer_size(out) / 2 >= GREETING_UNSENT_BYTES))
         return;
     const size_t begun = frame_begin(out);
@@ -60,15 +70,8 @@ static void reach_put_report(struct gateway *g, const struct greeting *news, con
         frame_put_text(out, news->places[missed[i]].host);
         frame_put_u16(out, news->places[missed[i]].port);
     }
-    for (size_t i = 0; has_version && i < 3; i++)
-        frame_put_u16(out, version[i]);
-    if (has_version && g->config.says_goodbye)
-        frame_put_u16(out, g->has_said_goodbye ? GREETING_GOODBYE : GREETING_STAYS);
-    if (has_version && g->config.says_goodbye && !g->has_said_goodbye) {
-        frame_put_u64(out, g->heard_mono_ms - g->config.started_mono_ms);
-        if (g->config.ca_mark != nullptr)
-            frame_put_u32(out, *g->config.ca_mark);
-    }
+    if (g->config.reports_itself)
+        reach_put_self(g, out);
     frame_end(out, begun, FRAME_HEARTBEAT);
 }
 

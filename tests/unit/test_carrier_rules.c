@@ -68,22 +68,22 @@ STAGE_TEST(carrier_ends_unless_it_begins_with_one_hello_of_the_right_size)
 
 STAGE_TEST(carrier_ends_unless_its_first_report_has_a_recent_version)
 {
-    g->s.replica->config.version = "0.12.0";
+    g->s.replica->config.version = "0.13.0";
     struct visitor *recent = gateway_with_secret(g, 1), *silent = gateway_with_secret(g, 2);
     struct visitor *old = gateway_with_secret(g, 3);
-    for (uint8_t minor = 10; minor <= 11; minor++) {
+    for (uint8_t minor = 11; minor <= 12; minor++) {
         const uint8_t report[8] = {[4] = minor};
         struct buffer out;
         buffer_init(&out, &old->pair->wire_allocator);
         greeting_put_frame(&out, FRAME_HEARTBEAT, bytes_of(report, sizeof report));
-        session_read(minor == 10 ? &old->session : &recent->session, old->pair->now,
+        session_read(minor == 11 ? &old->session : &recent->session, old->pair->now,
                      buffer_bytes(&out));
         buffer_close(&out);
     }
     send_frame(recent, FRAME_HEARTBEAT, 0, 0);
     send_frame(silent, FRAME_HEARTBEAT, 0, 0);
     assert_true(old->session.closing && silent->session.closing && !recent->session.closing);
-    assert_int_equal(unit_notices(&g->s.replica->notices, "before 0.11.0; upgrade it"), 1);
+    assert_int_equal(unit_notices(&g->s.replica->notices, "before 0.12.0; upgrade it"), 1);
 }
 
 STAGE_TEST(carrier_ends_with_the_input_of_its_gateway)

@@ -217,14 +217,14 @@ PAIR_TEST(1, gateway_says_that_it_was_given_a_local_port)
     rig_close(&r);
 }
 
-PAIR_TEST(1, gateway_says_that_a_node_is_too_old)
+PAIR_TEST(1, gateway_says_that_a_server_lacks_its_command)
 {
     struct rig r;
     start(&r, state, 0);
     command_index_rename(&r.pair->nodes[0].node->clients.commands, bytes_text("GATEWAY"), "");
     assert_true(gateway_add_address(r.gateway, "10.0.0.1", RIG_PORT));
     rig_settle(&r);
-    assert_health(&r, false, "0.11.0 or later");
+    assert_health(&r, false, "it does not know GATEWAY");
     rig_close(&r);
 }
 

@@ -480,15 +480,6 @@ FIXTURE_TEST(options_parse_refuses_options_of_the_disk_without_a_data_dir)
     assert_true(f->o.salvage);
 }
 
-FIXTURE_TEST(options_parse_names_the_subcommand_of_a_former_flag)
-{
-    struct fixture *f = *state;
-    assert_refused(f, ARGUMENTS("--repair-tail", "--data-dir=d"), nullptr, "--repair-tail",
-                   "simple-kv check");
-    assert_refused(f, ARGUMENTS("--port=1", "--rewind=d"), nullptr, "--rewind;",
-                   "simple-kv rewind");
-}
-
 FIXTURE_TEST(options_parse_takes_an_empty_data_dir_for_none)
 {
     struct fixture *f = *state;

@@ -3,7 +3,8 @@
 #ifndef KV_OPTIONS_VARIABLES_H
 #define KV_OPTIONS_VARIABLES_H
 
-/* The name under which the docker-compose.yml of 0.11.0 passes KV_CLIENT_PASSWORD_FILE. */
+/* Copies of the docker-compose.yml of 0.11.0 pass KV_CLIENT_PASSWORD_FILE under this name. A node that ignored it could
+ * run without any password. */
 #define VARIABLES_CLIENT_FILE "KV_CLIENT_FILE"
 
 #define VARIABLES_TEXT_BYTES 256

@@ -45,9 +45,8 @@ void report_send(struct mesh *mesh, struct bytes text)
     }
 }
 
-void link_on_report(struct link *l, struct moment now, struct frame_reader *payload)
+void link_on_report(struct link *l, struct moment, struct frame_reader *payload)
 {
-    versions_hear_report(l, now, payload->rest);
     buffer_close(&l->report.text);
     buffer_append(&l->report.text, payload->rest);
     l->report.is_unread = true;

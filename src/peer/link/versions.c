@@ -1,13 +1,9 @@
 /* Sends this node's version, and refuses peers whose versions do not work with it. */
 #include "kv/peer/versions.h"
 
-#include "kv/base/fields.h"
 #include "kv/peer/wire.h"
 
 #include <stdio.h>
-
-/* A node of 0.7.0 or later asks for reports in the first tick of a link. */
-#define VERSIONS_HEARTBEATS_MAX 10u
 
 static uint64_t versions_pack(const uint16_t version[3])
 {
@@ -79,7 +75,7 @@ void versions_hear_setting(struct link *l, struct moment now, struct bytes text)
     const uint64_t own = versions_own(l->replica);
     const uint64_t version = versions_parse(bytes_take_word(&text));
     const struct bytes minimum = bytes_take_word(&text);
-    l->version.is_told = true;
+    l->has_told_version = true;
     if (version < versions_minimum(l->replica)) {
         versions_refuse(l, now);
     } else if (own != 0 && own < versions_parse(minimum)) {
@@ -91,22 +87,10 @@ void versions_hear_setting(struct link *l, struct moment now, struct bytes text)
     }
 }
 
-/* Up to 0.11.0, only its report has a node's version. */
-void versions_hear_report(struct link *l, struct moment now, struct bytes report)
+bool versions_demand(struct link *l, struct moment now)
 {
-    const uint64_t version = versions_parse(fields_text(report, "version"));
-    if (version != 0 && version < versions_minimum(l->replica))
-        versions_refuse(l, now);
-}
-
-/* 0.6.0 has the HELLO of 0.11.0, but knows no reports. Unlike the time, heartbeats show that the peer has had its ticks. */
-void versions_hear_heartbeat(struct link *l, struct moment now)
-{
-    struct link_version *v = &l->version;
-    if (l->role != LINK_SENDER || v->is_told || l->report.is_requested ||
-        now.mono_ms - v->counted_mono_ms < LINK_HEARTBEAT_MS)
-        return;
-    v->counted_mono_ms = now.mono_ms;
-    if (++v->heartbeats > VERSIONS_HEARTBEATS_MAX && versions_own(l->replica) != 0)
-        versions_refuse(l, now);
+    if (l->has_told_version || versions_own(l->replica) == 0)
+        return true;
+    versions_refuse(l, now);
+    return false;
 }

@@ -70,9 +70,6 @@ bool credentials_are_private(const struct credentials *c)
     } else if (runs_in_container()) {
         log_write(log, LOG_LEVEL_ERROR, EXPOSED_TEXT "Do one of these: " CONTAINER_WAYS_TEXT,
                   danger);
-        log_write(log, LOG_LEVEL_ERROR,
-                  "with an older docker-compose.yml, add this line below "
-                  "\"environment:\" of each node: KV_PUBLISH: ${KV_PUBLISH:-127.0.0.1}");
     } else {
         log_write(
             log, LOG_LEVEL_ERROR,

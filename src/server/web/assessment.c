@@ -50,29 +50,20 @@ void assessment_add_problem(struct assessment *a, const struct problem *p)
 
 /* --- members -------------------------------------------------------------------------------- */
 
-/* A node of 0.11.0 reports no ids, but most of its serious problems have a fixed line. */
-static bool is_reported_row(const struct problem *p, struct bytes id, struct bytes line)
-{
-    char own[PROBLEM_ID_BYTES];
-    return id.size > 0 ? bytes_equal(id, bytes_text(problem_id_text(p, own)))
-                       : bytes_equal(line, bytes_text(problem_line(p)));
-}
-
 bool assessment_read_problem(struct bytes member, unsigned index, struct reported_problem *r)
 {
+    char own[PROBLEM_ID_BYTES];
     *r = (struct reported_problem){.line = description_item(member, "problem", index)};
     if (r->line.size == 0)
         return false;
     struct bytes level = description_item(member, "diagnosis", index);
     const struct bytes id = bytes_take_until(&level, ' ');
-    while (r->row < PROBLEM_COUNT && !is_reported_row(&PROBLEM_TABLE[r->row], id, r->line))
+    while (r->row < PROBLEM_COUNT &&
+           !bytes_equal(id, bytes_text(problem_id_text(&PROBLEM_TABLE[r->row], own))))
         r->row++;
-    if (level.size == 0 && r->row < PROBLEM_COUNT)
-        r->severity = problem_severity(&PROBLEM_TABLE[r->row]);
-    else if (bytes_equal(level, bytes_text(severity_name(SEVERITY_CRITICAL))))
-        r->severity = SEVERITY_CRITICAL;
-    else
-        r->severity = SEVERITY_WARNING;
+    r->severity = bytes_equal(level, bytes_text(severity_name(SEVERITY_CRITICAL)))
+                      ? SEVERITY_CRITICAL
+                      : SEVERITY_WARNING;
     return true;
 }
 
@@ -116,7 +107,7 @@ void assessment_add_member(struct assessment *a, struct bytes member, reported_p
 
 /* --- shards --------------------------------------------------------------------------------- */
 
-/* The nodes of a shard know best whether a silent address is still a member. Those of 0.11.0 do not say. */
+/* The nodes of a shard know best whether a silent address is still a member. But they may have no verdict yet. */
 enum severity assessment_of_shard(const struct shard_map *map, uint32_t shard)
 {
     enum severity said = SEVERITY_UNKNOWN, seen = SEVERITY_UNKNOWN;

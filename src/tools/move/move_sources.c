@@ -150,9 +150,6 @@ void move_sources_save(struct remote *node)
     char list[LIST_BYTES];
     if (bytes_equal(list_sources(buffer_bytes(&node->info), list), remote_field(node, "sources")))
         return;
-    struct upstream_reply a = remote_try(node, "TRANSFER SOURCES %s", list);
-    if (move_is_refusal(a, "ERR unknown subcommand"))
-        return;
-    remote_check(node, a);
+    remote_check(node, remote_try(node, "TRANSFER SOURCES %s", list));
     steps_confirm(node);
 }

@@ -159,7 +159,7 @@ static void note_trouble(struct member_visit *v, const char *address)
     const struct remote *r = &v->remote;
     char text[2 * UPSTREAM_TEXT_BYTES];
     if (remote_refused_with(r, "ERR unknown command"))
-        snprintf(text, sizeof text, "no samples: it is older than 0.12.0, or has HOTKEYS renamed");
+        snprintf(text, sizeof text, "no samples: it has HOTKEYS renamed");
     else if (remote_refused_with(r, "NOPERM") && !v->node->has_samples)
         snprintf(text, sizeof text, "no samples: the user needs +info and +hotkeys");
     else if (remote_refused_with(r, "NOPERM"))
