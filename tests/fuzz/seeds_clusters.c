@@ -148,6 +148,8 @@ static void seed_settings(void)
                 BYTES("maxmemory:9\ntimeout:9\nlater:a b\n\0$0\r\n\r\n$11\r\nsettings:-\n\r\n"
                       "*2\r\n$9\r\nmaxmemory\r\n$1\r\n0\r\n$0\r\n\r\n+OK\r\n$19\r\nsettings:a,"
                       "timeout\n\r\n"));
+    /* An array in the place of a text. The buffer grows for its item. */
+    seeds_write("tools", 6, BYTES("timeout:9\n\0*1\r\n$99\r\nsettings:"));
 }
 
 /* What happens to a key of each type. A semicolon ends each command. */

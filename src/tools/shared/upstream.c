@@ -401,6 +401,9 @@ int upstream_read(struct upstream *c, struct upstream_reply *reply)
         return 0;
     if (!bytes_parse_i64(reply->text, &reply->number))
         return upstream_fail(c, UPSTREAM_NOT_PROTOCOL);
+    /* A caller may keep such a reply while it reads the items. */
+    if (reply->kind == '*' || reply->kind == '%')
+        reply->text = bytes_text("");
     if (reply->kind != '$' || reply->number < 0)
         return 0;
     size_t start = c->parsed, size = (size_t)reply->number;
