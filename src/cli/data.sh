@@ -197,9 +197,8 @@ cmd_keys() {
 cmd_subscribe() {
     (($# > 0)) || misused "subscribe takes a channel, or several"
     exec 5< <(
-        exec timeout 0 bash -c "$TALK" talk "${HOST[$NODE]}" "${PORT[$NODE]}" 4< <(login) 2>"$WORK/reply.err" < <(
-            resp_words $(($# + 1)) SUBSCRIBE "$@"
-        )
+        exec timeout 0 bash -c "$TALK" talk "${HOST[$NODE]}" "${PORT[$NODE]}" "$TO_LEADER" \
+            4< <(login) 2>"$WORK/reply.err" < <(resp_words $(($# + 1)) SUBSCRIBE "$@")
     )
     SUBSCRIPTION=$! AT_END=end_subscription
     # Bash cannot read NUL.

@@ -125,10 +125,10 @@ write_rows() { # FUNCTION: runs it for each node of SELECTED; its output goes to
     wait "${queries[@]}"
 }
 
-node_info() { # NODE [LINE]: sets INFO to the fields of its INFO reply; false if it gives none. ANSWER has both replies
+node_info() { # NODE: sets INFO to the fields of its INFO reply; false if it gives none
     local line
     declare -gA INFO=()
-    ask "$1" INFO "${@:2}" || { explain_refusal; return 1; }
+    ask "$1" INFO || { explain_refusal; return 1; }
     REASON=${ANSWER[0]-}
     [[ $REASON != ERROR* ]] || { explain_refusal; return 1; }
     for line in "${ANSWER[@]}"; do
@@ -152,6 +152,13 @@ member_info() { # NODE: as node_info, but DESCRIBER answers for a node of UNLIST
     done
     REASON=${INFO[problem0]:-it is no longer a member}
     [[ ${INFO[state]} != down ]]
+}
+
+# If the node has another port than the one in KV_NODES, it is in a container.
+find_leader_port() { # NODE, whose fields are in INFO: sets LEADER_PORT; false if it has none
+    LEADER_PORT=${INFO[leader_port]:-0}
+    [[ $LEADER_PORT != 0 ]] || return
+    [[ ${INFO[tcp_port]-} == "${PORT[$1]}" ]] || LEADER_PORT=${INFO[leader_port_published]:-$LEADER_PORT}
 }
 
 is_up() { # NODE: takes reads and writes

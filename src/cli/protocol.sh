@@ -10,12 +10,20 @@ readonly ENDED_EARLY="the connection ended before the answer was complete"
 readonly NO_CONNECTION='no connection'
 readonly CONNECTED='CONNECTION ESTABLISHED' # what openssl says on stderr
 
-# talk() and its two parts run in a shell of their own, which timeout(1) can end: neither a connect
+TO_LEADER='' # if set, each connection first becomes one of the leader port; it is the path of a named pipe
+
+# talk() and its parts run in a shell of their own, which timeout(1) can end: neither a connect
 # nor a name look-up of /dev/tcp can be given a limit.
 
 # The first blanks ask a node with --inline redis for the line protocol; other nodes skip them.
 say_all() { # LOGIN
     local text blanks=$'\t \t \t'
+    if [[ -n $to_leader ]]; then
+        printf '%s\nTRANSFER LEADER\n' "$blanks$1"
+        # After a refusal, the local port would run the request.
+        read -r text <&6
+        [[ $text == entered ]] || { echo QUIT; return; }
+    fi
     if [[ -n $1 ]]; then
         printf '%s\n' "$blanks$1"
     elif IFS= read -rd '' -n 4096 text; then # the request is long, or holds NUL
@@ -28,22 +36,28 @@ say_all() { # LOGIN
     cat
 }
 
-hear_all() { # LOGIN: passes the replies on, except that to a login that was accepted
-    local reply=OK
-    [[ -z $1 ]] || IFS= read -r reply
-    if [[ $reply == OK || $reply == +OK ]]; then
-        exec cat
-    elif [[ -n $reply ]]; then
-        printf '%s\n' "$reply"
+hear_ok() { # reads one reply; passes it on, and is false, unless it is OK
+    local reply
+    IFS= read -r reply
+    [[ $reply != OK && $reply != +OK ]] || return 0
+    [[ -z $reply ]] || printf '%s\n' "$reply"
+    return 1
+}
+
+hear_all() { # LOGIN: passes on the replies to the request, or the refusal of an earlier step
+    if [[ -n $to_leader ]]; then
+        if { [[ -z $1 ]] || hear_ok; } && hear_ok; then echo entered >&6; else echo >&6 && return; fi
     fi
+    if [[ -z $1 ]] || hear_ok; then exec cat; fi
 }
 
 # Sends stdin to a node, and its replies to stdout until it ends the connection. It listens while it
 # sends, so that a server which refuses a value halfway is heard. Descriptor 4 holds the line that
-# logs in, if one is needed.
-talk() { # HOST PORT
-    local login='' name=-verify_hostname address=$1:$2
+# logs in, if one is needed; TRANSFER LEADER ends a login.
+talk() { # HOST PORT TO_LEADER
+    local login='' name=-verify_hostname address=$1:$2 to_leader=$3
     IFS= read -r login <&4
+    [[ -z $to_leader ]] || exec 6<>"$to_leader" || return
     if [[ -z ${KV_CA-} ]]; then
         [[ ! ${SIMPLE_KV_ROUTES-} =~ \ $2=([^:]+):([0-9]+) ]] || set -- "${BASH_REMATCH[@]:1}" # see portable.sh
         if [[ $1 == localhost ]]; then # bash would give the error of the last address, and most containers lack ::1
@@ -66,7 +80,7 @@ talk() { # HOST PORT
             -no-CApath -no-CAstore -brief -ign_eof | hear_all "$login"
 }
 
-TALK="CONNECTED='$CONNECTED'; $(declare -f say_all hear_all talk); talk \"\$@\""
+TALK="CONNECTED='$CONNECTED'; $(declare -f say_all hear_ok hear_all talk); talk \"\$@\""
 readonly TALK
 
 password() { # prints the first one of KV_PASSWORD_FILE, if there is any
@@ -137,7 +151,7 @@ take_reason() { # LINE of the protocol of Redis: sets REASON to it; an error rea
 exchange() { # NODE REPLY-FILE; the request, which must end with QUIT, on stdin
     local node=$1 reply=$2 status
     # In the background, so that Ctrl-C need not wait for a node that does not answer.
-    timeout "$TIMEOUT" bash -c "$TALK" talk "${HOST[$node]}" "${PORT[$node]}" \
+    timeout "$TIMEOUT" bash -c "$TALK" talk "${HOST[$node]}" "${PORT[$node]}" "$TO_LEADER" \
         <&0 4< <(login) >"$reply" 2>"$reply.err" &
     wait $!
     status=$?

@@ -163,6 +163,22 @@ test_concurrent_writes() {
         arrives agree "${keys[@]/#/GET }"
 }
 
+# Behind a forwarded port, LEADER_PORT can be that of another program, which must not get the password.
+reach_leader_port() { # NODE DOOR, after find_leader_port: gives DOOR that address; false unless simple-kv answers there
+    set_address "$2" "${ADDR[$1]%:*}:$LEADER_PORT"
+    REASON='the node is behind a forwarded port, and has no --leader-publish'
+    [[ ${INFO[tcp_port]-} == "${PORT[$1]}" || -n ${INFO[leader_port_published]-} ]] || return
+    KV_PASSWORD_FILE='' node_info "$2" || [[ $REASON == 'ERROR '* ]]
+}
+
+# Two clusters can have the same names, but not the same run_id.
+is_leader_of() { # NODE DOOR: a leader answers at DOOR, and is NODE or one of its peers
+    node_info "$2" && ask "$1" INFO PEERS || return
+    REASON="${INFO[name]} of the cluster ${INFO[cluster]} answers there, and does not lead this node"
+    [[ ${INFO[is_leader]-} == 1 && ${ANSWER[*]} == *run_id[:=]"${INFO[run_id]:0:16}"* ]]
+}
+
+# Only this test dials the leader ports, as applications do.
 test_leader_ports() {
     local node door used failed count=0
     test_key leader-count
@@ -206,11 +222,12 @@ remove_test_keys() {
 
 # A shard takes only the keys of its slots.
 choose_test_slot() {
-    local tag node=${NAMES[0]} door="leader port of ${NAMES[0]}"
+    # shellcheck disable=SC2034 # only these requests go to the leader
+    local tag node=${NAMES[0]} TO_LEADER=''
     node_info "$node" && [[ -n ${INFO[shard]-} ]] || return 0
-    find_leader_port "$node" && reach_leader_port "$node" "$door" && is_leader_of "$node" "$door" || door=$node
+    try_leader "$node"
     for ((tag = 0; tag < 300; tag++)); do
-        answers "$door" 0 "UNLINK $TEST_PREFIX{$tag}" && break
+        answers "$node" 0 "UNLINK $TEST_PREFIX{$tag}" && break
         [[ $REASON == *slot* ]] || break
     done
     TEST_PREFIX+="{$tag}"

@@ -24,7 +24,7 @@ read_env_file() {
     }
     [[ -n $address${KV_CA-} ]] || return 0
     NODES_DEFAULT=${address:-$NODES_DEFAULT}
-    printf -v TALK '[[ $1 != *:* ]] || set -- "[$1]" "$2"; exec %q --relay "$1:$2"' "$ROOT/simple-kv"
+    printf -v TALK '[[ $1 != *:* ]] || set -- "[$1]" "$2"; exec %q --relay "$1:$2" ${3:+leader}' "$ROOT/simple-kv"
 
     find_fault() { REASON=$(sed -n '/: /{s/^[^:]*: //p;q}' "$1"); } # FILE with the program's stderr
 }

@@ -70,7 +70,6 @@ static const char INFO_FIELDS[] =
     "commands_per_second peer_bytes_sent peer_bytes_received "
     "records_received deltas_received deltas_served comparisons_received scrubs "
     "divergence_repaired wrong_port_uses leader is_leader leader_changes leader_port entrance "
-    "entrance_port "
     "may_stop peers_may_stop late rests data_dir refilling backups_running";
 
 PAIR_TEST(2, command_info_has_every_field_once)

@@ -189,11 +189,12 @@ static size_t refused_channel(const struct selector *s, const struct request *r)
 
 /* --- calls ------------------------------------------------------------------------------------ */
 
-/* Without the address of the leader, a client could not use any of its rights. */
-static bool asks_sentinel(const struct command *row)
+/* Without a way to the leader, a client could not use any of its rights. These subcommands give it no further ones. */
+static bool leads_to_leader(const struct command *row)
 {
     return row->parent != nullptr && row->access == ACCESS_MONITOR &&
-           row_is(row->parent, "SENTINEL");
+           (row_is(row->parent, "SENTINEL") ||
+            (row_is(row->parent, "TRANSFER") && row_is(row, "LEADER")));
 }
 
 bool user_has_command(const struct user *u, const struct command *row)
@@ -208,8 +209,9 @@ bool user_has_command(const struct user *u, const struct command *row)
 static struct verdict selector_check(const struct selector *s, const struct request *r)
 {
     struct verdict v = {.row = r->row};
-    if (!command_set_has(&s->commands, r->row, r->count > 1 ? &r->words[1] : nullptr) &&
-        !asks_sentinel(r->row))
+    if (leads_to_leader(r->row))
+        return v;
+    if (!command_set_has(&s->commands, r->row, r->count > 1 ? &r->words[1] : nullptr))
         v.refusal = ACCESS_REFUSES_COMMAND;
     else if ((v.word = refused_key(s, r)) != 0 || lacks_all_keys(s, r))
         v.refusal = ACCESS_REFUSES_KEY;

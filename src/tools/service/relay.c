@@ -19,19 +19,10 @@ static void relay_put_word(struct buffer *out, const char *word)
     buffer_append_text(out, "\"");
 }
 
-/* A request in RESP would end the line protocol. Returns false unless the node accepts; its refusal stays in `replies`. */
-static bool relay_log_in(struct remote *r)
+/* Sends the requests. Returns false unless the node accepts; its refusal stays in `replies`. */
+static bool relay_await_ok(struct remote *r)
 {
-    struct buffer *out = &r->io.requests, *in = &r->io.replies;
-    buffer_append_text(out, SESSION_ASKS_FOR_LINES);
-    if (r->address.password[0] == '\0') {
-        buffer_append_text(out, "\n");
-        return true;
-    }
-    buffer_append_text(out, "AUTH");
-    relay_put_word(out, r->address.user[0] != '\0' ? r->address.user : "default");
-    relay_put_word(out, r->address.password);
-    buffer_append_text(out, "\n");
+    struct buffer *in = &r->io.replies;
     while (buffer_size(in) < strlen("OK\n")) {
         if (upstream_read_more(&r->io) != 0) {
             r->status = STATUS_CONNECT;
@@ -42,6 +33,28 @@ static bool relay_log_in(struct remote *r)
         return false;
     buffer_truncate(in, 0);
     return true;
+}
+
+/* A request in RESP would end the line protocol. */
+static bool relay_log_in(struct remote *r)
+{
+    struct buffer *out = &r->io.requests;
+    buffer_append_text(out, SESSION_ASKS_FOR_LINES);
+    if (r->address.password[0] == '\0') {
+        buffer_append_text(out, "\n");
+        return true;
+    }
+    buffer_append_text(out, "AUTH");
+    relay_put_word(out, r->address.user[0] != '\0' ? r->address.user : "default");
+    relay_put_word(out, r->address.password);
+    buffer_append_text(out, "\n");
+    return relay_await_ok(r);
+}
+
+static bool relay_enter_leader_port(struct remote *r)
+{
+    buffer_append_text(&r->io.requests, "TRANSFER LEADER\n");
+    return relay_await_ok(r) && relay_log_in(r);
 }
 
 static bool relay_print(struct bytes bytes)
@@ -96,7 +109,7 @@ static void relay_to(struct tool *t, struct remote *r)
         return;
     }
     tool_say(RELAY_CONNECTED);
-    if (relay_log_in(r))
+    if (relay_log_in(r) && (t->words[1] == nullptr || relay_enter_leader_port(r)))
         relay_both_ways(r);
     else
         relay_print(buffer_bytes(&r->io.replies));
@@ -123,10 +136,11 @@ static int run_relay(struct tool *t)
 
 int relay_run(char **arguments)
 {
-    static const struct subcommand RELAY = {.name = "--relay",
-                                            .usage =
-                                                "Usage: simple-kv --relay [HOST:PORT]\n\nConnects "
-                                                "kv-cli to a node. It is not for other programs.\n",
-                                            .run = run_relay};
+    static const struct subcommand RELAY = {
+        .name = "--relay",
+        .usage = "Usage: simple-kv --relay [HOST:PORT [leader]]\n\n"
+                 "Connects kv-cli to a node. It is not for other programs.\n",
+        .run = run_relay,
+    };
     return tool_run(&RELAY, "simple-kv", arguments);
 }

@@ -1,8 +1,6 @@
 """By default, the local ports of a cluster refuse locks and pops. test_local_port.c has the whole table of commands."""
 
-from contextlib import closing
-
-from clitest import CONNECT, MISSING, SERVER, Cli, fails, overhearing
+from clitest import MISSING, SERVER, Cli, fails, overhearing
 from kvtest import Cluster, Lab, eventually
 from leadertest import ask, followers, leader_port, prepare_nodes, start_cluster, wait_voters
 from relay import Relay
@@ -50,43 +48,29 @@ def test_kv_cli_repeats_a_refused_command_on_the_leader_port(kv: Lab) -> None:
     assert REPORT not in cli.out("status").decode()
 
 
-def test_behind_a_forwarded_port_kv_cli_guesses_no_leader_port(kv: Lab) -> None:
-    node = start_cluster(kv, 2, env=DEFAULT)[0]
-    ask(node, "RPUSH", "jobs", "a")
-    with Relay(node.port) as local, Relay(leader_port(node)) as leader:
-        for words in ("lpop", "jobs"), ("call", "LPOP", "jobs"):
-            fails(Cli(local.address)(*words), SERVER, "LEADERPORT", "behind a forwarded port", "set KV_NODES")
-        assert Cli(leader.address).out("lpop", "jobs") == b"a\n"
-
-
-def test_kv_cli_uses_the_published_port_only_if_the_own_leader_answers_there(kv: Lab, tmp_path) -> None:
-    """Both clusters have the same name, and so have their nodes."""
-    (tmp_path / "other").mkdir()
-    with closing(Lab(tmp_path / "other")) as lab:
-        other = start_cluster(lab, 1)[0]
-        ask(other, "RPUSH", "jobs", "foreign")
-        nodes = prepare_nodes(kv, 2, env=DEFAULT)
-        for node, behind in zip(nodes, (other, nodes[1])):
-            node.options["leader_publish"] = f"127.0.0.1:{leader_port(behind)}"
-            node.start()
-        wait_voters(nodes, 60)
-        ask(nodes[0], "RPUSH", "jobs", "own")
-        with Relay(nodes[0].port) as wrong, Relay(nodes[1].port) as right:
-            fails(Cli(wrong.address)("incr", "id"), CONNECT, "does not lead this node", "set KV_NODES")
-            assert Cli(right.address).out("lpop", "jobs") == b"own\n"
-        assert ask(other, "LLEN", "jobs") == 1
-
-
-def test_kv_cli_sends_no_password_to_another_program_at_the_published_port(tmp_path) -> None:
+def test_kv_cli_reaches_its_own_leader_wherever_the_published_port_leads(tmp_path) -> None:
+    """Another program answers there. Only `test` dials that port, and gives it no password."""
     with SafeLab(tmp_path) as kv, overhearing() as (address, heard):
         nodes = prepare_nodes(kv, 2, env=DEFAULT)
-        nodes[0].options["leader_publish"] = address
+        for node in nodes:
+            node.options["leader_publish"] = address
         wait_voters([node.start() for node in nodes], 60)
-        with Relay(nodes[0].port) as local:
+        with Relay(followers(nodes)[0].port) as local:
             cli = Cli(local.address, KV_PASSWORD_FILE=str(nodes[0].password_path))
-            fails(cli("lpop", "jobs"), CONNECT, f"cannot use {address}", "set KV_NODES")
+            assert cli.out("rpush", "jobs", "a", "b") == b"2\n"
+            assert [cli.out("lpop", "jobs"), cli.out("call", "LPOP", "jobs")] == [b"a\n", b"b\n"]
+            assert not heard
+            assert b"not tested: port" in cli("test", deadline_s=120).stdout
         assert b"INFO" in heard and PASSWORD.encode() not in heard
-        assert Cli(nodes, KV_PASSWORD_FILE=str(nodes[0].password_path))("lpop", "jobs").returncode == MISSING
+
+
+def test_kv_cli_takes_a_pop_through_another_node_if_the_first_has_no_leader_port(kv: Lab) -> None:
+    plain, voter = nodes = prepare_nodes(kv, 2, env=DEFAULT)
+    plain.options["leader_port"] = None
+    Cluster([node.start() for node in nodes]).wait_linked()
+    eventually(lambda: voter.info()["leader_port_ready"] == "1", 30, "there is a leader")
+    ask(voter, "RPUSH", "jobs", "a")
+    assert Cli(nodes).out("lpop", "jobs") == b"a\n"
 
 
 def test_kv_cli_finds_the_leader_for_a_user_without_info(kv: Lab, tmp_path) -> None:
@@ -94,13 +78,14 @@ def test_kv_cli_finds_the_leader_for_a_user_without_info(kv: Lab, tmp_path) -> N
     (tmp_path / "worker").write_text(PASSWORD)
     login = {"KV_USER": "worker", "KV_PASSWORD_FILE": str(tmp_path / "worker")}
     ask(node, "RPUSH", "jobs", "a", "b")
-    assert ask(node, "ACL", "SETUSER", "worker", "on", f">{PASSWORD}", "~*", "+@all", "-@dangerous") == b"OK"
+    assert ask(node, "ACL", "SETUSER", "worker", "on", f">{PASSWORD}", "~jobs", "~id", "+@read", "+@write") == b"OK"
     follower, = followers(nodes)
     eventually(lambda: Cli([follower], **login)("-n", follower.name, "exists", "jobs").returncode == 0, 30, "the user")
     with Relay(leader_port(follower)) as forwarded:
         assert Cli(forwarded.address, **login).out("lpop", "jobs") == b"a\n"
     assert Cli([follower], **login).out("lpop", "jobs") == b"b\n"
     assert ask(node, "INCR", "id") == 1 and Cli([follower], **login).out("incr", "id") == b"2\n"
+    assert Cli([follower], **login).out("-n", follower.name, "call", "INCR", "id") == b"3\n"
     assert [one.number("both_ports_writes") for one in nodes] == [0, 0]
 
 
