@@ -344,9 +344,17 @@ def test_help_is_on_stdout_when_asked_for_and_on_stderr_when_not():
     assert b"set KEY VALUE" in fails(cli(), USAGE).stderr
 
 
-@pytest.mark.parametrize("command", ["set", "status", "test", "top", "up", "down", "logs"])
+@pytest.mark.parametrize("command", ["set", "status", "test", "up", "down", "logs"])
 def test_a_command_explains_itself_where_no_key_can_be_meant(command):
     assert b"set KEY VALUE" in Cli("").out(command, "--help")
+
+
+def test_the_program_explains_its_tools():
+    cli = Cli("", KV_BINARY=BINARY)
+    for words in ["rewind", "--help"], ["rewind", "-h"], ["help", "rewind"]:
+        text = cli.out(*words)
+        assert text.startswith(b"Usage: ./kv-cli.sh rewind ") and b"--keep-changed" in text and b"-u URL" not in text
+    fails(cli("rewind", "--from", "nowhere", "--fast"), USAGE, "(./kv-cli.sh rewind --help)")
 
 
 def test_a_key_may_be_called_help(cli):

@@ -13,7 +13,7 @@ import pytest
 
 import netns
 from clitest import CLI, CONNECT, MISSING, USAGE, Cli, answering, fails, nodes_list, ports_for_up, rows
-from kvtest import REPOSITORY
+from kvtest import BINARY, REPOSITORY
 from oldshell import like_a_mac
 
 # Runs the container's command on this machine, with the routes changed to the nodes of the test.
@@ -55,6 +55,18 @@ def test_a_mac_shows_help_and_version_without_docker(mac):
     for word in "help", "--help", "--version":
         assert mac.out(word) == Cli("").out(word)
     fails(mac(), USAGE, "Usage:")
+
+
+def test_without_the_program_the_help_comes_from_its_image_or_from_the_script(script, tmp_path):
+    (tmp_path / "bin").mkdir()
+    for name in "bash env readlink cat sed".split():
+        (tmp_path / "bin" / name).symlink_to(shutil.which(name))
+    cli = Cli("", script=script, PATH=str(tmp_path / "bin"), KV_BINARY="")
+    assert b"backup FILE|-" in cli.out("help")
+    done = cli("backup", "--help")
+    assert (done.returncode, done.stdout) == (0, cli.out("help")) and b"only the program" in done.stderr
+    tool(tmp_path / "bin", "docker", f'[ "$1" = run ] || exit 0; shift 7; exec {os.path.abspath(BINARY)} "$@"')
+    assert b"--all-shards" in cli.out("backup", "--help")
 
 
 def test_a_mac_runs_the_script_in_a_container(kv, mac, tmp_path):

@@ -30,7 +30,9 @@ OUTDATED: set[str] = {
     "test_cli_up.py::test_no_node_loses_its_password_by_accident",
 }
 # Single cases of tests whose other cases must still pass.
-OUTDATED_CASES: list[str] = []
+OUTDATED_CASES: list[str] = [
+    "test_a_command_explains_itself_where_no_key_can_be_meant[top]",  # the program prints that help
+]
 
 
 def find(folder, name):

@@ -20,7 +20,7 @@ def blocks(lab: Lab) -> dict[str, str]:
     texts["shared"] = shared
     texts["gateway"] = texts["gateway"].split("\n  --")[0]  # options.md has the rest
 
-    script = Cli([]).out("help").decode()  # its other paragraphs repeat the help of the subcommands
+    script = Cli([]).out("help").decode()
     texts["kv-cli"] = paragraphs(script, "Usage:", "Commands go", "Data:", "Collections:", "Other commands:")
     texts["test-nodes"] = paragraphs(script, "Local nodes")
     return {"subcommands": "\n".join(f"* [`{name}`](#{name}): {summary}" for name, summary in summaries),
