@@ -250,7 +250,7 @@ request() { # LINE…: to the chosen node; ends the script unless every answer i
 
 wire_word() { # WORD: a key or another word, as the protocol wants to see it
     local word=$1 out='' char i
-    [[ -z $word || $word == *[[:space:][:cntrl:]\"]* || $word == \'* ]] || { printf '%s' "$word"; return; }
+    [[ -z $word || $word == *[[:space:][:cntrl:]\"]* || " $word" == *[!A-Za-z0-9]\'* ]] || { printf '%s' "$word"; return; }
     for ((i = 0; i < ${#word}; i++)); do
         char=${word:i:1}
         case $char in

@@ -48,6 +48,8 @@ CLIENT_TEST(words_in_single_quotes_are_stored_without_them)
     pair_start(p, 0);
     assert_answer(p, "RPUSH 'my jobs' 'send mail' it's", "2");
     assert_answer(p, "LRANGE \"my jobs\" 0 -1", "2\nsend mail\nit's");
+    assert_memory_equal(pair_command(p, 0, "RPUSH j x='a b'"), "ERROR quotes within a word", 26);
+    assert_answer(p, "EXISTS j", "0");
     assert_answer(p, "SET 'greeting' hello", "OK");
     assert_answer(p, "GET greeting", "hello");
 }

@@ -138,6 +138,35 @@ FIXTURE_TEST(line_split_keeps_an_apostrophe)
     assert_bytes_are(words[2], "'tis so");
 }
 
+FIXTURE_TEST(line_split_refuses_quotes_that_span_words)
+{
+    static const char *const CUT[] = {"RPUSH j x='a b'",         "RPUSH j x=\"a b c\" d",
+                                      "RPUSH j x='it's good'",   "RPUSH j x=' '",
+                                      "RPUSH j {\"a\":\"b c\"}", "RPUSH j x=\"a\\\" b\"",
+                                      "RPUSH j :\"( x='a\tb'"};
+    for (size_t i = 0; i < sizeof CUT / sizeof CUT[0]; i++)
+        assert_int_equal(split(CUT[i], LINE_NO_REST), -EILSEQ);
+    assert_int_equal(split("SET user:'a b' value", 2), -EILSEQ);
+}
+
+FIXTURE_TEST(line_split_keeps_quotes_that_span_no_words)
+{
+    static const char *const PAIRS[][2] = {
+        {"x='a'", "y='b'"},      {"{\"a\":\"\"}", "{\"b\":\"\\\".\"}"},
+        {"O'Brien", "O'Neil"},   {"5\"", "6\""},
+        {"C++'s", "C#'s"},       {"caf\xc3\xa9's", "dogs'"},
+        {"user", "p%'w(\"rd\\"}, {"x='a", "b\""}};
+    for (size_t i = 0; i < sizeof PAIRS / sizeof PAIRS[0]; i++) {
+        char line[64];
+        snprintf(line, sizeof line, "DEL %s %s", PAIRS[i][0], PAIRS[i][1]);
+        assert_int_equal(split(line, LINE_NO_REST), 3);
+        assert_bytes_are(words[1], PAIRS[i][0]);
+        assert_bytes_are(words[2], PAIRS[i][1]);
+    }
+    assert_int_equal(split("SET k x='a b'", 2), 3);
+    assert_bytes_are(words[2], "x='a b'");
+}
+
 FIXTURE_TEST(line_split_refuses_malformed_quoted_strings)
 {
     static const char *const BAD[] = {"GET \"",      "GET \"a",     "GET \"a\\\"",  "GET \"\\",
@@ -196,11 +225,11 @@ FIXTURE_TEST(line_split_survives_a_line_cut_anywhere)
 FIXTURE_TEST(line_append_key_quotes_only_what_needs_it)
 {
     static const char *const KEYS[][2] = {
-        {"plain", "plain"},    {"user:10", "user:10"}, {"a\"b", "a\"b"},
-        {"a\\b", "a\\b"},      {"\"a", "\"\\\"a\""},   {"'a'", "\"'a'\""},
-        {"it's", "it's"},      {"a b", "\"a b\""},     {"\n", "\"\\x0a\""},
-        {"\x7f", "\"\\x7f\""}, {"a \\", "\"a \\\\\""}, {"\xc3\xa4", "\xc3\xa4"},
-        {"", "\"\""}};
+        {"plain", "plain"},     {"user:10", "user:10"},   {"a\"b", "a\"b"},
+        {"a\\b", "a\\b"},       {"\"a", "\"\\\"a\""},     {"'a'", "\"'a'\""},
+        {"it's", "it's"},       {"x='a", "\"x='a\""},     {"x='a'", "x='a'"},
+        {"a b", "\"a b\""},     {"\n", "\"\\x0a\""},      {"\x7f", "\"\\x7f\""},
+        {"a \\", "\"a \\\\\""}, {"\xc3\xa4", "\xc3\xa4"}, {"", "\"\""}};
     for (size_t i = 0; i < sizeof KEYS / sizeof KEYS[0]; i++) {
         buffer_truncate(&scratch, 0);
         line_append_key(&scratch, bytes_text(KEYS[i][0]));

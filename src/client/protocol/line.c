@@ -130,9 +130,53 @@ static size_t line_read_quoted(struct bytes line, size_t at, struct buffer *scra
     return at + 1;
 }
 
+/* Also true for the bytes of other letters than ASCII. */
+static bool line_is_alphanumeric(uint8_t c)
+{
+    return c >= 0x80 || (c >= '0' && c <= '9') || ((c | 0x20) >= 'a' && (c | 0x20) <= 'z');
+}
+
+/* Returns the index of the quote that closes the one at `at`, or text.size. The quote of "it's" closes nothing. */
+static size_t line_find_closing_quote(struct bytes text, size_t at)
+{
+    const uint8_t quote = text.data[at];
+    for (at++; at < text.size; at += text.data[at] == '\\' ? 2 : 1) {
+        if (text.data[at] == quote &&
+            (at + 1 == text.size || !line_is_alphanumeric(text.data[at + 1])))
+            return at;
+    }
+    return text.size;
+}
+
+/* Returns the index of a quote that follows punctuation and that the word does not close, as in x='a; or word.size. */
+static size_t line_find_open_quote(struct bytes word)
+{
+    for (size_t at = 1; at < word.size; at++) {
+        if (!line_is_quote(word.data[at]) || line_is_alphanumeric(word.data[at - 1]))
+            continue;
+        const size_t closing = line_find_closing_quote(word, at);
+        if (closing == word.size)
+            return at;
+        at = closing;
+    }
+    return word.size;
+}
+
+/* True if a later word closes a quote of this one, which is the start of `rest`.
+ * is_unclosed: for ' and ", an earlier search has failed. So a line is searched at most twice. */
+static bool line_cuts_quotes(struct bytes word, struct bytes rest, bool is_unclosed[2])
+{
+    const size_t at = line_find_open_quote(word);
+    if (at == word.size || is_unclosed[word.data[at] == '"'])
+        return false;
+    is_unclosed[word.data[at] == '"'] = true;
+    return line_find_closing_quote(rest, at) < rest.size;
+}
+
 int line_split(struct bytes line, size_t rest_index, struct bytes *words, struct buffer *scratch)
 {
     size_t count = 0, at = 0;
+    bool is_unclosed[2] = {};
     buffer_truncate(scratch, 0);
     for (;;) {
         size_t word_end = at;
@@ -155,6 +199,8 @@ int line_split(struct bytes line, size_t rest_index, struct bytes *words, struct
         } else {
             size_t end = skip_word(line, at);
             words[count++] = bytes_of(line.data + at, end - at);
+            if (line_cuts_quotes(words[count - 1], bytes_after(line, at), is_unclosed))
+                return -EILSEQ;
             at = end;
         }
     }
@@ -162,7 +208,7 @@ int line_split(struct bytes line, size_t rest_index, struct bytes *words, struct
 
 static bool needs_quotes(struct bytes key)
 {
-    if (key.size == 0 || line_is_quote(key.data[0]))
+    if (key.size == 0 || line_is_quote(key.data[0]) || line_find_open_quote(key) < key.size)
         return true;
     for (size_t i = 0; i < key.size; i++) {
         if (key.data[i] <= ' ' || key.data[i] == 0x7f)

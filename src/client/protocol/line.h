@@ -36,7 +36,8 @@ size_t line_second_words(struct bytes from, struct bytes *words, size_t max);
  * words    room for LINE_WORDS_MAX; they point into the line, quoted ones into scratch
  * scratch  emptied first; grows to at most the line's size
  * Returns  the number of words; -E2BIG if there are more than LINE_WORDS_MAX; -EBADMSG for a
- *          malformed quoted string; -ENOMEM */
+ *          malformed quoted string; -EILSEQ if quotes within words enclose a space, as in x='a b',
+ *          which was hardly meant as two words; -ENOMEM */
 int line_split(struct bytes line, size_t rest_index, struct bytes *words, struct buffer *scratch);
 
 bool line_has_control_bytes(struct bytes word);
