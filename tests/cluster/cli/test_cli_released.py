@@ -19,8 +19,10 @@ TODAY = HERE.parents[1]
 OUTDATED: set[str] = {
     "test_cli.py::test_n_chooses_the_node_in_every_spelling",
     "test_cli_install.py::test_an_installation_outside_of_usr_writes_nowhere_else",
+    "test_cli_install.py::test_folders_that_pass_paths_between_their_files_compile_without_warnings",
     "test_cli_rewind_places.py::test_the_directory_of_another_cluster_is_never_taken",
     "test_cli_rewind_safety.py::test_a_recovery_fails_if_the_planned_users_cannot_be_stored",
+    "test_cli_rewind_safety.py::test_a_tool_on_the_disk_of_a_node_costs_no_history",
     "test_cli_rewind_safety.py::test_stored_users_come_back_only_into_a_cluster_that_never_had_any",
     "test_cli_rewind_trouble.py::test_a_history_that_has_stopped_serves_only_while_the_cluster_is_idle",
     "test_cli_status.py::test_status_shows_the_ages_of_the_backups_and_off_site_copies_of_all_nodes",
