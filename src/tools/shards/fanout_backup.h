@@ -6,7 +6,7 @@
 
 struct fanout_backup {
     const char *entrance; /* HOST:PORT of a node */
-    const struct tool *tool; /* see fanout.h */
+    struct tool *tool; /* see fanout.h */
     FILE *out;
     const uint64_t *keys_before; /* of each slot, in the file that this one replaces; or NULL */
     bool takes_lost_shards; /* as empty ones */

@@ -2,10 +2,42 @@
 
 #include "current.h"
 #include "download.h"
-#include "kv/base/fields.h"
+#include "info_text.h"
 #include "kv/client/shard_text.h"
 #include "kv/peer/members.h"
 #include "leader_port.h"
+
+/* --- one address ------------------------------------------------------------------------------ */
+
+int approach_prepared(struct remote *r, enum approach_login login, const char *question)
+{
+    if (login == APPROACH_WITHOUT_LOGIN) {
+        r->address.user[0] = '\0';
+        r->address.password = "";
+    }
+    remote_connect(r);
+    if (question != nullptr)
+        remote_query(r, question);
+    return r->status;
+}
+
+int approach_ask(struct tool *t, const struct tool_node *node, const char *question,
+                 struct remote *r)
+{
+    tool_connect(t, node, r);
+    if (question != nullptr)
+        remote_query(r, question);
+    return r->status;
+}
+
+int approach_member(struct tool *t, const struct tool_node *node, const char *question,
+                    const struct hallmarks *expected, struct remote *r)
+{
+    if (approach_ask(t, node, question, r) == 0 &&
+        !hallmarks_match(expected, buffer_bytes(&r->info)))
+        remote_fail(r, STATUS_CONNECT, "another node answers there");
+    return r->status;
+}
 
 int approach_complain(const struct approach *a)
 {
@@ -24,12 +56,11 @@ int approach_address(struct approach *a, const char *host, uint16_t port)
 /* --- any node --------------------------------------------------------------------------------- */
 
 /* Returns 0 if the node has answered, even with a refusal. Otherwise says why not, and returns the exit status. */
-static int approach_ask(struct approach *a, const struct tool_node *node)
+static int ask_listed_node(struct approach *a, const struct tool_node *node)
 {
     struct tool *t = a->tool;
     remote_close(&a->remote);
-    tool_connect(t, node, &a->remote);
-    remote_query(&a->remote, a->question);
+    approach_ask(t, node, a->question, &a->remote);
     if (a->remote.status == STATUS_CONNECT || remote_is_busy(&a->remote))
         return tool_complain(t, node, &a->remote);
     a->listed = node;
@@ -68,19 +99,19 @@ static bool approach_stand_in(struct approach *a)
     const struct tool *t = a->tool;
     const struct tool_node *other = nullptr;
     for (const struct tool_node *node = t->nodes; node < t->nodes + t->node_count; node++) {
-        if (node == t->node || approach_ask(a, node) != 0 || approach_is_unrelated(a))
+        if (node == t->node || ask_listed_node(a, node) != 0 || approach_is_unrelated(a))
             continue;
         if (approach_keeps_shard(a))
             return true;
         other = other != nullptr ? other : node;
     }
     a->may_be_other_shard = true;
-    return other != nullptr && approach_ask(a, other) == 0;
+    return other != nullptr && ask_listed_node(a, other) == 0;
 }
 
 int approach_any_node(struct approach *a)
 {
-    const int status = approach_ask(a, a->tool->node);
+    const int status = ask_listed_node(a, a->tool->node);
     return status == 0 || (a->tool->named == nullptr && approach_stand_in(a)) ? 0 : status;
 }
 
@@ -116,24 +147,24 @@ int approach_refuse_other_shard(const struct approach *a)
 
 /* --- its leader port -------------------------------------------------------------------------- */
 
+/* Behind a forwarded port, the number of the leader port can belong to another cluster. */
 enum approach_port approach_leader_port(struct approach *a)
 {
     struct remote *r = &a->remote;
-    struct buffer before;
     const uint16_t port = remote_number(r, "leader_port") != 0 ? leader_port_find_reachable(r) : 0;
     if (port == 0)
         return APPROACH_PORT_UNREACHABLE;
-    buffer_init(&before, &a->tool->allocator);
-    buffer_move(&before, &r->info);
+    struct hallmarks node = hallmarks_of_cluster(buffer_bytes(&r->info));
+    info_text_copy(remote_field(r, "entrance"), node.entrance, sizeof node.entrance);
+    node.needs_equal_realm = true;
     approach_address(a, r->address.host, port);
     remote_query(r, a->question);
-    const bool is_stranger =
-        r->status == 0 && !leader_port_is_of_same_node(buffer_bytes(&before), r);
-    buffer_close(&before);
-    return is_stranger ? APPROACH_PORT_OF_STRANGER : APPROACH_PORT_ASKED;
+    return r->status == 0 && !hallmarks_match(&node, buffer_bytes(&r->info))
+               ? APPROACH_PORT_OF_STRANGER
+               : APPROACH_PORT_ASKED;
 }
 
-/* --- the leader of each shard ----------------------------------------------------------------- */
+/* --- the nodes of a map ----------------------------------------------------------------------- */
 
 static void approach_open(struct approach_shards *s, struct remote *n, const char *name,
                           const char *address)
@@ -142,26 +173,29 @@ static void approach_open(struct approach_shards *s, struct remote *n, const cha
     remote_init(n, name, s->allocator);
     if (upstream_parse_node_address(&n->io, address, &n->address, s->password) != 0)
         n->status = STATUS_USAGE;
+    else if (s->is_given)
+        tool_complete_given(s->tool, &n->address);
     else
         tool_complete(s->tool, s->tool->node, &n->address);
     remote_connect(n);
 }
 
-static void ask_realm(struct remote *n, char realm[UPSTREAM_TEXT_BYTES])
+void approach_shard_node(struct approach_shards *s, const struct shard_node *node, struct remote *n)
 {
-    const struct bytes name = fields_text(remote_try(n, "INFO simple-kv").text, "realm");
-    snprintf(realm, UPSTREAM_TEXT_BYTES, "%.*s", (int)name.size,
-             name.size > 0 ? (const char *)name.data : "");
+    char address[ADDRESS_TEXT_BYTES];
+    address_text(node->host, node->port, address);
+    approach_open(s, n, s->map->shards[node->shard].name, address);
 }
 
-/* Two installations can have the same password and the same names of shards. */
-static void require_same_realm(const struct approach_shards *s, struct remote *n)
+/* Two installations can have the same password and the same names of shards. A user without the right to INFO gets no check. */
+static void require_kin(const struct approach_shards *s, struct remote *n)
 {
-    char realm[UPSTREAM_TEXT_BYTES] = "";
-    if (s->realm[0] != '\0')
-        ask_realm(n, realm);
-    if (realm[0] != '\0' && strcmp(realm, s->realm) != 0)
-        remote_fail(n, STATUS_CONNECT, "it is of realm %s, not of %s", realm, s->realm);
+    if (s->kin.realm[0] == '\0')
+        return;
+    const struct bytes info = remote_try(n, "INFO simple-kv").text;
+    if (!hallmarks_match(&s->kin, info))
+        remote_fail(n, STATUS_CONNECT, "it is of realm %s, not of %s",
+                    hallmarks_of_cluster(info).realm, s->kin.realm);
 }
 
 void approach_read_map(struct approach_shards *s, const char *address, struct remote *n)
@@ -171,7 +205,9 @@ void approach_read_map(struct approach_shards *s, const char *address, struct re
     struct bytes text = buffer_bytes(&n->info);
     if (!shard_text_take_map(&text, s->map))
         remote_fail(n, STATUS_SERVER, "its answer to RESHARD MAP is no map");
-    ask_realm(n, s->realm);
+    /* Each shard has its own name of the cluster, and its own id. */
+    info_text_copy(fields_text(remote_try(n, "INFO simple-kv").text, "realm"), s->kin.realm,
+                   sizeof s->kin.realm);
     remote_query(n, "INFO cluster");
     s->map->own = (uint8_t)shard_map_index(s->map, remote_field(n, "shard"));
 }
@@ -191,7 +227,7 @@ void approach_shard_leader(struct approach_shards *s, uint32_t shard, struct rem
         }
         if (!remote_field_is(n, "shard", own.name) || !remote_field_is(n, "cluster_enabled", "1"))
             remote_fail(n, STATUS_USAGE, "it is no leader port of this shard");
-        require_same_realm(s, n);
+        require_kin(s, n);
         remote_try(n, "EXISTS -"); /* waits while a shard that has just started asks the others */
         if (n->status == 0)
             return;

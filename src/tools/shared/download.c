@@ -116,8 +116,7 @@ void download_map(struct remote *node)
         return;
     struct map_search s = {.text = &node->info};
     struct remote other;
-    remote_init(&other, node->name, node->info.allocator);
-    other.address = node->address;
+    remote_init_like(&other, node);
     remote_connect(&other);
     buffer_truncate(s.text, 0);
     download_to(&other, (struct download_sink){

@@ -1,5 +1,7 @@
 #include "info_text.h"
 
+#include <stdio.h>
+
 /* Replies take only a part of the server's free memory, within these limits. */
 #define ROOM_BYTES_MIN (16u << 10)
 #define ROOM_BYTES_MAX (1u << 20)
@@ -39,6 +41,27 @@ struct bytes info_text_word(struct bytes line, const char *name)
             return word;
     }
     return bytes_text("");
+}
+
+bool info_text_word_is(struct bytes line, const char *name, const char *value)
+{
+    return bytes_equal(info_text_word(line, name), bytes_text(value));
+}
+
+/* The name itself can have a comma. */
+bool info_text_lists(struct bytes names, struct bytes name)
+{
+    while (names.size > 0) {
+        if (bytes_equal(names, name) || bytes_equal(bytes_take_until(&names, ','), name))
+            return true;
+    }
+    return false;
+}
+
+void info_text_copy(struct bytes value, char *out, size_t out_bytes)
+{
+    snprintf(out, out_bytes, "%.*s", (int)value.size,
+             value.size > 0 ? (const char *)value.data : "");
 }
 
 bool info_text_has_mode(struct bytes info, const char *mode)

@@ -12,6 +12,13 @@ uint64_t info_text_pair(struct bytes pairs, const char *name);
 
 /* Returns the value of a word such as "state=live" in a line of PEERS; empty if there is none. */
 struct bytes info_text_word(struct bytes line, const char *name);
+bool info_text_word_is(struct bytes line, const char *name, const char *value);
+
+/* True if a value such as "node1,node2" has this name. */
+bool info_text_lists(struct bytes names, struct bytes name);
+
+/* Copies a value as a string, and cuts it if it does not fit. */
+void info_text_copy(struct bytes value, char *out, size_t out_bytes);
 
 /* mode: "standalone", "cluster" or "sentinel". */
 bool info_text_has_mode(struct bytes info, const char *mode);

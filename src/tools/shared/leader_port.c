@@ -1,16 +1,12 @@
 #include "leader_port.h"
 
-#include "kv/base/fields.h"
-
 #include <inttypes.h>
 
 /* The port may be that of the old Redis, so it gets no password. */
 static bool is_node_port(const struct remote *node, uint64_t port)
 {
-    struct allocator allocator = allocator_of_c_library();
     struct remote r;
-    remote_init(&r, node->name, &allocator);
-    r.address = node->address;
+    remote_init_like(&r, node);
     char *digits = strrchr(r.address.url, ':') + 1;
     snprintf(digits, sizeof r.address.url - (size_t)(digits - r.address.url), "%" PRIu64, port);
     remote_require_node(&r);
@@ -27,13 +23,6 @@ uint16_t leader_port_find_reachable(const struct remote *node)
         return (uint16_t)own;
     uint64_t other = published != 0 ? published : own;
     return is_node_port(node, other) ? (uint16_t)other : 0;
-}
-
-bool leader_port_is_of_same_node(struct bytes info, const struct remote *port)
-{
-    return bytes_equal(fields_text(info, "cluster"), remote_field(port, "cluster")) &&
-           bytes_equal(fields_text(info, "realm"), remote_field(port, "realm")) &&
-           bytes_equal(fields_text(info, "entrance"), remote_field(port, "entrance"));
 }
 
 enum leader_port_way leader_port_way_of(struct remote *node)

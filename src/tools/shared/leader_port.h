@@ -17,9 +17,6 @@ enum leader_port_way leader_port_way_of(struct remote *node);
  * INFO, with a leader port. */
 uint16_t leader_port_find_reachable(const struct remote *node);
 
-/* Behind a forwarded port, that number can belong to another cluster. Compares the replies to INFO of the node and of `port`. */
-bool leader_port_is_of_same_node(struct bytes info, const struct remote *port);
-
 /* Lets this connection go on as one of the leader port. After a refusal, it may do all the same: it can be that of a single
  * node, or of the leader port already. */
 void leader_port_enter(struct remote *node);

@@ -23,13 +23,18 @@ void remote_init(struct remote *r, const char *name, struct allocator *allocator
     buffer_init(&r->info, allocator);
 }
 
+void remote_init_like(struct remote *r, const struct remote *like)
+{
+    remote_init(r, like->name, like->io.requests.allocator);
+    r->address = like->address;
+}
+
 /* Only simple-kv answers with a number or "ERROR". The blanks choose the line protocol despite --inline. */
 void remote_require_node(struct remote *r)
 {
     struct remote probe;
-    remote_init(&probe, r->name, r->io.requests.allocator);
+    remote_init_like(&probe, r);
     probe.io.timeout_s = r->io.timeout_s;
-    probe.address = r->address;
     buffer_append_text(&probe.io.requests, "\t \t \tINFO\n");
     if (upstream_connect(&probe.io, &probe.address) != 0 || upstream_read_more(&probe.io) != 0)
         remote_fail(r, STATUS_CONNECT, "%s", probe.io.reason);
@@ -232,6 +237,17 @@ uint64_t remote_number(const struct remote *r, const char *field)
 bool remote_field_is(const struct remote *r, const char *field, const char *value)
 {
     return fields_is(buffer_bytes(&r->info), field, value);
+}
+
+bool remote_setting(struct remote *r, struct bytes name, struct bytes *value)
+{
+    remote_ask(r, "CONFIG GET", 1, &name);
+    const struct upstream_reply pair = remote_read_any(r);
+    if (pair.kind != '*' || pair.number != 2)
+        return false;
+    remote_read(r, '$');
+    *value = remote_read(r, '$').text;
+    return true;
 }
 
 void remote_select(struct remote *r, uint64_t database)

@@ -17,9 +17,7 @@ static int listing_take(struct status_listing *l, const struct approach *a, bool
 static bool listing_ask(struct approach *a)
 {
     remote_close(&a->remote);
-    tool_connect(a->tool, &a->node, &a->remote);
-    remote_query(&a->remote, a->question);
-    return a->remote.status == 0;
+    return approach_ask(a->tool, &a->node, a->question, &a->remote) == 0;
 }
 
 /* The nodes of a shard follow each other in `map`. index: of the first one; then of the next shard's. */

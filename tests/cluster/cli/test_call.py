@@ -4,6 +4,7 @@ import subprocess
 from contextlib import closing
 from typing import Any
 
+import pytest
 from gateway import start_gateway
 from kvtest import BINARY, Lab, Node, clean_environment, free_ports
 from leadertest import followers, leader_port, start_cluster, wait_leader
@@ -35,9 +36,12 @@ def test_each_address_of_a_cluster_leads_to_a_leader_port(kv: Lab) -> None:
     assert "has no leader port" in call(kv, late, "SET", "k", "v", status=1)
 
 
-def test_another_node_at_the_number_of_the_leader_port_gets_no_command(kv: Lab) -> None:
-    other, [port] = kv.node("other", cluster="other").wait_ready(), free_ports(1)
-    node = wait_leader([kv.node(leader_port=port, leader_publish=other.address)])
+@pytest.mark.parametrize("names", [{"cluster": "other"}, {"name": "one"}], ids=["other names", "only another id"])
+def test_another_node_at_the_number_of_the_leader_port_gets_no_command(kv: Lab, names: dict[str, str]) -> None:
+    other, [port] = kv.prepare("other"), free_ports(1)
+    other.options.update(names)
+    other.start().wait_ready()
+    node = wait_leader([kv.node("one", leader_port=port, leader_publish=other.address)])
     with closing(Tripwire(node.port, "never")) as forwarded:
         assert "another node answers there" in call(kv, f"127.0.0.1:{forwarded.port}", "SET", "k", "v", status=1)
     assert other.number("keys") == 0
