@@ -1,5 +1,6 @@
 #include "new_address.h"
 
+#include "../shared/approach.h"
 #include "../shared/leader_port.h"
 #include "protection.h"
 
@@ -12,8 +13,7 @@ void new_address_find(struct tool *t, const struct tool_node *node, struct bytes
                       char words[NEW_ADDRESS_BYTES])
 {
     struct remote r;
-    tool_connect(t, node, &r);
-    remote_query(&r, "INFO all");
+    approach_ask(t, node, "INFO all", &r);
     uint64_t own = remote_number(&r, "leader_port"), port = 0;
     const bool is_forwarded = own != 0 && leader_port_way_of(&r) == LEADER_PORT_FORWARDED;
     if (own != 0)

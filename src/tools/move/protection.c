@@ -1,6 +1,6 @@
 #include "protection.h"
 
-#include "../shared/tool.h"
+#include "../shared/approach.h"
 
 enum protection protection_find(const struct upstream_address *node, const char *name)
 {
@@ -8,9 +8,7 @@ enum protection protection_find(const struct upstream_address *node, const char 
     struct remote r;
     remote_init(&r, name, &allocator);
     r.address = *node;
-    r.address.user[0] = '\0';
-    r.address.password = "";
-    remote_connect(&r);
+    approach_prepared(&r, APPROACH_WITHOUT_LOGIN, nullptr);
     const enum protection found = remote_run(&r, "COUNT")             ? PROTECTION_NONE
                                   : remote_refused_with(&r, "NOAUTH") ? PROTECTION_LOGIN
                                                                       : PROTECTION_UNKNOWN;
