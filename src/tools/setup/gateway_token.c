@@ -2,6 +2,7 @@
  * With --again, the logins are those of an earlier token. */
 #include "setup.h"
 
+#include "../shared/approach.h"
 #include "../shared/node_users.h"
 
 #include "kv/client/stored_lines.h"
@@ -230,7 +231,7 @@ static uint64_t connect_to_shard(struct setup *s, const struct shard_map *map, u
         memcpy(m->address.host, n->host, sizeof n->host);
         struct remote *r = setup_prepare(s, m, n->port);
         r->address.challenge = &s->tool->challenge;
-        remote_connect(r);
+        approach_prepared(r, APPROACH_WITH_LOGIN, nullptr);
         node_users_read(&users, r);
         node_users_close(&users);
     }
@@ -250,7 +251,7 @@ static int find_login_stores(struct setup *s, const struct shard_map *map,
                          s->old.shard);
     stores[(*count)++].entrance = s->self;
     struct remote *r = setup_prepare(s, s->self, s->old.leader_port);
-    remote_connect(r);
+    approach_prepared(r, APPROACH_WITH_LOGIN, nullptr);
     r->io.is_known = true;
     for (uint32_t i = 0; map != nullptr && i < map->shard_count; i++) {
         if (i == own)

@@ -1,6 +1,7 @@
 /* Asks the machines of a token, which may be a year old, which members the cluster has today. */
 #include "setup.h"
 
+#include "../shared/approach.h"
 #include "../shared/info_text.h"
 
 #include <stdlib.h>
@@ -61,9 +62,7 @@ static bool is_of_other_cluster(struct setup *s, struct machine *m)
 {
     struct remote *r = setup_prepare(s, m, m->address.port);
     r->address.ca = nullptr;
-    r->address.password = "";
-    remote_connect(r);
-    remote_query(r, "INFO everything");
+    approach_prepared(r, APPROACH_WITHOUT_LOGIN, "INFO everything");
     const bool is_other =
         (remote_refused_with(r, "") && !remote_is_busy(r)) || remote_number(r, "members") > 0;
     remote_fail(r, STATUS_SERVER, "it lacks the cluster's password");
@@ -92,8 +91,7 @@ static enum machine_answer log_in_at_member(struct setup *s, struct machine *m)
 {
     struct remote *r = setup_prepare(s, m, m->address.port);
     r->address.ca = r->address.ip != nullptr ? nullptr : r->address.ca;
-    r->address.password = "";
-    remote_connect(r);
+    approach_prepared(r, APPROACH_WITHOUT_LOGIN, nullptr);
     const struct upstream_reply pong = remote_try(r, "PING");
     const bool needs_tls = pong.kind == '-' && strstr(setup_copy(s, pong.text), "TLS") != nullptr;
     if (needs_tls)
@@ -137,11 +135,6 @@ unsigned setup_leader_port_of(const struct setup *s, const struct machine *m)
                                       : s->old.leader_port;
 }
 
-static bool peer_word_is(struct bytes line, const char *word, const char *value)
-{
-    return bytes_equal(info_text_word(line, word), bytes_text(value));
-}
-
 /* Returns a member that neither votes nor shows as forgotten, or NULL. */
 static const char *find_unsettled_member(struct setup *s, struct remote *r)
 {
@@ -151,7 +144,7 @@ static const char *find_unsettled_member(struct setup *s, struct remote *r)
     while (lines.size > 0 && remote_number(r, "voters_count") > 0) {
         const struct bytes line = bytes_take_until(&lines, '\n');
         const char *name = setup_copy(s, info_text_word(line, "name"));
-        if (strcmp(name, "?") != 0 && !peer_word_is(line, "state", "forgotten") &&
+        if (strcmp(name, "?") != 0 && !info_text_word_is(line, "state", "forgotten") &&
             strstr(voters, setup_text(s, ",%s,", name)) == nullptr)
             return name;
     }
@@ -177,8 +170,8 @@ static struct machine *learn_peer(struct setup *s, struct bytes line)
 {
     struct options_address a = {};
     uint64_t silent_ms;
-    const bool has_name = !peer_word_is(line, "name", "?");
-    const bool is_forgotten = peer_word_is(line, "state", "forgotten");
+    const bool has_name = !info_text_word_is(line, "name", "?");
+    const bool is_forgotten = info_text_word_is(line, "state", "forgotten");
     if (!address_read(info_text_word(line, "address"), &a))
         return nullptr;
     struct machine *m = setup_find_machine(s, &a);

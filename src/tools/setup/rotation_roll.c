@@ -1,6 +1,7 @@
 /* Finds the members and gateways that a step of a rotation would cut off. Each shard's leader knows their states. */
 #include "rotation.h"
 
+#include "../shared/approach.h"
 #include "../shared/node_users.h"
 
 #include "kv/options/escape.h"
@@ -158,7 +159,7 @@ struct rotation_roll rotation_call_roll(struct setup *s, const struct shard_map 
     struct roll_call c = {s, own, step, {.access = "", .missing = ""}};
     struct remote *r =
         setup_prepare(s, s->self, s->old.leader_port != 0 ? s->old.leader_port : s->old.port);
-    remote_connect(r);
+    approach_prepared(r, APPROACH_WITH_LOGIN, nullptr);
     call_shard(&c, r, map != nullptr ? setup_text(s, "shard %s", s->old.shard) : "the cluster");
     for (uint32_t i = 0; map != nullptr && i < map->shard_count; i++) {
         if (strcmp(map->shards[i].name, s->old.shard) != 0)
