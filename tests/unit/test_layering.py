@@ -16,7 +16,7 @@ BUILD = ROOT / "build-test/gcc"
 # These call nothing outside …
 PURE = ("base", "data", "disk", "rdb", "peer", "leader", "client", "db", "script", "commands", "node", "gateway")
 ROOMS = PURE + ("options", "formats", "server", "tools")
-PURE_HEADERS = {"errno.h", "inttypes.h", "stdarg.h", "stdbool.h", "stddef.h", "stdint.h", "stdio.h", "stdlib.h",
+PURE_HEADERS = {"errno.h", "inttypes.h", "stdarg.h", "stdckdint.h", "stddef.h", "stdint.h", "stdio.h", "stdlib.h",
                 "string.h", "uthash.h", "xxhash.h", "openssl/crypto.h", "openssl/sha.h", "lzf.h", "zstd.h"}
 PURE_SYMBOLS = {"memchr", "memcmp", "memcpy", "memmove", "memset", "snprintf", "strchr", "strcmp", "strcspn",
                 "strlen", "strncmp", "vsnprintf", "bcmp", "__stack_chk_fail", "_GLOBAL_OFFSET_TABLE_"}
