@@ -1,5 +1,8 @@
 #include "look.h"
 
+#include "../shared/approach.h"
+#include "../shared/info_text.h"
+
 #include "kv/options/escape.h"
 
 #include <inttypes.h>
@@ -122,36 +125,29 @@ static bool is_same_shard(struct bytes a, struct bytes b)
     return bytes_equal(fields_text(a, "shard"), fields_text(b, "shard"));
 }
 
-/* Seen from here, the address at which its peers know a member can be that of another node. */
-static bool is_expected_member(const struct member_visit *v)
+/* The description has no realms, so that of a member that has answered stands for its shard. */
+static struct hallmarks expect_member(const struct member_visit *v)
 {
     const struct look *l = v->look;
-    const struct bytes info = buffer_bytes(&v->remote.info);
-    for (size_t i = 0; i < l->members.count && v->node->realm[0] != '\0'; i++) {
-        if (l->nodes[i].has_samples && is_same_shard(overview_member(&l->members, i), v->member) &&
-            l->nodes[i].realm[0] != '\0' && strcmp(l->nodes[i].realm, v->node->realm) != 0)
-            return false;
+    struct hallmarks expected = hallmarks_of_member(v->member);
+    for (size_t i = 0; i < l->members.count && expected.realm[0] == '\0'; i++) {
+        if (l->nodes[i].has_samples && is_same_shard(overview_member(&l->members, i), v->member))
+            memcpy(expected.realm, l->nodes[i].realm, sizeof expected.realm);
     }
-    return bytes_equal(fields_text(info, "name"), fields_text(v->member, "member"));
+    return expected;
 }
 
 /* During a long script, a node refuses INFO, but not HOTKEYS. */
 static void connect_to_member(struct member_visit *v, struct tool *t, struct tool_node *at)
 {
     struct remote *r = &v->remote;
-    for (int tries = 0; tries < 2; tries++) {
-        if (tool_connect(t, at, r) != 0 || tries > 0)
-            return;
-        remote_query(r, "INFO default");
-        if (!remote_refused_with(r, "BUSY "))
-            break;
+    const struct hallmarks expected = expect_member(v);
+    approach_member(t, at, "INFO default", &expected, r);
+    info_text_copy(remote_field(r, "realm"), v->node->realm, sizeof v->node->realm);
+    if (remote_refused_with(r, "BUSY ")) {
         remote_close(r);
+        approach_ask(t, at, nullptr, r);
     }
-    const struct bytes realm = remote_field(r, "realm");
-    escape_text(v->node->realm, sizeof v->node->realm, (const char *)realm.data, realm.size,
-                ESCAPE_TEXT);
-    if (r->status == 0 && !is_expected_member(v))
-        remote_fail(r, STATUS_CONNECT, "another node answers there");
 }
 
 static void note_trouble(struct member_visit *v, const char *address)

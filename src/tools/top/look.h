@@ -2,6 +2,7 @@
 #ifndef KV_TOOLS_TOP_LOOK_H
 #define KV_TOOLS_TOP_LOOK_H
 
+#include "../shared/hallmarks.h"
 #include "../status/overview.h"
 #include "memory.h"
 #include "sums.h"
@@ -10,7 +11,7 @@
 
 struct look_node {
     bool is_chosen, has_samples;
-    char realm[TOOL_NAME_BYTES];
+    char realm[HALLMARKS_TEXT_BYTES];
     char trouble[TOOL_NAME_BYTES]; /* why its samples or its memory are missing; "" = none */
     struct wait_sum waits[WAIT_CAUSES];
 };
