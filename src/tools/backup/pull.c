@@ -71,8 +71,7 @@ static int pull_from_node(struct tool *t, struct pull *p, FILE *out)
 
 static int pull_from_shards(struct tool *t, struct pull *p, FILE *out)
 {
-    struct fanout_backup b = {.entrance = t->node->address,
-                              .tool = t,
+    struct fanout_backup b = {.tool = t,
                               .out = out,
                               .keys_before = p->keys_before,
                               .takes_lost_shards = p->takes_lost_shards};

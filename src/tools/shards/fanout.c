@@ -2,13 +2,32 @@
 #include "fanout.h"
 
 #include <errno.h>
+#include <stdlib.h>
+
+struct fanout *fanout_new(struct tool *t, struct allocator allocator)
+{
+    struct fanout *r = calloc(1, sizeof *r);
+    if (r == nullptr)
+        return nullptr;
+    r->allocator = allocator;
+    r->entrance = t->node->address;
+    r->shards = (struct approach_shards){.tool = t, .allocator = &r->allocator, .map = &r->map};
+    return r;
+}
+
+void fanout_free(struct fanout *r)
+{
+    if (r == nullptr)
+        return;
+    remote_close(&r->entrance_node);
+    for (uint32_t i = 0; i < SHARDS_MAX; i++)
+        remote_close(&r->leaders[i]);
+    free(r);
+}
 
 bool fanout_read_map(struct fanout *r)
 {
     struct remote *n = &r->entrance_node;
-    r->shards.tool = r->tool;
-    r->shards.allocator = &r->allocator;
-    r->shards.map = &r->map;
     approach_read_map(&r->shards, r->entrance, n);
     return steps_take_failure(&r->steps, n, upstream_node_advice(n->io.reason));
 }

@@ -5,7 +5,6 @@
 #include "../shared/steps.h"
 
 struct fanout_backup {
-    const char *entrance; /* HOST:PORT of a node */
     struct tool *tool; /* see fanout.h */
     FILE *out;
     const uint64_t *keys_before; /* of each slot, in the file that this one replaces; or NULL */

@@ -2,8 +2,6 @@
 
 #include "fanout.h"
 
-#include <stdlib.h>
-
 static void visit_leaders(struct fanout *r, shard_visitor *visit, void *owner)
 {
     for (uint32_t i = 0; i < r->map.shard_count; i++) {
@@ -16,19 +14,15 @@ static void visit_leaders(struct fanout *r, shard_visitor *visit, void *owner)
 
 int visit_shards(struct tool *t, bool of_all_shards, shard_visitor *visit, void *owner)
 {
-    struct fanout *r = calloc(1, sizeof *r);
+    struct fanout *r = fanout_new(t, t->allocator);
     if (r == nullptr)
         return tool_fail(t, STATUS_FAILED, "out of memory");
-    r->allocator = t->allocator;
-    r->entrance = t->node->address;
-    r->tool = t;
     if (!of_all_shards)
         tool_connect(t, t->node, &r->entrance_node);
     if (of_all_shards && fanout_read_map(r))
         visit_leaders(r, visit, owner);
     else
         visit(owner, &(struct visit){.node = &r->entrance_node});
-    remote_close(&r->entrance_node);
-    free(r);
+    fanout_free(r);
     return 0;
 }
