@@ -1,5 +1,7 @@
 #include "targets.h"
 
+#include "../shared/info_text.h"
+
 #include "kv/client/plain_clients.h"
 #include "kv/peer/members.h"
 
@@ -9,9 +11,7 @@ static bool targets_read_node(struct call_targets *ts, struct remote *r,
 {
     char host[ADDRESS_HOST_BYTES + 1];
     int64_t left = remote_read(r, '*').number - 2;
-    const struct bytes text = remote_read(r, '$').text;
-    snprintf(host, sizeof host, "%.*s", (int)text.size,
-             text.size > 0 ? (const char *)text.data : "");
+    info_text_copy(remote_read(r, '$').text, host, sizeof host);
     const uint16_t port = (uint16_t)remote_read(r, ':').number;
     for (; left > 0 && r->status == 0; left--) {
         const struct upstream_reply a = remote_read_any(r);

@@ -1,4 +1,5 @@
 /* What --export and --import have in common. */
+#include "../shared/wall_clock.h"
 #include "exchange_internal.h"
 
 #include "kv/base/base64.h"
@@ -7,18 +8,11 @@
 #include <string.h>
 #include <time.h>
 
-static uint64_t exchange_wall_ms(void)
-{
-    struct timespec now;
-    clock_gettime(CLOCK_REALTIME, &now);
-    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
-}
-
 void exchange_begin(struct exchange *x, FILE *in, FILE *out, FILE *messages)
 {
     *x = (struct exchange){.in = in, .out = out, .messages = messages};
     x->allocator = allocator_of_c_library();
-    x->now_ms = exchange_wall_ms();
+    x->now_ms = wall_clock_ms();
     buffer_init(&x->buffer, &x->allocator);
     buffer_init(&x->text, &x->allocator);
     buffer_init(&x->key, &x->allocator);

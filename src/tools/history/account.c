@@ -181,11 +181,10 @@ static const struct chain *find_other_cluster(const struct shard_search *shard)
     return nullptr;
 }
 
-uint32_t account_of_choice(const struct search *s, const struct shard_search *shard)
+void account_of_choice(const struct search *s, const struct shard_search *shard)
 {
     const struct chain *best = shard->best->chain, *other = find_other_cluster(shard);
     char text[WHEN_TEXT_BYTES], own[FILE_DISK_PATH_BYTES], path[FILE_DISK_PATH_BYTES];
-    uint32_t sides = 0;
     tool_say("reached    %s", when_text(shard->best->point.written_ms, text));
     if (s->target_ms != REWIND_LATEST)
         tool_say("target     %s", when_text(s->target_ms, text));
@@ -215,9 +214,7 @@ uint32_t account_of_choice(const struct search *s, const struct shard_search *sh
                                                             : "--match PATTERN",
                                     .is_additional = true,
                                     .only_adds = true});
-        sides++;
     }
-    return sides;
 }
 
 /* --- refusals ------------------------------------------------------------------------------ */

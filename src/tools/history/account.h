@@ -4,8 +4,8 @@
 
 #include "search.h"
 
-/* Prints the moment of the best state, and all warnings about it. Returns the number of sides that it leaves out. */
-uint32_t account_of_choice(const struct search *s, const struct shard_search *shard);
+/* Prints the moment of the best state, and all warnings about it. */
+void account_of_choice(const struct search *s, const struct shard_search *shard);
 
 /* Says how early the best state ends, and why. */
 void account_of_early_end(const struct search *s, const struct shard_search *shard);

@@ -74,7 +74,6 @@ struct recall_shard {
     uint64_t keys;
     bool names_slots; /* false: it is the only backup, and is of a cluster that had no shards */
     uint8_t slots[SHARD_SLOTS]; /* 1 = it has all keys of the slot. All are 1 unless names_slots */
-    uint32_t sides_left_out; /* of a partition; the messages say how to get their keys */
     uint32_t user_count;
     struct buffer users; /* the stored users of that moment, as node_users_replace() takes them */
     struct buffer setup; /* of that moment: data/setup_records.h */

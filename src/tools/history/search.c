@@ -2,6 +2,7 @@
 #include "search.h"
 
 #include "../shared/tool.h"
+#include "../shared/wall_clock.h"
 #include "flushes.h"
 #include "kv/data/stamp.h"
 
@@ -19,19 +20,12 @@
 /* Stamps that are further in the future come from a wrong clock. */
 #define SEARCH_AHEAD_MS 10000u
 
-static uint64_t search_wall_ms(void)
-{
-    struct timespec wall;
-    clock_gettime(CLOCK_REALTIME, &wall);
-    return (uint64_t)wall.tv_sec * 1000 + (uint64_t)wall.tv_nsec / 1000000;
-}
-
 const char *search_init(struct search *s, const struct recall_request *request)
 {
     const char *when = request->when != nullptr ? request->when : "latest";
     *s = (struct search){.request = request,
                          .allocator = allocator_of_c_library(),
-                         .now = {.wall_ms = search_wall_ms(), .mono_ms = 1},
+                         .now = {.wall_ms = wall_clock_ms(), .mono_ms = 1},
                          .wants_flush = strcasecmp(when, "before-flush") == 0,
                          .target_ms = REWIND_LATEST};
     if (s->wants_flush || strcasecmp(when, "latest") == 0 || strcasecmp(when, "now") == 0)
@@ -241,7 +235,7 @@ static bool guesses_time(const struct search *s, const struct shard_search *shar
                          const struct rewind *r)
 {
     return s->target_ms != REWIND_LATEST && shard->flush.origin == 0 &&
-           (r->target_is_guess || r->ended_ms > search_wall_ms() + SEARCH_AHEAD_MS);
+           (r->target_is_guess || r->ended_ms > wall_clock_ms() + SEARCH_AHEAD_MS);
 }
 
 static void search_add_offer(const struct search *s, struct shard_search *shard, struct offer o,

@@ -3,6 +3,7 @@
 #include "../rewind/places.h"
 #include "../shared/namesakes.h"
 #include "../shared/target.h"
+#include "../shared/wall_clock.h"
 #include "story.h"
 
 #include <errno.h>
@@ -316,7 +317,6 @@ static void log_print_rewind(const struct key_log *l)
 static int log_run(struct key_log *l)
 {
     struct tool *t = l->tool;
-    uv_timeval64_t now = {};
     int status = flags_read(t, l);
     if (status != 0)
         return status;
@@ -327,9 +327,7 @@ static int log_run(struct key_log *l)
     if (t->words[0] == nullptr || t->words[1] != nullptr)
         return tool_misused(t, "log takes one key");
     l->key = t->words[0];
-    uv_gettimeofday(&now);
-    story_init(&l->story, &t->allocator, bytes_text(l->key), l->database,
-               (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_usec / 1000);
+    story_init(&l->story, &t->allocator, bytes_text(l->key), l->database, wall_clock_ms());
     l->story.on_end = log_on_end;
     buffer_init(&l->text, &t->allocator);
     status = l->from != nullptr ? log_read_directory(l) : log_read_nodes(l);

@@ -151,7 +151,7 @@ static void sight_quote_head(struct buffer *out, struct bytes head, uint64_t siz
         buffer_printf(out, " (%" PRIu64 " bytes)", size);
 }
 
-void sight_quote(struct buffer *out, struct bytes text)
+static void sight_quote(struct buffer *out, struct bytes text)
 {
     sight_quote_head(out, text, text.size);
 }

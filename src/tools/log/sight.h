@@ -49,8 +49,6 @@ void sight_describe_difference(const char *lead, struct bytes before, struct byt
 void sight_describe_likeness(uint8_t kind, struct bytes text, struct buffer *last_cut,
                              struct buffer *out);
 
-void sight_quote(struct buffer *out, struct bytes text);
-
 /* The whole key, which exists: a string's value, or the type and the first elements. */
 void sight_describe(const struct viewer *v, struct buffer *last_cut, struct buffer *out);
 

@@ -6,12 +6,8 @@
 
 static bool read_setting(struct remote *redis, const char *name, uint64_t *value)
 {
-    remote_ask(redis, "CONFIG GET", 1, (struct bytes[]){bytes_text(name)});
-    struct upstream_reply a = remote_read_any(redis);
-    if (a.kind != '*' || a.number != 2)
-        return false;
-    remote_read(redis, '$');
-    return bytes_parse_u64(remote_read(redis, '$').text, value);
+    struct bytes text;
+    return remote_setting(redis, bytes_text(name), &text) && bytes_parse_u64(text, value);
 }
 
 bool fence_read(struct remote *redis, struct fence *settings)

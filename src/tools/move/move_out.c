@@ -165,11 +165,8 @@ int64_t move_out_save_rules(struct remote *redis)
 {
     if (fields_is(remote_try(redis, "INFO persistence").text, "aof_enabled", "1"))
         return 0;
-    remote_ask(redis, "CONFIG GET save", 0, nullptr);
-    if (remote_read_any(redis).number != 2)
-        return -1;
-    remote_read(redis, '$');
-    return remote_read(redis, '$').number;
+    struct bytes rules;
+    return remote_setting(redis, bytes_text("save"), &rules) ? (int64_t)rules.size : -1;
 }
 
 static void await_save(struct remote *redis)

@@ -67,13 +67,9 @@ static size_t read_sync_of_redis(struct move *m)
 {
     struct remote *redis = m->redis;
     const bool appends = fields_is(remote_try(redis, "INFO persistence").text, "aof_enabled", "1");
-    remote_ask(redis, "CONFIG GET appendfsync", 0, nullptr);
-    const struct upstream_reply a = remote_read_any(redis);
-    if (a.kind == '*' && a.number == 2) {
-        remote_read(redis, '$');
-        const size_t rank = rank_of_sync(remote_read(redis, '$').text);
-        return appends ? rank : 0;
-    }
+    struct bytes mode;
+    if (remote_setting(redis, bytes_text("appendfsync"), &mode))
+        return appends ? rank_of_sync(mode) : 0;
     if (redis->status == 0)
         move_say(m, "Redis refuses CONFIG GET, so the cluster keeps its own appendfsync.");
     return 0;

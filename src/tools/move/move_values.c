@@ -63,13 +63,12 @@ static uint64_t check_some_values(struct move *m, uint64_t cursor, uint64_t limi
 void move_check_values(struct move *m)
 {
     uint64_t limit, database, keys, cursor = 0;
-    remote_ask(m->node, "CONFIG GET proto-max-bulk-len", 0, nullptr);
-    if (remote_read_any(m->node).number != 2)
+    struct bytes setting;
+    if (!remote_setting(m->node, bytes_text("proto-max-bulk-len"), &setting) ||
+        !bytes_parse_u64(setting, &limit))
         return;
-    remote_read(m->node, '$');
     remote_query(m->redis, "INFO");
-    if (!bytes_parse_u64(remote_read(m->node, '$').text, &limit) ||
-        remote_number(m->redis, "used_memory") <= limit ||
+    if (remote_number(m->redis, "used_memory") <= limit ||
         remote_try(m->redis, "SCAN 0").kind == '-') /* another check names that obstacle */
         return;
     for (struct bytes info = buffer_bytes(&m->redis->info);

@@ -14,11 +14,6 @@ static bool may_have_leader_ports(const struct remote *r)
            remote_number(r, "leader_port") != 0;
 }
 
-static bool peer_field_is(struct bytes line, const char *name, const char *value)
-{
-    return bytes_equal(info_text_word(line, name), bytes_text(value));
-}
-
 struct copies {
     unsigned members, present, coming; /* with the node itself */
 };
@@ -30,17 +25,18 @@ static struct copies count_copies(struct bytes peers, uint64_t waited_ms)
     while (peers.size > 0) {
         struct bytes line = bytes_take_until(&peers, '\n');
         uint64_t lag_ms;
-        if (info_text_word(line, "state").size == 0 || peer_field_is(line, "state", "forgotten"))
+        if (info_text_word(line, "state").size == 0 ||
+            info_text_word_is(line, "state", "forgotten"))
             continue;
         c.members++;
         if (!bytes_parse_u64(info_text_word(line, "lag_ms"), &lag_ms))
             continue;
-        if (peer_field_is(line, "lag_records", "0") || lag_ms + CLOCK_DRIFT_MS < waited_ms)
+        if (info_text_word_is(line, "lag_records", "0") || lag_ms + CLOCK_DRIFT_MS < waited_ms)
             c.present++;
         else
-            c.coming += peer_field_is(line, "state", "live") ||
-                        peer_field_is(line, "state", "hold") ||
-                        peer_field_is(line, "state", "delta");
+            c.coming += info_text_word_is(line, "state", "live") ||
+                        info_text_word_is(line, "state", "hold") ||
+                        info_text_word_is(line, "state", "delta");
     }
     return c;
 }

@@ -1,5 +1,7 @@
 #include "recipient.h"
 
+#include "../shared/approach.h"
+
 #include "kv/base/check.h"
 #include "kv/disk/segment.h"
 
@@ -15,12 +17,9 @@ static bool answers_ping(struct upstream *io, uint64_t silent_ms)
 {
     const struct remote *restore = container_of(io, struct remote, io);
     struct remote other;
-    remote_init(&other, restore->name, io->requests.allocator);
+    remote_init_like(&other, restore);
     other.io.timeout_s *= PING_PATIENCE;
-    other.address = restore->address;
-    other.address.user[0] = '\0';
-    other.address.password = "";
-    remote_connect(&other);
+    approach_prepared(&other, APPROACH_WITHOUT_LOGIN, nullptr);
     remote_try(&other, "PING");
     bool answers = other.status == 0;
     remote_close(&other);

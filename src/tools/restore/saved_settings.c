@@ -2,6 +2,7 @@
 
 #include "../shards/user_tables.h"
 #include "../shared/history_lock.h"
+#include "../shared/info_text.h"
 #include "../shared/leader_port.h"
 #include "../shared/waiting.h"
 #include "first_users.h"
@@ -51,12 +52,8 @@ static bool depends_on_machines(const struct saved_setting *s)
 /* Returns the value, borrowed until the next request; "?" if the node does not tell. */
 static struct bytes present_setting(struct remote *node, struct bytes name)
 {
-    remote_ask(node, "CONFIG GET", 1, &name);
-    const struct upstream_reply pair = remote_read_any(node);
-    if (pair.kind != '*' || pair.number != 2)
-        return bytes_text("?");
-    remote_read(node, '$');
-    return remote_read(node, '$').text;
+    struct bytes value;
+    return remote_setting(node, name, &value) ? value : bytes_text("?");
 }
 
 static bool is_in_force(struct remote *node, const struct saved_setting *s)
@@ -73,11 +70,7 @@ static struct bytes stored_setting_names(struct remote *node)
 
 static bool stores_setting(struct remote *node, struct bytes name)
 {
-    for (struct bytes names = stored_setting_names(node); names.size > 0;) {
-        if (bytes_equal(names, name) || bytes_equal(bytes_take_until(&names, ','), name))
-            return true;
-    }
-    return false;
+    return info_text_lists(stored_setting_names(node), name);
 }
 
 static struct saved_setting find_saved_setting(struct bytes setup, const char *name)

@@ -1,6 +1,7 @@
 #include "copier.h"
 
 #include "info_text.h"
+#include "wall_clock.h"
 
 #include "kv/options/escape.h"
 #include "kv/rdb/functions.h"
@@ -121,12 +122,10 @@ static uint64_t copier_note_wait(struct copier *c, uint64_t begun_ms)
 
 static void copy_batch(struct copier *c, struct key *keys, size_t count)
 {
-    uv_timeval64_t now;
-    uv_gettimeofday(&now); /* without a target, the user may only read, and has no right to TIME */
-    uint64_t own_ms = (uint64_t)(now.tv_sec * 1000 + now.tv_usec / 1000);
+    /* Without a target, the user may only read, and has no right to TIME. */
     uint64_t base_ms = c->has_expiretime      ? 0
                        : c->target != nullptr ? remote_time_ms(c->source)
-                                              : own_ms;
+                                              : wall_clock_ms();
     uint64_t begun_ms = upstream_clock_ms();
     for (size_t i = 0; i < count; i++) {
         if (!keys[i].exists)

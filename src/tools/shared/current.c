@@ -88,9 +88,7 @@ struct kin {
 
 static void copy_shard_name(const struct remote *node, char name[SHARD_NAME_BYTES + 1])
 {
-    struct bytes shard = remote_field(node, "shard");
-    snprintf(name, SHARD_NAME_BYTES + 1, "%.*s", (int)shard.size,
-             shard.size > 0 ? (const char *)shard.data : "");
+    info_text_copy(remote_field(node, "shard"), name, SHARD_NAME_BYTES + 1);
 }
 
 /* Other shards can have nodes of the same name, so only the address proves that `node` is a peer of `r`. */
@@ -104,7 +102,7 @@ static bool has_member_at(struct remote *r, const struct tool_node *node)
         struct bytes line = bytes_take_until(&peers.text, '\n');
         struct bytes its = info_text_word(line, "address");
         if (info_text_word(line, "run_id").size > 0 &&
-            !bytes_equal(info_text_word(line, "state"), bytes_text("forgotten")) &&
+            !info_text_word_is(line, "state", "forgotten") &&
             (bytes_equal(its, bytes_text(node->address)) ||
              (is_localhost && bytes_equal(its, bytes_text(address)))))
             return true;

@@ -1,5 +1,7 @@
 #include "history_lock.h"
 
+#include "info_text.h"
+
 #include "kv/disk/disk.h"
 
 #include <fcntl.h>
@@ -20,14 +22,10 @@ void history_lock_directory(struct tool *t, const char *directory)
 
 void history_lock_ask_directory(struct remote *r, char told[PATH_MAX])
 {
-    struct bytes value = {};
-    remote_ask(r, "CONFIG GET dir", 0, nullptr);
-    struct upstream_reply a = remote_read_any(r);
-    for (int64_t i = 0; a.kind == '*' && i < a.number && r->status == 0; i++)
-        value = remote_read_any(r).text;
+    struct bytes value;
     told[0] = '\0';
-    if (value.size > 0 && value.data[0] == '/')
-        snprintf(told, PATH_MAX, "%.*s", (int)value.size, value.data);
+    if (remote_setting(r, bytes_text("dir"), &value) && value.size > 0 && value.data[0] == '/')
+        info_text_copy(value, told, PATH_MAX);
 }
 
 void history_lock_node(struct tool *t)

@@ -1,5 +1,7 @@
 #include "namesakes.h"
 
+#include "info_text.h"
+
 #include "kv/server/description.h"
 
 struct shard_tour {
@@ -10,21 +12,16 @@ struct shard_tour {
     size_t answered_count;
 };
 
-static void copy_told_text(char *out, size_t out_bytes, struct bytes text)
-{
-    snprintf(out, out_bytes, "%.*s", (int)text.size, text.size > 0 ? (const char *)text.data : "");
-}
-
 void namesakes_add(struct namesakes *n, struct bytes member, const char *word)
 {
     struct namesake one = {};
     const size_t used = strlen(n->list);
     if (!fields_is(member, "member", word) && !fields_is(member, "address", word))
         return;
-    copy_told_text(one.name, sizeof one.name, fields_text(member, "member"));
-    copy_told_text(one.address, sizeof one.address, fields_text(member, "address"));
-    copy_told_text(one.shard, sizeof one.shard, fields_text(member, "shard"));
-    copy_told_text(one.state, sizeof one.state, fields_text(member, "state"));
+    info_text_copy(fields_text(member, "member"), one.name, sizeof one.name);
+    info_text_copy(fields_text(member, "address"), one.address, sizeof one.address);
+    info_text_copy(fields_text(member, "shard"), one.shard, sizeof one.shard);
+    info_text_copy(fields_text(member, "state"), one.state, sizeof one.state);
     snprintf(n->list + used, sizeof n->list - used, "\n  %s (shard %s, %s)", one.address, one.shard,
              one.state);
     if (n->count++ == 0)
@@ -69,7 +66,7 @@ static void tour_ask(struct shard_tour *tour, const struct tool_node *node, stru
     remote_query(&r, "INFO default members");
     const struct bytes shard = remote_field(&r, "shard");
     if (r.status == 0 && !tour_has_seen(tour, shard) && tour->answered_count < SHARDS_MAX) {
-        copy_told_text(tour->answered[tour->answered_count++], sizeof tour->answered[0], shard);
+        info_text_copy(shard, tour->answered[tour->answered_count++], sizeof tour->answered[0]);
         tour_read_members(tour, node, &r);
         if (info != nullptr && shard.size > 0)
             buffer_move(info, &r.info);
@@ -84,14 +81,14 @@ static void tour_other_shards(struct shard_tour *tour, struct bytes info)
         struct tool_node node = {};
         if (tour_has_seen(tour, bytes_take_until(&entry, ' ')))
             continue;
-        copy_told_text(node.name, sizeof node.name, entry);
-        copy_told_text(node.address, sizeof node.address, entry);
+        info_text_copy(entry, node.name, sizeof node.name);
+        info_text_copy(entry, node.address, sizeof node.address);
         tour_ask(tour, &node, nullptr);
     }
     for (unsigned i = 0; (entry = description_item(info, "shard_node", i)).size > 0; i++) {
         const struct bytes shard = bytes_take_until(&entry, ' ');
         if (!tour_has_seen(tour, shard))
-            copy_told_text(tour->found->silent_shard, sizeof tour->found->silent_shard, shard);
+            info_text_copy(shard, tour->found->silent_shard, sizeof tour->found->silent_shard);
     }
 }
 
@@ -140,6 +137,6 @@ const struct tool_node *namesakes_name_uniquely(struct tool *t, const struct too
     if (all.count < 2)
         return node;
     *room = *node;
-    copy_told_text(room->name, sizeof room->name, bytes_text(all.first.address));
+    info_text_copy(bytes_text(all.first.address), room->name, sizeof room->name);
     return room;
 }

@@ -62,7 +62,7 @@ void steps_would_delete(struct steps *s, const struct deletion *d)
     char text[LINE_BYTES];
     if (d->keys == 0)
         return;
-    if (steps_shrinks(d->keys, d->replacements) && !d->is_outdated) {
+    if (steps_shrinks(d->keys, d->replacements)) {
         steps_object(s, STATUS_FAILED, d->who,
                      "it would lose its data (keys: %" PRIu64
                      "), and get almost none (keys: %" PRIu64 "). %s",

@@ -31,7 +31,6 @@ struct deletion {
     const char *way; /* to delete them although almost nothing replaces them; NULL = FLUSHALL */
     const char *consent; /* the option that allows it, such as "--flush" */
     bool has_consent;
-    bool is_outdated; /* they are known to be an older copy of the replacements */
 };
 
 /* Notes an obstacle, unless the same one is noted. who: the server, shard or file that it is about; NULL = none.

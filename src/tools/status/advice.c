@@ -1,4 +1,5 @@
 /* Says how a node gets a leader again after it has lost most of the voters. */
+#include "../shared/info_text.h"
 #include "overview.h"
 
 #include "kv/options/escape.h"
@@ -13,15 +14,6 @@ struct absentees {
     bool has_other_data; /* an unlinked node is refused because of its data */
     bool may_have_leader; /* a member runs, and does not say that it has none */
 };
-
-static bool is_among_voters(struct bytes voters, struct bytes name)
-{
-    while (voters.size > 0) {
-        if (bytes_equal(voters, name) || bytes_equal(bytes_take_until(&voters, ','), name))
-            return true;
-    }
-    return false;
-}
 
 /* `forget` refuses a name that two shards have. */
 static void name_absentee(const struct overview *s, struct bytes m, char out[TOOL_NAME_BYTES])
@@ -54,7 +46,7 @@ static void find_absentees(const struct overview *s, struct bytes own, struct ab
         a->has_other_data |= is_unlinked && is_refused_for_data(m);
         if (!fields_is(m, "state", "down"))
             a->may_have_leader |= !fields_is(m, "leader", "-");
-        else if (is_among_voters(fields_text(own, "voters"), name))
+        else if (info_text_lists(fields_text(own, "voters"), name))
             name_absentee(s, m, a->names[a->count++]);
     }
 }

@@ -4,6 +4,7 @@
 
 #include "../shared/tool.h"
 
+#include "kv/options/escape.h"
 #include "kv/server/assessment.h"
 #include "kv/server/description.h"
 
@@ -48,6 +49,19 @@ bool overview_doubts_data(const struct overview *s);
 /* Appends the lines of the leader that tell its gateways, if there are any. A gateway connects to each shard, so with shards
  * the connections add up, and each other number is the greatest of any shard. */
 void overview_gateways(const struct overview *s, struct buffer *out);
+
+struct shown {
+    char text[UPSTREAM_TEXT_BYTES];
+};
+
+/* Returns a node's text as a cell of a table: escaped, and "-" if it is empty. */
+static inline struct shown show_text(struct bytes text)
+{
+    struct shown shown = {"-"};
+    if (text.size > 0)
+        escape_text(shown.text, sizeof shown.text, (const char *)text.data, text.size, ESCAPE_TEXT);
+    return shown;
+}
 
 /* table.c: prints the table of `kv-cli.sh status`. shows_history: also how far back each node can rewind. */
 void overview_print_table(const struct overview *s, bool shows_history);

@@ -7,22 +7,10 @@
 #include <inttypes.h>
 #include <time.h>
 
-struct shown {
-    char text[UPSTREAM_TEXT_BYTES];
-};
-
 struct columns {
     int name_width, address_width;
     bool has_leader_port;
 };
-
-static struct shown show_text(struct bytes text)
-{
-    struct shown shown = {"-"};
-    if (text.size > 0)
-        escape_text(shown.text, sizeof shown.text, (const char *)text.data, text.size, ESCAPE_TEXT);
-    return shown;
-}
 
 static struct shown show_field(struct bytes member, const char *field)
 {

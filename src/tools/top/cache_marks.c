@@ -4,12 +4,8 @@ void cache_marks_read(struct cache_marks *m, struct remote *r)
 {
     struct bytes policy = remote_field(r, "maxmemory_policy");
     m->needs_expiry = bytes_equal(bytes_take_until(&policy, '-'), bytes_text("volatile"));
-    remote_ask(r, "CONFIG GET cache-keys", 0, nullptr);
-    const struct upstream_reply list = remote_read_any(r);
-    if (list.kind != '*' || list.number != 2)
-        return;
-    (void)remote_read(r, '$');
-    if (!cache_keys_parse(remote_read(r, '$').text, &m->keys))
+    struct bytes list;
+    if (remote_setting(r, bytes_text("cache-keys"), &list) && !cache_keys_parse(list, &m->keys))
         m->keys = (struct cache_keys){};
 }
 
