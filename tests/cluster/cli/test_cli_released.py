@@ -24,6 +24,7 @@ OUTDATED: set[str] = {
     "test_cli_rewind_safety.py::test_a_recovery_fails_if_the_planned_users_cannot_be_stored",
     "test_cli_rewind_safety.py::test_a_tool_on_the_disk_of_a_node_costs_no_history",
     "test_cli_rewind_safety.py::test_stored_users_come_back_only_into_a_cluster_that_never_had_any",
+    "test_cli_rewind_safety.py::test_users_that_lacked_a_right_come_back_in_a_second_run",
     "test_cli_rewind_trouble.py::test_a_history_that_has_stopped_serves_only_while_the_cluster_is_idle",
     "test_cli_status.py::test_status_shows_the_ages_of_the_backups_and_off_site_copies_of_all_nodes",
     "test_cli_up.py::test_a_restart_does_not_wait_if_the_cluster_always_needs_the_node",
