@@ -1,4 +1,4 @@
-/* The process of a node, as server.c, turn.c and stop.c share it. */
+/* The process of a node, as server.c, turn.c, tick.c and stop.c share it. */
 #ifndef KV_SERVER_SERVER_INTERNAL_H
 #define KV_SERVER_SERVER_INTERNAL_H
 
@@ -76,7 +76,18 @@ void server_free_removed(struct server *s, uint64_t most_ns);
 /* Call it before the node's turn or tick. */
 void server_defer_join_timeout(struct server *s);
 
+/* --- tick.c -------------------------------------------------------------------------------- */
+
+/* Runs one tick, and sets the timer for the next. */
+void server_on_tick(uv_timer_t *timer);
+
+/* At SIGHUP, reads the files again that ticks otherwise watch. */
+void server_on_hangup(uv_signal_t *handle, int number);
+
 /* --- stop.c -------------------------------------------------------------------------------- */
+
+/* At SIGTERM or SIGINT, begins the shutdown. A second signal exits at once. */
+void server_on_signal(uv_signal_t *handle, int number);
 
 /* cause: for the log. */
 void server_begin_stop(struct server *s, const char *cause);
@@ -89,5 +100,8 @@ void server_last_save_step(struct server *s);
 
 /* Closes all handles, so that uv_run() returns. status: the exit status. */
 void server_end_loop(struct server *s, int status);
+
+/* Call it when uv_run() has returned. Finishes the files, and exits with s->status. */
+[[noreturn]] void server_exit(struct server *s);
 
 #endif

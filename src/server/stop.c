@@ -1,4 +1,4 @@
-/* Stops a node: it waits for its clients, its peers and its disk, makes the last save, and closes its handles. */
+/* Stops a node: it waits for its clients, its peers and its disk, makes the last save, closes its handles, and exits. */
 #include "server_internal.h"
 
 #include "kv/client/carriers.h"
@@ -10,9 +10,15 @@
 #include "net/listeners.h"
 
 #include <inttypes.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <unistd.h>
 
 /* The disk gets at least this time at a stop, even if a peer or a client has used up --shutdown-timeout. */
 #define LAST_SYNC_MS 2000u
+
+/* Turns of the event loop until all handles are closed. */
+#define CLOSING_TURNS 3
 
 static void close_handles(struct server *s)
 {
@@ -158,4 +164,40 @@ void server_begin_stop(struct server *s, const char *cause)
     list_for_each (dialing, &s->loop.dials) {
         dial_cancel(container_of(dialing, struct dial, all));
     }
+}
+
+void server_on_signal(uv_signal_t *handle, int number)
+{
+    struct server *s = container_of(handle, struct server, signals[number == SIGINT]);
+    if (s->loop.stopping) {
+        log_write(&s->loop.log, LOG_LEVEL_WARN, "second signal: exiting at once");
+        _exit(1);
+    }
+    const struct options *o = s->loop.options;
+    const enum options_at_signal choice = number == SIGINT ? o->at_sigint : o->at_sigterm;
+    if (choice != OPTIONS_SAVE_BY_RULES)
+        s->loop.node->clients.rdb_saves.at_stop =
+            choice == OPTIONS_SAVE ? RDB_STOP_SAVE : RDB_STOP_NOSAVE;
+    const char *cause = number == SIGINT ? "SIGINT" : "SIGTERM";
+    recorder_stop(&s->recorder, &s->loop.node->replica, loop_now(&s->loop), cause);
+    server_begin_stop(s, cause);
+}
+
+void server_exit(struct server *s)
+{
+    io_close(&s->loop.io);
+    /* The callbacks of closed handles and cancelled requests run in the next turns. */
+    for (int turn = 0; turn < CLOSING_TURNS; turn++)
+        uv_run(&s->loop.uv, UV_RUN_NOWAIT);
+    timeline_file_finish(&s->recorder.file, &s->recorder.timeline);
+    if (s->status == 0)
+        log_write(&s->loop.log, LOG_LEVEL_INFO, "stopped");
+    daemon_close(&s->daemon);
+    periodic_close(&s->periodic);
+    if (!list_is_empty(&s->loop.dials) || !list_is_empty(&s->loop.probes) ||
+        s->credentials.deriving || s->offsite.is_looking ||
+        (s->present != nullptr && s->present->is_busy) || !persistence_close(&s->persistence))
+        _exit(s->status); /* a thread still uses the memory */
+    backlog_close(&s->loop.node->replica.backlog); /* a search for leaks would read all of it */
+    exit(s->status); /* node_free() would free each key by itself: that takes seconds */
 }
