@@ -58,19 +58,21 @@ int certificate_create(char path[CERTIFICATE_PATH_BYTES])
     FILE *file = tmpfile();
     EVP_PKEY *key = EVP_EC_gen("P-256");
     X509 *certificate = X509_new();
-    CHECK(file != nullptr && key != nullptr && certificate != nullptr);
-    X509_NAME *name = X509_get_subject_name(certificate);
+    X509_NAME *name = X509_NAME_new();
+    CHECK(file != nullptr && key != nullptr && certificate != nullptr && name != nullptr);
     CHECK(X509_set_version(certificate, 2) == 1 &&
           ASN1_INTEGER_set(X509_get_serialNumber(certificate), 1) == 1 &&
           X509_gmtime_adj(X509_getm_notBefore(certificate), -60) != nullptr &&
           X509_gmtime_adj(X509_getm_notAfter(certificate), 3600) != nullptr &&
           X509_NAME_add_entry_by_txt(name, "CN", MBSTRING_ASC, (const uint8_t *)"localhost", -1, -1,
                                      0) == 1 &&
+          X509_set_subject_name(certificate, name) == 1 &&
           X509_set_issuer_name(certificate, name) == 1 && X509_set_pubkey(certificate, key) == 1 &&
           X509_sign(certificate, key, EVP_sha256()) > 0);
     CHECK(PEM_write_X509(file, certificate) == 1 &&
           PEM_write_PrivateKey(file, key, nullptr, nullptr, 0, nullptr, nullptr) == 1 &&
           fflush(file) == 0);
+    X509_NAME_free(name);
     X509_free(certificate);
     EVP_PKEY_free(key);
     int fd = dup(fileno(file));

@@ -35,10 +35,8 @@ static bool identifies_machine(const char *host)
  * and only its name and its odd lifetime tell where it came from. */
 static bool is_made_by_init(const X509 *certificate)
 {
-    char name[OPTIONS_NAME_BYTES_MAX] = "";
     int days = 0, seconds = 0;
-    X509_NAME_get_text_by_NID(X509_get_issuer_name(certificate), NID_commonName, name, sizeof name);
-    return strcmp(name, "simple-kv") == 0 &&
+    return tls_has_common_name(X509_get_issuer_name(certificate), "simple-kv") &&
            ASN1_TIME_diff(&days, &seconds, X509_get0_notBefore(certificate),
                           X509_get0_notAfter(certificate)) == 1 &&
            days == LIFE_OF_INIT_DAYS;

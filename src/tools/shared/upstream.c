@@ -291,7 +291,8 @@ static int add_tls(struct upstream *c, struct upstream_address *a)
     if (X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(ssl), a->host) == 1)
         return 0;
     /* Hosted services choose the server by this name. */
-    return SSL_set1_host(ssl, a->host) == 1 && SSL_set_tlsext_host_name(ssl, a->host) == 1
+    return X509_VERIFY_PARAM_set1_host(SSL_get0_param(ssl), a->host, 0) == 1 &&
+                   SSL_set_tlsext_host_name(ssl, a->host) == 1
                ? 0
                : fail_in_openssl(c);
 }
