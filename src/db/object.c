@@ -40,7 +40,8 @@ const char *db_encoding(const struct command_call *call, const struct db_key *ke
     if (type->compact_encoding == nullptr)
         return type->encoding;
     struct parts parts;
-    parts_of(call->replica->store, &key->inside, key->inside.holds, &parts);
+    if (!parts_of(call->replica->store, &key->inside, key->inside.holds, &parts))
+        return type->encoding; /* without memory, the key would look empty */
     parts_hide_due(&parts, call->now.wall_ms);
     const char *compact = elements_compact_encoding(&parts);
     if (compact != nullptr && parts_have_deadlines(&parts))

@@ -9,7 +9,7 @@
 
 /* Call before a record of format 3 is merged. A journal has only records that won. So if the tombstone of the key beats
  * this one, the node had dropped that tombstone. Drops it again. Returns 0 or -ENOMEM. */
-int format3_make_way(struct storage *s, const struct record *rec);
+[[nodiscard]] int format3_make_way(struct storage *s, const struct record *rec);
 
 /* Call after all files were read. The record of a key that has expired can be back, and hide the parts of the key's next
  * life. Drops such records in one partition. Returns how many keys it has looked at. */

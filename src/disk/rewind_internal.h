@@ -22,10 +22,10 @@ struct rewind_file {
 struct rewind_file *rewind_files(const struct rewind *r, uint32_t *count);
 
 /* Fills r->files. Returns 0 or an error. */
-int rewind_list(struct rewind *r);
+[[nodiscard]] int rewind_list(struct rewind *r);
 
 /* Opens the file wherever it is now, unless it is open. Returns 0 or an error. */
-int rewind_open_file(struct rewind *r, struct rewind_file *f);
+[[nodiscard]] int rewind_open_file(struct rewind *r, struct rewind_file *f);
 void rewind_close_file(struct rewind_file *f);
 
 /* Sets r->reason, and returns the error. */

@@ -18,6 +18,6 @@ void rewind_reader_begin(struct rewind_reader *p, struct rewind_file *f);
 
 /* Decodes the next entry, which is borrowed until the next call. Returns 1; 0 if no intact mark follows, as after the last
  * write or a crash; -EBADMSG at damage before an intact mark; or another error. */
-int rewind_reader_next(struct rewind_reader *p, struct segment_entry *e);
+[[nodiscard]] int rewind_reader_next(struct rewind_reader *p, struct segment_entry *e);
 
 #endif

@@ -16,14 +16,15 @@ static inline bool storage_may_change_files(const struct storage *s)
 /* Closes *f and sets it to NULL. *f may be NULL already. */
 void storage_close_file(struct storage *s, struct disk_file **f);
 /* Like disk_write_all(), but also counts the bytes for INFO. */
-int storage_write_all(struct storage *s, struct disk_file *f, uint64_t offset, struct bytes bytes);
+[[nodiscard]] int storage_write_all(struct storage *s, struct disk_file *f, uint64_t offset,
+                                    struct bytes bytes);
 /* True if a request is running. */
 bool storage_has_requests(const struct storage *s);
 /* Returns all known files, oldest first in each kind. Borrowed until the list changes. */
 struct storage_file *storage_files(const struct storage *s, size_t *count);
 /* False if out of memory. */
-bool storage_add_file(struct storage *s, enum storage_file_kind kind, uint64_t number,
-                      uint64_t bytes);
+[[nodiscard]] bool storage_add_file(struct storage *s, enum storage_file_kind kind, uint64_t number,
+                                    uint64_t bytes);
 /* Return an error that prevents the start, and set s->reason. */
 int recovery_give_up(struct storage *s, int error, const char *doing, const char *name);
 int recovery_out_of_memory(struct storage *s);
@@ -31,16 +32,16 @@ int recovery_refuse_version(struct storage *s, const char *name);
 /* Returns the file at this index in s->files, or NULL. */
 struct storage_file *recovery_file(const struct storage *s, uint32_t index);
 /* Fills s->files. Returns 0, or an error that prevents the start. */
-int recovery_list(struct storage *s);
+[[nodiscard]] int recovery_list(struct storage *s);
 /* True if the node starts from this backup, which still has its own name. */
 bool recovery_is_backup(const struct storage_file *f);
 /* Gives this backup, if there is one, the name of a snapshot, and notes the restore in the vector. Returns 0, or an error
  * that prevents the start. */
-int recovery_keep_backup(struct storage *s);
+[[nodiscard]] int recovery_keep_backup(struct storage *s);
 /* True if the name is that of an unfinished snapshot, list of members or file of set_aside.h. */
 bool recovery_is_unfinished(const char *name);
 /* Notes that a peer which has heard of this origin can repair the damage. Returns 0 or -ENOMEM. */
-int recovery_note_witness(struct recovery *r, uint64_t origin);
+[[nodiscard]] int recovery_note_witness(struct recovery *r, uint64_t origin);
 
 /* Returns the position after the last byte written. */
 static inline uint64_t storage_end_of(const struct storage_segment *segment)
@@ -56,11 +57,11 @@ void storage_create_ahead(struct storage *s, struct moment now);
 void storage_segment_created(struct storage *s, int status, struct moment now);
 /* Ends the current segment, if there is one, and begins the one created ahead. Returns 0, -EBUSY if
  * the new one does not exist yet or the last one is not synced, or another error. */
-int storage_rotate(struct storage *s);
+[[nodiscard]] int storage_rotate(struct storage *s);
 /* Ends the current segment before it is full. Call it in each tick until the next one has begun. */
 void storage_end_early(struct storage *s);
 /* For outbox.write. */
-bool storage_write_loan(void *storage);
+[[nodiscard]] bool storage_write_loan(void *storage);
 /* Starts syncing the journal, unless a sync is running or not needed, or there is no memory. */
 void storage_begin_sync(struct storage *s, struct moment now);
 void storage_sync_done(struct storage *s, int status, struct moment now);
@@ -76,7 +77,7 @@ bool storage_may_try(struct storage *s, struct moment now);
 void storage_journal_tick(struct storage *s, struct moment now);
 void storage_journal_step(struct storage *s, struct moment now);
 /* Writes a mark at once if the last one is wrong about whether the clock was ahead. Returns 0 or an error. */
-int storage_mark_ahead(struct storage *s, struct moment now);
+[[nodiscard]] int storage_mark_ahead(struct storage *s, struct moment now);
 /* Writes the last mark of a clean stop as soon as everything else is done. */
 void storage_mark_stop(struct storage *s, struct moment now);
 
@@ -168,25 +169,25 @@ void storage_recover_close(struct storage *s);
 /* resume.c */
 /* Prepares the directory for this run's journal. Returns 0 when done, -EINPROGRESS if a request is
  * running, or an error (see r->failed_…). Except for 0, call it again later, unless s->fatal. */
-int storage_resume(struct storage *s, struct moment now);
+[[nodiscard]] int storage_resume(struct storage *s, struct moment now);
 /* Runs storage_resume() as a stage of the recovery. Returns > 0 to continue, 0 if the node can
  * serve, with or without writing, or < 0 if it cannot start. */
-int recovery_begin_writing(struct storage *s, struct moment now);
+[[nodiscard]] int recovery_begin_writing(struct storage *s, struct moment now);
 /* Cuts off a torn tail, and removes the files after it. Returns errors like storage_resume(). */
-int recovery_repair(struct storage *s);
+[[nodiscard]] int recovery_repair(struct storage *s);
 /* True if a start removes the file: it was never used, or is after a torn tail. */
 bool recovery_is_surplus(const struct storage *s, uint32_t index);
 
 /* recovery_read.c: stages that read a file. Return > 0, or < 0 if the node cannot start. */
-int recovery_read_entries(struct storage *s);
-int recovery_read_zeros(struct storage *s);
-int recovery_search(struct storage *s);
+[[nodiscard]] int recovery_read_entries(struct storage *s);
+[[nodiscard]] int recovery_read_zeros(struct storage *s);
+[[nodiscard]] int recovery_search(struct storage *s);
 
 /* Begins the stage that checks the rest of a segment. */
 void recovery_expect_zeros(struct recovery *r);
 /* Reads until r->in has at least `wanted` bytes. Returns 1, 0 if the file ends before, or an error
  * that prevents the start. */
-int recovery_fetch(struct storage *s, uint64_t wanted);
+[[nodiscard]] int recovery_fetch(struct storage *s, uint64_t wanted);
 void recovery_consume(struct recovery *r, size_t size);
 void recovery_note_damage(struct storage *s, uint64_t offset, uint64_t position, const char *what);
 void recovery_close_file(struct storage *s);

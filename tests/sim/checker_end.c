@@ -173,9 +173,9 @@ static void merge_shuffled(struct sim *s, struct store *store, const struct reco
                            uint32_t count)
 {
     for (uint32_t i = 0; i < 3 * count; i++)
-        store_merge(store, &records[random_below(&s->faults, count)], false);
+        CHECK(store_merge(store, &records[random_below(&s->faults, count)], false) >= 0);
     for (uint32_t i = 0; i < count; i++)
-        store_merge(store, &records[i], false);
+        CHECK(store_merge(store, &records[i], false) >= 0);
 }
 
 static void check_laws(struct sim *s, uint32_t key)

@@ -8,7 +8,7 @@ static void bring_into(struct fixture *f, enum situation situation)
     struct peer *x = &f->x;
     struct vector vector;
     vector_init(&vector, &f->pair.allocator.allocator);
-    vector_advance(&vector, 99, 1000);
+    CHECK(vector_advance(&vector, 99, 1000) == 0);
     enum link_role role = situation >= SENDER_HELLO ? LINK_SENDER : LINK_RECEIVER;
     if (situation == RECEIVER_HOLD) {
         f->has_other = true;

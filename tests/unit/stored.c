@@ -108,7 +108,7 @@ static void note_progress(struct stored *t)
 
 void stored_turn(struct stored *t)
 {
-    storage_write(t->storage, t->now);
+    (void)storage_write(t->storage, t->now);
     storage_step(t->storage, t->now);
     note_progress(t);
 }

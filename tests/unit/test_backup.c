@@ -133,7 +133,7 @@ static void assert_field(struct pair *p, const char *key, const char *name, cons
     struct parts parts;
     struct part part;
     assert_true(store_get(s, bytes_text(key), p->now.wall_ms, &rec));
-    parts_of(s, &rec, RECORD_FIELD, &parts);
+    assert_true(parts_of(s, &rec, RECORD_FIELD, &parts));
     assert_true(parts_find(&parts, bytes_text(name), &part));
     assert_bytes_are(part.value, value);
 }
@@ -171,7 +171,7 @@ TEST(restore_replaces_hashes_and_counters)
     struct record h;
     struct parts parts;
     assert_true(store_get(to.nodes[0].node->replica.store, bytes_text("h"), to.now.wall_ms, &h));
-    parts_of(to.nodes[0].node->replica.store, &h, RECORD_FIELD, &parts);
+    assert_true(parts_of(to.nodes[0].node->replica.store, &h, RECORD_FIELD, &parts));
     assert_int_equal(parts.count, 1001);
     release(data);
     pair_close(&from);

@@ -82,7 +82,7 @@ static bool has_field(struct pair *p, const char *key, const char *field)
     struct part part;
     if (!store_get(s, bytes_text(key), pair_now(p, 0).wall_ms, &rec))
         return false;
-    parts_of(s, &rec, RECORD_FIELD, &parts);
+    assert_true(parts_of(s, &rec, RECORD_FIELD, &parts));
     return parts_find(&parts, bytes_text(field), &part);
 }
 
@@ -278,7 +278,7 @@ static uint64_t count_fields(struct pair *p, uint8_t database, const char *key)
     struct parts parts;
     if (!store_get_in(s, database, bytes_text(key), pair_now(p, 0).wall_ms, &rec))
         return 0;
-    parts_of(s, &rec, RECORD_FIELD, &parts);
+    assert_true(parts_of(s, &rec, RECORD_FIELD, &parts));
     return parts.count;
 }
 

@@ -212,7 +212,7 @@ PAIR_TEST(3, node_receive_discards_what_its_vector_covers_and_the_store_lacks)
     rec.value = bytes_text("");
     rec.stamp = 12;
     peer_records(&x, 10, 20, &rec, 1);
-    store_drop(p->nodes[0].node->replica.store, &rec);
+    assert_int_equal(store_drop(p->nodes[0].node->replica.store, &rec), 0);
     assert_false(pending(p, "k"));
     assert_int_equal(replica_receive(&p->nodes[0].node->replica, &again), 0);
     assert_false(pending(p, "k"));
@@ -242,8 +242,8 @@ PAIR_TEST(3, node_receive_counts_completed_partitions_of_a_delta_as_covered)
     pair_start(p, 0);
     peer_open(&x, p->nodes[0].node, p->now, LINK_RECEIVER);
     vector_init(&vector, &p->allocator.allocator);
-    vector_advance(&vector, x.origin, 100);
-    vector_advance(&vector, 77, 50);
+    assert_int_equal(vector_advance(&vector, x.origin, 100), 0);
+    assert_int_equal(vector_advance(&vector, 77, 50), 0);
     peer_hello(&x, &vector, 100);
     peer_delta_begin(&x, 0, &vector);
     assert_ptr_equal(p->nodes[0].node->mesh.delta_source, &x.link);
@@ -274,7 +274,7 @@ PAIR_TEST(3, delta_in_counts_what_came_live_meanwhile_once_it_is_complete)
     const struct vector *ours = &p->nodes[0].node->replica.vector;
     peer_open(&x, p->nodes[0].node, p->now, LINK_RECEIVER);
     vector_init(&vector, &x.allocator);
-    vector_advance(&vector, x.origin, 100);
+    assert_int_equal(vector_advance(&vector, x.origin, 100), 0);
     peer_hello(&x, &vector, 100);
     peer_delta_begin(&x, 0, &vector);
     struct record live = make(&x, "live", 150, 0);

@@ -32,7 +32,7 @@ static void introduce(struct fixture *f)
 {
     struct vector vector;
     vector_init(&vector, &f->x.allocator);
-    vector_advance(&vector, f->x.origin, 100);
+    assert_int_equal(vector_advance(&vector, f->x.origin, 100), 0);
     peer_hello(&f->x, &vector, 0);
     vector_close(&vector);
 }
@@ -47,7 +47,7 @@ static void beat(struct fixture *f)
     struct vector vector;
     vector_init(&vector, &f->x.allocator);
     for (uint64_t origin = 1; origin < 20; origin++)
-        vector_advance(&vector, origin, 5);
+        assert_int_equal(vector_advance(&vector, origin, 5), 0);
     peer_heartbeat(&f->x, &vector);
     vector_close(&vector);
 }
@@ -59,8 +59,8 @@ static void send_delta(struct fixture *f)
         {.key = bytes_text("two"), .value = bytes_text("2"), .stamp = 11, .origin = 78}};
     struct vector vector;
     vector_init(&vector, &f->x.allocator);
-    vector_advance(&vector, 77, 50);
-    vector_advance(&vector, 78, 50);
+    assert_int_equal(vector_advance(&vector, 77, 50), 0);
+    assert_int_equal(vector_advance(&vector, 78, 50), 0);
     peer_delta_begin(&f->x, 0, &vector);
     peer_delta_records(&f->x, records, 2);
     peer_delta_finish(&f->x);
@@ -97,8 +97,9 @@ static void send_lists(struct fixture *f, bool all)
     struct peer_entry entries[100] = {peer_entry_of(all ? &k : &one)};
     struct vector vector;
     vector_init(&vector, &f->x.allocator);
-    vector_advance(&vector, 77, 50);
-    vector_advance(&vector, f->node->replica.origin, f->node->replica.last_write);
+    assert_int_equal(vector_advance(&vector, 77, 50), 0);
+    assert_int_equal(vector_advance(&vector, f->node->replica.origin, f->node->replica.last_write),
+                     0);
     peer_delta_begin(&f->x, PEER_CHECKED | PEER_BEHIND, &vector);
     peer_delta_records(&f->x, &one, 1);
     uint32_t partition = store_partition(bytes_text("k"));
@@ -140,7 +141,7 @@ static void ask_lists(struct fixture *f)
 {
     struct vector has;
     vector_init(&has, &f->x.allocator);
-    vector_advance(&has, f->node->replica.origin, f->node->replica.last_write);
+    assert_int_equal(vector_advance(&has, f->node->replica.origin, f->node->replica.last_write), 0);
     peer_request(&f->x, PEER_SCRUBS, 0, STORE_GROUPS, &has, nullptr);
     vector_close(&has);
     while (f->node->mesh.deltas_out != 0 && f->x.link.state != LINK_CLOSED)

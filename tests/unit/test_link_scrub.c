@@ -289,7 +289,7 @@ static void lose(struct store *s, const char *key)
     rec.value = bytes_of(nullptr, 0);
     rec.key = bytes_text(key);
     assert_int_equal(store_merge(s, &rec, false), STORE_MERGED);
-    store_drop(s, &rec);
+    assert_int_equal(store_drop(s, &rec), 0);
     assert_false(store_find(s, bytes_text(key), &rec));
 }
 
@@ -362,7 +362,7 @@ TEST(nodes_repair_a_large_hash)
     gone.value = bytes_of(nullptr, 0);
     gone.stamp = store_parts_newest(other, &gone);
     assert_int_equal(store_merge(other, &gone, false), STORE_MERGED);
-    store_drop(other, &gone);
+    assert_int_equal(store_drop(other, &gone), 0);
     assert_int_equal(store_merge(other, &part, false), STORE_MERGED);
     pair_run(&p, 2 * LINK_DIGEST_MS);
     assert_true(pair_is_equal(&p));
@@ -389,7 +389,7 @@ TEST(nodes_pass_on_the_delete_of_a_hash_that_has_fields_again)
     pair_run(&p, 200);
     assert_true(store_find(other, field.key, &key));
     uint64_t deleted = key.stamp;
-    store_drop(other, &key);
+    assert_int_equal(store_drop(other, &key), 0);
     assert_false(store_find(other, field.key, &key));
     pair_command(&p, 0, "HSET h new 2");
     pair_run(&p, 200);

@@ -126,7 +126,7 @@ TEST(link_ends_at_a_stamp_that_no_clock_can_reach)
         struct fixture f;
         situation_open(&f, i < 2 ? RECEIVER_LIVE : RECEIVER_DELTA);
         vector_init(&vector, &f.pair.allocator.allocator);
-        vector_advance(&vector, 5, UINT64_MAX);
+        assert_int_equal(vector_advance(&vector, 5, UINT64_MAX), 0);
         struct record rec = {.key = bytes_text("k"), .stamp = FAR_STAMP, .origin = f.x.origin};
         if (i == 0)
             peer_records(&f.x, 0, STAMP_MAX, &rec, 1);
@@ -356,15 +356,15 @@ TEST(link_ends_when_its_answers_are_not_read)
     for (uint32_t i = 0; i < 100000; i++) {
         link_read(&f.x.link, f.x.now, buffer_bytes(&f.x.frame));
         if (i % 4 == 0) /* something to answer */
-            vector_advance(&f.node->replica.vector, 5000 + i % 97, i + 1);
+            assert_int_equal(vector_advance(&f.node->replica.vector, 5000 + i % 97, i + 1), 0);
     }
     assert_true(buffer_size(&f.x.link.out) <= LINK_UNREAD_BYTES_MAX + 100);
     for (uint64_t origin = 1; origin <= 60000; origin++)
-        vector_advance(&vector, origin, 1);
-    vector_merge(&f.node->replica.vector, &vector);
+        assert_int_equal(vector_advance(&vector, origin, 1), 0);
+    assert_int_equal(vector_merge(&f.node->replica.vector, &vector), 0);
     for (uint32_t i = 0; i < 20; i++) {
         for (uint64_t origin = 1; origin <= 60000; origin++)
-            vector_advance(&f.node->replica.vector, origin, i + 2);
+            assert_int_equal(vector_advance(&f.node->replica.vector, origin, i + 2), 0);
         link_read(&f.x.link, f.x.now, buffer_bytes(&f.x.frame));
     }
     situation_assert_ended(&f, "it does not read");

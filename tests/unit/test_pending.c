@@ -287,7 +287,7 @@ TEST(node_confirmations_forget_a_run_that_has_ended)
         peer_hello(&x, nullptr, 0);
         assert_int_equal(mesh_confirmations(&n->mesh, n->replica.origin, 1), 0);
         vector_init(&confirmed, &x.allocator);
-        vector_advance(&confirmed, n->replica.origin, n->replica.last_write);
+        assert_int_equal(vector_advance(&confirmed, n->replica.origin, n->replica.last_write), 0);
         peer_heartbeat(&x, &confirmed);
         vector_close(&confirmed);
         assert_int_equal(mesh_confirmations(&n->mesh, n->replica.origin, n->replica.last_write), 1);

@@ -187,15 +187,15 @@ FIXTURE_TEST(store_drop_takes_only_that_very_tombstone)
     struct fixture *f = *state;
     struct record rec, wrong = tombstone("k", 5);
     merge(f, tombstone("k", 6));
-    store_drop(f->store, &wrong);
+    assert_int_equal(store_drop(f->store, &wrong), 0);
     wrong = tombstone("k", 6);
     wrong.origin = 8;
-    store_drop(f->store, &wrong);
+    assert_int_equal(store_drop(f->store, &wrong), 0);
     wrong = tombstone("absent", 6);
-    store_drop(f->store, &wrong);
+    assert_int_equal(store_drop(f->store, &wrong), 0);
     assert_int_equal(store_tombstone_count(f->store), 1);
     store_find(f->store, bytes_text("k"), &rec);
-    store_drop(f->store, &rec);
+    assert_int_equal(store_drop(f->store, &rec), 0);
     assert_int_equal(store_tombstone_count(f->store), 0);
     assert_false(store_find(f->store, bytes_text("k"), &rec));
 }
@@ -205,7 +205,7 @@ FIXTURE_TEST(store_drop_leaves_a_newer_value)
     struct fixture *f = *state;
     struct record rec = tombstone("k", 4);
     merge(f, live("k", "v", 5));
-    store_drop(f->store, &rec);
+    assert_int_equal(store_drop(f->store, &rec), 0);
     assert_value(f, "k", "v");
 }
 
@@ -274,13 +274,13 @@ FIXTURE_TEST(store_memory_bytes_falls_when_records_go)
     struct fixture *f = *state;
     struct record rec = tombstone("first", 1);
     merge(f, rec);
-    store_drop(f->store, &rec);
+    assert_int_equal(store_drop(f->store, &rec), 0);
     uint64_t before = store_memory_bytes(f->store);
     merge(f, live("k", "value", 1));
     assert_true(store_memory_bytes(f->store) > before);
     rec = tombstone("k", 2);
     merge(f, rec);
-    store_drop(f->store, &rec);
+    assert_int_equal(store_drop(f->store, &rec), 0);
     assert_int_equal(store_memory_bytes(f->store), before);
 }
 
@@ -312,7 +312,7 @@ FIXTURE_TEST(store_partition_tombstone_min_is_above_no_tombstone)
     merge(f, tombstone(keys[2], 7));
     assert_int_equal(store_partition_tombstone_min(f->store, 3), 7);
     struct record rec = tombstone(keys[2], 7);
-    store_drop(f->store, &rec);
+    assert_int_equal(store_drop(f->store, &rec), 0);
     store_partition_swept(f->store, 3, 9);
     assert_int_equal(store_partition_tombstone_min(f->store, 3), 9);
     merge(f, tombstone(keys[2], 8));
@@ -327,7 +327,7 @@ FIXTURE_TEST(store_partition_stamp_max_never_falls)
     merge(f, live("k", "v", 5));
     assert_int_equal(store_partition_stamp_max(f->store, p), 5);
     merge(f, rec);
-    store_drop(f->store, &rec);
+    assert_int_equal(store_drop(f->store, &rec), 0);
     assert_int_equal(store_partition_stamp_max(f->store, p), 9);
 }
 
@@ -353,7 +353,7 @@ FIXTURE_TEST(store_digest_differs_by_key_stamp_and_origin)
     records[3].origin = 8;
     for (size_t i = 0; i < 4; i++) {
         struct store *s = store_new(&f->allocator.allocator, i);
-        store_merge(s, &records[i], false);
+        assert_true(store_merge(s, &records[i], false) >= 0);
         digests[i] = store_digest(s);
         store_free(s);
         for (size_t k = 0; k < i; k++)
@@ -403,7 +403,7 @@ FIXTURE_TEST(store_tombstone_bytes_counts_what_tombstones_take)
                      store_entry_bytes(1, 0, false) + store_entry_bytes(2, 0, false));
     merge(f, live("a", "v", 4));
     assert_int_equal(store_tombstone_bytes(f->store), store_entry_bytes(2, 0, false));
-    store_drop(f->store, &rec);
+    assert_int_equal(store_drop(f->store, &rec), 0);
     assert_int_equal(store_tombstone_bytes(f->store), 0);
 }
 
@@ -507,7 +507,7 @@ FIXTURE_TEST(store_shift_moves_stamps_and_expiries_and_nothing_else)
                            live("expires", "v", stamp_of_wall(150))};
     all[1].origin = all[2].origin = 9;
     for (size_t i = 0; i < 3; i++)
-        store_merge(other, &all[i], false);
+        assert_true(store_merge(other, &all[i], false) >= 0);
     assert_true(store_digest(f->store) == store_digest(other));
     store_free(other);
 }

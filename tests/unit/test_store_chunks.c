@@ -85,7 +85,7 @@ static void fill_and_empty(struct fixture *f)
         rec.tombstone = true;
         rec.value.size = 0;
         assert_int_equal(store_merge(f->store, &rec, false), STORE_MERGED);
-        store_drop(f->store, &rec);
+        assert_int_equal(store_drop(f->store, &rec), 0);
         if (i % 50 == 0)
             assert_holds(f, i + 1, KEYS_MAX);
     }
@@ -118,13 +118,13 @@ FIXTURE_TEST(store_gives_memory_back_when_most_keys_of_a_partition_go)
         struct record rec = make(f, i, 1);
         rec.tombstone = true;
         rec.value.size = 0;
-        store_merge(f->store, &rec, false);
+        assert_true(store_merge(f->store, &rec, false) >= 0);
     }
     uint64_t full = store_memory_bytes(f->store) - store_tombstone_bytes(f->store);
     for (uint32_t i = 0; i < KEYS_MAX * 9 / 10; i++) {
         struct record rec = make(f, i, 1);
         rec.tombstone = true;
-        store_drop(f->store, &rec);
+        assert_int_equal(store_drop(f->store, &rec), 0);
     }
     assert_true(store_memory_bytes(f->store) - store_tombstone_bytes(f->store) < full * 3 / 4);
 }
@@ -183,7 +183,7 @@ FIXTURE_TEST(store_shift_finds_room_for_one_more_origin)
     make_keys(f, 0);
     for (uint32_t i = 1; i < ORIGINS; i++) {
         struct record rec = of_origin(f, i);
-        store_merge(f->store, &rec, false);
+        assert_true(store_merge(f->store, &rec, false) >= 0);
     }
     assert_int_equal(store_reserve_shift(f->store, &shift), 0);
     failing_allocator_arm(&f->allocator, 5);

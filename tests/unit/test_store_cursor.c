@@ -63,7 +63,7 @@ static void remove_key(struct fixture *f, uint32_t key)
     struct record rec = {
         .key = bytes_text(keys[key]), .stamp = ++f->stamp, .origin = 1, .tombstone = true};
     assert_int_equal(store_merge(f->store, &rec, false), STORE_MERGED);
-    store_drop(f->store, &rec);
+    assert_int_equal(store_drop(f->store, &rec), 0);
     f->present[key] = false;
     for (uint32_t i = 0; i < CURSORS_MAX; i++)
         f->watched[i].owed[key] = false;
@@ -175,11 +175,11 @@ TEST_WITH(store_cursor_allows_the_visited_tombstone_to_be_dropped, make_keys, nu
     for (uint32_t i = 0; i < KEYS_MAX; i++) {
         rec = (struct record){
             .key = bytes_text(keys[i]), .stamp = i + 1, .origin = 1, .tombstone = true};
-        store_merge(s, &rec, false);
+        assert_true(store_merge(s, &rec, false) >= 0);
     }
     store_cursor_open(&cursor, s, PARTITION);
     for (; store_cursor_next(&cursor, &rec); visited++)
-        store_drop(s, &rec);
+        assert_int_equal(store_drop(s, &rec), 0);
     store_cursor_close(&cursor);
     assert_int_equal(visited, KEYS_MAX);
     assert_int_equal(store_tombstone_count(s), 0);

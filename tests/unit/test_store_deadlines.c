@@ -49,7 +49,7 @@ static void merge_some_record(struct fixture *f)
             rec.expires_ms = 0;
         }
     }
-    store_merge(f->store, &rec, false);
+    (void)store_merge(f->store, &rec, false);
 }
 
 /* Gives each field two deadlines, and deletes the key between their beginnings. That leaves the one that did not count. */
@@ -68,11 +68,11 @@ static void uncover_deadlines(struct fixture *f)
                              .origin = 1,
                              .share = record_deadline_share(5 + 2 * (i % 2)),
                              .kind = RECORD_FIELD};
-        store_merge(f->store, &rec, false);
+        (void)store_merge(f->store, &rec, false);
     }
     struct record gone = {
         .key = bytes_text("h"), .stamp = stamp + 1, .origin = 1, .tombstone = true};
-    store_merge(f->store, &gone, false);
+    (void)store_merge(f->store, &gone, false);
 }
 
 /* Returns how many fields are due. values: by name, plus SHOWN; 0 = missing. */

@@ -148,7 +148,7 @@ TEST(store_digest_is_what_the_content_makes_it)
         switch (random_below(&f.random, 8)) {
         case 0:
             if (store_find(s, rec.key, &found))
-                store_drop(s, &found);
+                assert_int_equal(store_drop(s, &found), 0);
             break;
         case 1:
             store_expire(s, random_below(&f.random, 3000), 1 + random_below(&f.random, 4));

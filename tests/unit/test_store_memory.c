@@ -117,7 +117,7 @@ static uint32_t before_growth(bool origins, uint32_t from)
     for (; i < KEYS_MAX; i++) {
         struct record rec = make(origins ? 0 : i, "", 10 + i, origins ? 1 + i : 1);
         uint64_t calls = allocator.calls;
-        store_merge(s, &rec, false);
+        (void)store_merge(s, &rec, false);
         calls = allocator.calls - calls;
         if (i >= from && calls > usual)
             break;
@@ -229,7 +229,7 @@ TEST_WITH(store_expire_meets_a_record_again_that_it_had_no_memory_for, make_keys
     struct store *s = store_new(&allocator.allocator, 1);
     struct record rec = make(0, "a value that takes more memory than its tombstone", 1, 1), found;
     rec.expires_ms = 1000;
-    store_merge(s, &rec, false);
+    (void)store_merge(s, &rec, false);
     failing_allocator_arm(&allocator, 1);
     store_expire(s, 1000, 10);
     assert_true(failing_allocator_disarm(&allocator));

@@ -206,7 +206,7 @@ static uint64_t seen(struct store *s, const char *key, uint64_t wall_ms)
     uint64_t hash = hash_mix(hash_key(rec.value), rec.expires_ms);
     if (!record_is_collection(&rec))
         return hash_mix(hash, rec.holds);
-    parts_of(s, &rec, rec.holds, &parts);
+    assert_true(parts_of(s, &rec, rec.holds, &parts));
     hash = hash_mix(hash, seen_pending(&parts));
     if (rec.holds == RECORD_XENTRY)
         return hash;
@@ -795,7 +795,7 @@ TEST(store_parts_can_be_many)
         assert_int_equal(store_merge(s, &rec, false), STORE_MERGED);
     }
     assert_true(store_get(s, rec.key, 1, &found));
-    parts_of(s, &found, RECORD_FIELD, &parts);
+    assert_true(parts_of(s, &found, RECORD_FIELD, &parts));
     assert_int_equal(parts.count, MANY);
     for (uint32_t i = 0; i < MANY; i += 7) {
         assert_true(parts_find(&parts, bytes_of(name, (size_t)snprintf(name, sizeof name, "%u", i)),
@@ -807,7 +807,7 @@ TEST(store_parts_can_be_many)
     rec = (struct record){.key = rec.key, .origin = 2, .stamp = MANY / 2, .tombstone = true};
     assert_int_equal(store_merge(s, &rec, false), STORE_MERGED);
     assert_true(store_get(s, rec.key, 1, &found));
-    parts_of(s, &found, RECORD_FIELD, &parts);
+    assert_true(parts_of(s, &found, RECORD_FIELD, &parts));
     assert_int_equal(parts.count, MANY - MANY / 2 + 1);
     rec.stamp = MANY + 1;
     assert_int_equal(store_merge(s, &rec, false), STORE_MERGED);
@@ -907,7 +907,7 @@ TEST(store_ranks_members_anew_of_which_a_late_delete_leaves_a_part)
     }
     assert_int_equal(store_merge(s, &key, false), STORE_MERGED);
     assert_true(store_get_in(s, 0, bytes_text("z"), 0, &key));
-    parts_of(s, &key, RECORD_SCORE, &set);
+    assert_true(parts_of(s, &key, RECORD_SCORE, &set));
     assert_int_equal(parts_count(&set), members / each);
     seen_ranks(&set);
     store_free(s);

@@ -203,7 +203,7 @@ static void run(struct fixture *f, struct script *c, struct store *s, uint64_t s
                 ;
         } else {
             make_record(f, c, &w, key);
-            store_merge(s, rec, false);
+            (void)store_merge(s, rec, false);
         }
     }
 }
@@ -457,7 +457,7 @@ FIXTURE_TEST(store_rollback_keeps_a_deleted_tree)
     for (uint64_t i = 1; i <= 50000; i++) {
         part.part = bytes_of(&i, sizeof i);
         part.stamp = i;
-        store_merge(s, &part, false);
+        (void)store_merge(s, &part, false);
     }
     uint64_t digest = store_digest(s), memory = store_memory_bytes(s);
     part.part = bytes_text("new");
@@ -489,7 +489,7 @@ FIXTURE_TEST(store_rollback_needs_no_copy_of_the_parts_that_a_trim_ends)
     for (uint64_t i = 1; i <= 50000; i++) {
         part.part = bytes_of(&i, sizeof i);
         part.stamp = i;
-        store_merge(s, &part, false);
+        (void)store_merge(s, &part, false);
     }
     uint64_t digest = store_digest(s);
     uint64_t steps = store_steps(s);
@@ -520,7 +520,7 @@ static void check_trim_of_half(struct fixture *f, enum position_end end, bool is
         item.part = position_of_push(end, item.stamp, item.origin, name);
         item.value = bytes_of(&i, sizeof i);
         cut.since = i == 19000 ? record_since(&item) : cut.since;
-        store_merge(s, &item, false);
+        (void)store_merge(s, &item, false);
     }
     uint64_t before = shown(s, 0, item.key, 1), bytes = f->allocator.live_bytes;
     store_open(s);
@@ -555,7 +555,7 @@ FIXTURE_TEST(store_rollback_leaves_pinned_values_readable)
         for (int i = 0; i < 2; i++) {
             rec.value = bytes_of(values[i], sizeof values[i]);
             rec.stamp++;
-            store_merge(s, &rec, false);
+            (void)store_merge(s, &rec, false);
             assert_true(store_get(s, rec.key, 1, &got[i]));
             pins[i] = store_pin(s, &got[i]);
             store_open(s);
@@ -581,7 +581,7 @@ FIXTURE_TEST(store_rollback_puts_keys_back_in_front_of_a_cursor)
         struct store *s = f->store = store_new(&f->allocator.allocator, 1);
         for (uint32_t i = 0; i < KEYS; i++) {
             rec = (struct record){.key = bytes_text(f->keys[i]), .stamp = 1, .origin = 1};
-            store_merge(s, &rec, false);
+            (void)store_merge(s, &rec, false);
         }
         struct buffer all = records_of(f, s, PARTITION, PARTITION + 1), seen;
         struct store_cursor c;
@@ -589,7 +589,7 @@ FIXTURE_TEST(store_rollback_puts_keys_back_in_front_of_a_cursor)
         store_pass_begin(&c, s, STORE_RECORDS, PARTITION, PARTITION + 1);
         visit(&c, passed, &seen);
         store_open(s);
-        store_merge(s, &flush, false);
+        (void)store_merge(s, &flush, false);
         for (uint32_t i = 0; i < KEYS; i++)
             assert_false(store_get(s, bytes_text(f->keys[i]), 1, &rec));
         assert_true(roll_back(f));

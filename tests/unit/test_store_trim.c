@@ -132,7 +132,7 @@ static void end_late(struct fixture *f, struct store *s, enum ending ending)
     merge(s, &rec);
     if (ending == BY_EXPIRY && store_parts_newest(s, &rec) != 0) {
         store_expire(s, ms, UINT64_MAX);
-        store_drop(s, &rec);
+        (void)store_drop(s, &rec);
     }
 }
 

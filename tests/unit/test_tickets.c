@@ -215,8 +215,9 @@ STAGE_TEST(failover_rule_7_a_record_of_the_last_kill_with_another_size_does_not_
     memset(latest, 0xff, sizeof latest);
     struct ticket ticket = stage_cut(g);
     ticket.point.position.stamp++; /* so the log cannot cover it */
-    cluster_records_write(g->s.replica, g->s.pair->now, CLUSTER_RECORD_KILL,
-                          bytes_of(latest, sizeof latest));
+    assert_int_equal(cluster_records_write(g->s.replica, g->s.pair->now, CLUSTER_RECORD_KILL,
+                                           bytes_of(latest, sizeof latest)),
+                     0);
     assert_int_equal(receipts_find_kill(g->clients, &ticket), OBSTACLE_NONE);
 }
 

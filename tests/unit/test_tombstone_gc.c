@@ -119,8 +119,8 @@ PAIR_TEST(3, tombstone_gc_waits_for_confirmation_and_until_nothing_older_can_arr
         assert_int_equal(x.link.state, LINK_LIVE);
         write_and_delete(p, 0, 0);
         vector_init(&confirmed, &x.allocator);
-        vector_advance(&confirmed, n->replica.origin, n->replica.last_write);
-        vector_advance(&confirmed, x.origin, n->replica.last_write + 1);
+        assert_int_equal(vector_advance(&confirmed, n->replica.origin, n->replica.last_write), 0);
+        assert_int_equal(vector_advance(&confirmed, x.origin, n->replica.last_write + 1), 0);
         p->now.wall_ms += 2 * CLOCK_DRIFT_MS;
         if (round == 0)
             peer_heartbeat(&x, &confirmed);
@@ -155,10 +155,10 @@ PAIR_TEST(3, tombstone_gc_waits_for_what_a_member_had_written_when_it_confirmed)
     uint64_t stamp = n->replica.last_write;
     p->now.wall_ms += 2 * CLOCK_DRIFT_MS;
     vector_init(&confirmed, &x.allocator);
-    vector_advance(&confirmed, n->replica.origin, stamp);
+    assert_int_equal(vector_advance(&confirmed, n->replica.origin, stamp), 0);
     peer_records(&x, 0, stamp + 1, nullptr, 0);
     for (uint64_t written = 10; written <= 20; written += 10) {
-        vector_advance(&confirmed, x.origin, stamp + written);
+        assert_int_equal(vector_advance(&confirmed, x.origin, stamp + written), 0);
         peer_heartbeat(&x, &confirmed);
         tombstone_gc(&n->mesh, p->now);
         assert_int_equal(tombstones(p, 0), 1);

@@ -51,9 +51,9 @@ FIXTURE_TEST(vector_advance_raises_and_never_lowers)
     assert_int_equal(vector_get(&f->v, 5), 0);
     assert_int_equal(vector_advance(&f->v, 5, 10), 0);
     assert_int_equal(vector_get(&f->v, 5), 10);
-    vector_advance(&f->v, 5, 7);
+    assert_int_equal(vector_advance(&f->v, 5, 7), 0);
     assert_int_equal(vector_get(&f->v, 5), 10);
-    vector_advance(&f->v, 5, 11);
+    assert_int_equal(vector_advance(&f->v, 5, 11), 0);
     assert_int_equal(vector_get(&f->v, 5), 11);
     assert_int_equal(f->v.count, 1);
 }
@@ -68,7 +68,7 @@ FIXTURE_TEST(vector_advance_to_zero_adds_nothing)
 FIXTURE_TEST(vector_covers_up_to_its_stamp)
 {
     struct fixture *f = *state;
-    vector_advance(&f->v, 5, 10);
+    assert_int_equal(vector_advance(&f->v, 5, 10), 0);
     assert_true(vector_covers(&f->v, 5, 10));
     assert_false(vector_covers(&f->v, 5, 11));
     assert_false(vector_covers(&f->v, 6, 1));
@@ -94,11 +94,11 @@ FIXTURE_TEST(vector_keeps_any_origins_sorted)
 FIXTURE_TEST(vector_merge_takes_the_greater_of_each)
 {
     struct fixture *f = *state;
-    vector_advance(&f->v, 1, 10);
-    vector_advance(&f->v, 2, 20);
-    vector_advance(&f->other, 2, 5);
-    vector_advance(&f->other, 1, 30);
-    vector_advance(&f->other, 3, 1);
+    assert_int_equal(vector_advance(&f->v, 1, 10), 0);
+    assert_int_equal(vector_advance(&f->v, 2, 20), 0);
+    assert_int_equal(vector_advance(&f->other, 2, 5), 0);
+    assert_int_equal(vector_advance(&f->other, 1, 30), 0);
+    assert_int_equal(vector_advance(&f->other, 3, 1), 0);
     assert_int_equal(vector_merge(&f->v, &f->other), 0);
     assert_int_equal(vector_get(&f->v, 1), 30);
     assert_int_equal(vector_get(&f->v, 2), 20);
@@ -111,20 +111,20 @@ FIXTURE_TEST(vector_covers_vector_wants_every_origin)
 {
     struct fixture *f = *state;
     assert_true(vector_covers_vector(&f->v, &f->other));
-    vector_advance(&f->v, 1, 10);
+    assert_int_equal(vector_advance(&f->v, 1, 10), 0);
     assert_true(vector_covers_vector(&f->v, &f->other));
     assert_false(vector_covers_vector(&f->other, &f->v));
-    vector_advance(&f->other, 1, 10);
+    assert_int_equal(vector_advance(&f->other, 1, 10), 0);
     assert_true(vector_covers_vector(&f->other, &f->v));
-    vector_advance(&f->v, 2, 1);
+    assert_int_equal(vector_advance(&f->v, 2, 1), 0);
     assert_false(vector_covers_vector(&f->other, &f->v));
 }
 
 FIXTURE_TEST(vector_copy_forgets_what_was_there)
 {
     struct fixture *f = *state;
-    vector_advance(&f->v, 1, 10);
-    vector_advance(&f->other, 2, 20);
+    assert_int_equal(vector_advance(&f->v, 1, 10), 0);
+    assert_int_equal(vector_advance(&f->other, 2, 20), 0);
     assert_int_equal(vector_copy(&f->v, &f->other), 0);
     assert_int_equal(vector_get(&f->v, 1), 0);
     assert_int_equal(vector_get(&f->v, 2), 20);
@@ -137,8 +137,8 @@ FIXTURE_TEST(vector_reserve_merge_makes_room_for_every_origin)
 {
     struct fixture *f = *state;
     for (uint64_t i = 1; i <= 20; i++) {
-        vector_advance(&f->v, i, i);
-        vector_advance(&f->other, i + 13, i + 13);
+        assert_int_equal(vector_advance(&f->v, i, i), 0);
+        assert_int_equal(vector_advance(&f->other, i + 13, i + 13), 0);
     }
     assert_int_equal(vector_reserve_merge(&f->v, &f->other), 0);
     assert_int_equal(f->v.count, 20);
@@ -152,9 +152,9 @@ FIXTURE_TEST(vector_stays_as_it_is_without_memory)
 {
     struct fixture *f = *state;
     for (uint64_t i = 1; i <= 9; i++)
-        vector_advance(&f->other, i, i);
+        assert_int_equal(vector_advance(&f->other, i, i), 0);
     for (uint64_t i = 1; i <= 8; i++)
-        vector_advance(&f->v, 10 * i, i);
+        assert_int_equal(vector_advance(&f->v, 10 * i, i), 0);
     failing_allocator_arm(&f->allocator, 1);
     assert_int_equal(vector_advance(&f->v, 5, 5), -ENOMEM);
     failing_allocator_arm(&f->allocator, 1);
@@ -177,9 +177,9 @@ FIXTURE_TEST(vector_merge_without_memory_changes_nothing)
 {
     struct fixture *f = *state;
     for (uint64_t i = 1; i <= 30; i++)
-        vector_advance(&f->other, i, 100);
+        assert_int_equal(vector_advance(&f->other, i, 100), 0);
     for (uint64_t i = 1; i <= 4; i++)
-        vector_advance(&f->v, 2 * i, i);
+        assert_int_equal(vector_advance(&f->v, 2 * i, i), 0);
     failing_allocator_arm(&f->allocator, 1);
     assert_int_equal(vector_merge(&f->v, &f->other), -ENOMEM);
     assert_int_equal(f->v.count, 4);
@@ -205,8 +205,8 @@ FIXTURE_TEST(vector_takes_no_more_than_the_most_origins)
 FIXTURE_TEST(vector_encode_writes_the_bytes_as_drawn)
 {
     struct fixture *f = *state;
-    vector_advance(&f->v, 0x0a0b, 2);
-    vector_advance(&f->v, 1, 0x0102030405060708);
+    assert_int_equal(vector_advance(&f->v, 0x0a0b, 2), 0);
+    assert_int_equal(vector_advance(&f->v, 1, 0x0102030405060708), 0);
     vector_encode(&f->v, &f->out);
     static const uint8_t EXPECTED[] = {2, 0, 0,    0,    1, 0, 0, 0, 0, 0, 0, 0, 8, 7, 6, 5, 4, 3,
                                        2, 1, 0x0b, 0x0a, 0, 0, 0, 0, 0, 0, 2, 0, 0, 0, 0, 0, 0, 0};
@@ -217,10 +217,10 @@ FIXTURE_TEST(vector_decode_refuses_every_prefix)
 {
     struct fixture *f = *state;
     for (uint64_t i = 1; i <= 5; i++)
-        vector_advance(&f->v, i, i);
+        assert_int_equal(vector_advance(&f->v, i, i), 0);
     vector_encode(&f->v, &f->out);
     struct bytes whole = buffer_bytes(&f->out);
-    vector_advance(&f->other, 99, 99);
+    assert_int_equal(vector_advance(&f->other, 99, 99), 0);
     for (size_t size = 0; size < whole.size; size++) {
         uint8_t *prefix = malloc(size + 1);
         memcpy(prefix, whole.data, size);
@@ -263,7 +263,7 @@ FIXTURE_TEST(vector_decode_refuses_what_no_vector_can_be)
 FIXTURE_TEST(vector_decode_leaves_what_follows)
 {
     struct fixture *f = *state;
-    vector_advance(&f->v, 1, 1);
+    assert_int_equal(vector_advance(&f->v, 1, 1), 0);
     vector_encode(&f->v, &f->out);
     buffer_append_text(&f->out, "more");
     assert_int_equal(vector_decode(&f->other, buffer_bytes(&f->out)), 20);
@@ -296,8 +296,9 @@ TEST(vector_changes_finds_a_difference_anywhere_among_many_origins)
         vector_init(&told, &allocator);
         vector_init(&changes, &allocator);
         for (uint64_t origin = 1; origin <= 200; origin++) {
-            vector_advance(&v, origin, 5);
-            vector_advance(&told, origin, origin != odd ? 5 : odd % 2 * 4); /* older, or missing */
+            assert_int_equal(vector_advance(&v, origin, 5), 0);
+            assert_int_equal(vector_advance(&told, origin, origin != odd ? 5 : odd % 2 * 4),
+                             0); /* older, or missing */
         }
         assert_int_equal(vector_changes(&v, &told, &changes), 0);
         assert_true(changes.count == 1 && vector_get(&changes, odd) == 5);

@@ -172,13 +172,13 @@ PAIR_TEST(1, whole_request_is_not_torn_by_a_scrub_that_overtakes_the_stream)
     open_stream(p, &s);
     uint32_t partition = store_partition(s.records[0].key);
     struct store *store = store_new(&s.x.allocator, 1);
-    store_merge(store, &s.records[0], false);
+    assert_true(store_merge(store, &s.records[0], false) >= 0);
     peer_digest(&s.x, store);
     store_free(store);
     node_turn(p->nodes[0].node, p->now);
     assert_true(peer_take_until(&s.x, FRAME_DELTA_REQUEST, &payload));
     vector_init(&theirs, &s.x.allocator);
-    vector_advance(&theirs, s.x.origin, s.after + 2);
+    assert_int_equal(vector_advance(&theirs, s.x.origin, s.after + 2), 0);
     peer_delta_begin(&s.x, 0, &theirs);
     vector_close(&theirs);
     peer_delta_records(&s.x, &s.records[0], 1);

@@ -51,8 +51,8 @@ uint64_t acl_record_next_version(const struct replica *r, struct moment now, boo
 
 /* Returns the result of replica_write(). table: copied; must not point into the store.
  * may_split: all members can read pages. */
-int acl_record_write(struct replica *r, struct moment now, uint64_t version, struct bytes table,
-                     bool may_split);
+[[nodiscard]] int acl_record_write(struct replica *r, struct moment now, uint64_t version,
+                                   struct bytes table, bool may_split);
 
 /* Returns what a backup has instead of the record: an empty table that loses against this one, and beats all earlier ones.
  * So a node that starts from the backup gets the users of a running cluster, but not those of an outdated node. */

@@ -55,7 +55,8 @@ struct backlog_reader {
 };
 
 /* Returns 0 or -ENOMEM. capacity_bytes: at least BACKLOG_BYTES_MIN. */
-int backlog_init(struct backlog *j, struct allocator *allocator, uint64_t capacity_bytes);
+[[nodiscard]] int backlog_init(struct backlog *j, struct allocator *allocator,
+                               uint64_t capacity_bytes);
 void backlog_close(struct backlog *j);
 
 /* Returns the stamp after which the ring still has every record. */
@@ -87,7 +88,7 @@ struct bytes backlog_take_unused(struct backlog *j, size_t most_bytes);
 
 /* Replaces the ring by an empty one. Readers that have read everything stay valid. There must be no overflow.
  * Returns 0, or -ENOMEM with the backlog unchanged. */
-int backlog_resize(struct backlog *j, uint64_t capacity_bytes);
+[[nodiscard]] int backlog_resize(struct backlog *j, uint64_t capacity_bytes);
 
 /* Places a reader after a stamp. False if the ring no longer has all later records. */
 bool backlog_seek(const struct backlog *j, uint64_t after, struct backlog_reader *reader);

@@ -69,7 +69,7 @@ const uint64_t *cluster_records_changes(const struct store *s);
 
 /* Writes a record with replica_write(), and returns its result. Commands call
  * command_write_cluster_record() instead. value: copied; must not point into the store. */
-int cluster_records_write(struct replica *r, struct moment now, const char *name,
-                          struct bytes value);
+[[nodiscard]] int cluster_records_write(struct replica *r, struct moment now, const char *name,
+                                        struct bytes value);
 
 #endif

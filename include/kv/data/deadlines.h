@@ -45,12 +45,13 @@ struct vector;
 
 /* Writes the tombstone of a field that is due. Otherwise it would hide an increment, or come back with a new deadline.
  * of: a record of the field. Returns 0, -ENOMEM or -ENOSPC, like the next one. */
-int replica_end_due_field(struct replica *r, struct moment now, const struct record *of);
+[[nodiscard]] int replica_end_due_field(struct replica *r, struct moment now,
+                                        const struct record *of);
 
 /* Call it before a peer's deadline share is merged. Like replica_life_arrives(), it deletes an earlier life, which the new
  * deadline would bring back. */
-int replica_deadline_arrives(struct replica *r, struct moment now, const struct record *rec,
-                             const struct vector *delta);
+[[nodiscard]] int replica_deadline_arrives(struct replica *r, struct moment now,
+                                           const struct record *rec, const struct vector *delta);
 
 /* --- freeing --- */
 

@@ -44,8 +44,8 @@ size_t libraries_count(const struct store *s);
 bool libraries_next(const struct store *s, struct record *rec);
 
 /* Deletes one library, or all. rec: from the store. Return the result of replica_write(). */
-int libraries_delete(struct replica *r, struct moment now, const struct record *rec);
-int libraries_flush(struct replica *r, struct moment now);
+[[nodiscard]] int libraries_delete(struct replica *r, struct moment now, const struct record *rec);
+[[nodiscard]] int libraries_flush(struct replica *r, struct moment now);
 
 /* A list of codes has for each its size (8 bytes) and its bytes. */
 static inline void library_list_add(struct buffer *list, struct bytes code)

@@ -44,10 +44,10 @@ void outbox_close(struct outbox *o);
 
 /* Call before outbox_append(), with the size of the record. Returns 0, -ENOMEM, or -ENOSPC if the
  * disk accepts no writes and the outbox is full. */
-int outbox_reserve(struct outbox *o, size_t bytes);
+[[nodiscard]] int outbox_reserve(struct outbox *o, size_t bytes);
 
 /* Keeps room for records that must be appended even if memory runs out, until `held_bytes` is reset. Returns 0 or -ENOMEM. */
-int outbox_hold(struct outbox *o, size_t bytes);
+[[nodiscard]] int outbox_hold(struct outbox *o, size_t bytes);
 
 /* Appends a copy of a record. Returns the encoded bytes, borrowed until the outbox changes. */
 struct bytes outbox_append(struct outbox *o, const struct record *rec);
@@ -65,10 +65,11 @@ static inline bool outbox_next_piece(struct record *rec, struct bytes *rest)
 
 /* Writes the batch to the journal now, and then the pieces of a large value, which so needs no copy. Call it only between requests.
  * rec: of a key, without a value. If this returns false, nothing has changed, and the caller must append the pieces. */
-bool outbox_write_through(struct outbox *o, const struct record *rec, struct bytes value);
+[[nodiscard]] bool outbox_write_through(struct outbox *o, const struct record *rec,
+                                        struct bytes value);
 
 /* Writes the batch to the journal now. If this returns false, nothing has changed. */
-bool outbox_write(struct outbox *o);
+[[nodiscard]] bool outbox_write(struct outbox *o);
 
 /* Ends the batch with a mark now, so that a rewind can stop there. Withheld records follow the mark. Does nothing if the disk
  * takes no writes. */

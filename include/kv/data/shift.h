@@ -11,6 +11,6 @@
 void shift_vector(struct vector *v, const struct stamp_shift *shift);
 
 /* Moves a dropped vector. Returns 0, or -ENOMEM or -E2BIG if it has no room for shift->origin. */
-int shift_dropped(struct vector *dropped, const struct stamp_shift *shift);
+[[nodiscard]] int shift_dropped(struct vector *dropped, const struct stamp_shift *shift);
 
 #endif

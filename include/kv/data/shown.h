@@ -29,7 +29,7 @@ enum shown_step { SHOWN_SAME_KEY, SHOWN_NEW_KEY };
 
 /* Takes each record of a backup first, and keeps s->expires_ms and s->holds up to date.
  * Returns enum shown_step, or -ENOMEM. */
-int shown_follow(struct shown *s, const struct record *rec);
+[[nodiscard]] int shown_follow(struct shown *s, const struct record *rec);
 
 /* Returns true if clients see the record that shown_follow() has just taken. */
 bool shown_is_visible(const struct shown *s, const struct record *rec, uint64_t wall_ms);
@@ -38,7 +38,8 @@ bool shown_is_visible(const struct shown *s, const struct record *rec, uint64_t 
  *
  * *value   out: what clients see of all records so far; valid until the next call
  * Returns  1; 0 if there is nothing to show yet; or -ENOMEM. Sets s->deadline_ms. */
-int shown_next(struct shown *s, const struct record *rec, uint64_t wall_ms, struct bytes *value);
+[[nodiscard]] int shown_next(struct shown *s, const struct record *rec, uint64_t wall_ms,
+                             struct bytes *value);
 
 /* A field with shares is shown only after its last record, which may say that it is due. Call this before each
  * shown_follow(), and with next = NULL at the end. Returns true with such a field, which is valid until shown_next(). */

@@ -45,17 +45,17 @@ static inline bool vector_covers(const struct vector *v, uint64_t origin, uint64
 
 /* Raises v[origin] to `stamp`, but never lowers it. Returns 0, or with v unchanged -ENOMEM, or
  * -E2BIG if v is full (VECTOR_ORIGINS_MAX). */
-int vector_advance(struct vector *v, uint64_t origin, uint64_t stamp);
+[[nodiscard]] int vector_advance(struct vector *v, uint64_t origin, uint64_t stamp);
 
 /* Raises v to the maximum of both. Returns 0, or -ENOMEM or -E2BIG with v unchanged. */
-int vector_merge(struct vector *v, const struct vector *other);
+[[nodiscard]] int vector_merge(struct vector *v, const struct vector *other);
 
 /* Reserves memory, so that vector_merge(v, other) cannot fail unless v or `other` gets new origins
  * first. Returns 0, -ENOMEM or -E2BIG. */
-int vector_reserve_merge(struct vector *v, const struct vector *other);
+[[nodiscard]] int vector_reserve_merge(struct vector *v, const struct vector *other);
 
 /* Copies `other` to v. Returns 0, or -ENOMEM with v unchanged. */
-int vector_copy(struct vector *v, const struct vector *other);
+[[nodiscard]] int vector_copy(struct vector *v, const struct vector *other);
 
 /* Lowers the stamp of an origin that the vector contains. */
 void vector_take_back(struct vector *v, uint64_t origin, uint64_t stamp);
@@ -81,10 +81,11 @@ void vector_encode(const struct vector *v, struct buffer *out);
 
 /* Replaces v by the vector at the front of `from`. Returns its size in bytes, or with v unchanged
  * -EBADMSG if it is malformed or incomplete, or -ENOMEM. */
-int64_t vector_decode(struct vector *v, struct bytes from);
+[[nodiscard]] int64_t vector_decode(struct vector *v, struct bytes from);
 
 /* Adds the entries that `told` does not cover to `changes`. Returns 0, or -ENOMEM or -E2BIG with
  * only some of them added. */
-int vector_changes(const struct vector *v, const struct vector *told, struct vector *changes);
+[[nodiscard]] int vector_changes(const struct vector *v, const struct vector *told,
+                                 struct vector *changes);
 
 #endif

@@ -40,7 +40,7 @@ void dump_file_create(struct dump_file *f, struct replica *r, const struct segme
                       const char *name, const char *temporary_name);
 
 /* Writes about `bytes` more bytes. Returns 0, or an error: then call dump_file_abandon(). */
-int dump_file_write(struct dump_file *f, uint64_t bytes);
+[[nodiscard]] int dump_file_write(struct dump_file *f, uint64_t bytes);
 
 /* Syncs the complete file and gives it its name. */
 void dump_file_publish(struct dump_file *f);
@@ -50,7 +50,7 @@ void dump_file_abandon(struct dump_file *f);
 
 /* Call when the request has ended. Returns 0, or an error: then call dump_file_abandon(). If the
  * stage is DUMP_FILE_NONE afterwards, the file was published or removed. */
-int dump_file_done(struct dump_file *f, int status);
+[[nodiscard]] int dump_file_done(struct dump_file *f, int status);
 
 /* Frees all memory, but does not remove an unfinished file. No request may be running. */
 void dump_file_close(struct dump_file *f);

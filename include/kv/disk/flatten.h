@@ -46,7 +46,7 @@ void flatten_init(struct flatten *f, struct allocator *allocator);
 void flatten_close(struct flatten *f);
 
 /* Takes each entry of the first pass. Returns 0 or -ENOMEM. */
-int flatten_survey(struct flatten *f, const struct segment_entry *e);
+[[nodiscard]] int flatten_survey(struct flatten *f, const struct segment_entry *e);
 
 /* After the first pass: true if the backup is flat as it is. */
 static inline bool flatten_is_needless(const struct flatten *f)
@@ -58,7 +58,7 @@ static inline bool flatten_is_needless(const struct flatten *f)
 enum flatten_step { FLATTEN_END, FLATTEN_RECORD, FLATTEN_NONE };
 
 /* Takes each record of the second pass. Returns FLATTEN_RECORD if the record is final, FLATTEN_NONE, or -ENOMEM. */
-int flatten_filter(struct flatten *f, const struct record *rec);
+[[nodiscard]] int flatten_filter(struct flatten *f, const struct record *rec);
 
 /* After the second pass: returns the records of the changed keys. *rec is borrowed until the next call. */
 enum flatten_step flatten_next(struct flatten *f, struct record *rec);
@@ -67,6 +67,6 @@ enum flatten_step flatten_next(struct flatten *f, struct record *rec);
 bool flatten_needs_round(const struct flatten *f);
 
 /* Then call this, and repeat the second pass and flatten_next(). Returns 0 or -ENOMEM. */
-int flatten_begin_round(struct flatten *f);
+[[nodiscard]] int flatten_begin_round(struct flatten *f);
 
 #endif

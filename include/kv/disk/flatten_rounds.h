@@ -27,7 +27,7 @@ void rounds_init(struct rounds *r, struct allocator *allocator);
 void rounds_close(struct rounds *r);
 
 /* Before the first round: takes records at equal distances in bytes. rec: copied. Returns 0 or -ENOMEM. */
-int rounds_sample(struct rounds *r, const struct record *rec);
+[[nodiscard]] int rounds_sample(struct rounds *r, const struct record *rec);
 
 /* Begins the first round, or the next one. There must be a sample. */
 void rounds_advance(struct rounds *r);

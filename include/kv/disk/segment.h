@@ -133,7 +133,7 @@ void mark_encode(const struct mark *m, const struct vector *vector, const struct
                  struct buffer *out);
 
 /* Decodes the vectors of a mark. Both must be initialised. Returns 0, -EBADMSG or -ENOMEM. */
-int mark_vectors(const struct mark *m, struct vector *vector, struct vector *dropped);
+[[nodiscard]] int mark_vectors(const struct mark *m, struct vector *vector, struct vector *dropped);
 
 /* Decodes the entry at the front of `from`. Returns its size, 0 if `from` does not contain all of
  * it, or -EBADMSG if it is damaged. For zeros, returns SEGMENT_PREFIX_BYTES. */

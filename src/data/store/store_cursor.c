@@ -55,7 +55,7 @@ struct entry *store_cursor_next_entry(struct store_cursor *c)
         uint32_t keys = p->keys;
         if (((*slot)->size_and_flags & ENTRY_PARTS) == 0)
             continue;
-        store_purge_key(s, p, slot); /* if out of memory, the next use tries again */
+        (void)store_purge_key(s, p, slot); /* if out of memory, the next use tries again */
         if (p->keys == keys)
             return *slot;
     }

@@ -48,6 +48,7 @@ static inline void place_keep(const struct merge *m, const struct cell *old, uin
 
 /* Gives a field's cell the place of a note. Returns STORE_MERGED, STORE_STALE or -ENOMEM. After STORE_MERGED, the cell
  * borrows from the note and from the store's `tally`. covered: as for store_merge(). */
-int place_apply_note(struct store *s, const struct record *note, bool covered, struct cell *c);
+[[nodiscard]] int place_apply_note(struct store *s, const struct record *note, bool covered,
+                                   struct cell *c);
 
 #endif

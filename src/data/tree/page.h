@@ -47,7 +47,7 @@ static inline size_t memory_usable(size_t size)
 }
 
 /* These allocate, or return NULL. memory_free() must get the bytes that were counted. */
-static inline void *memory_alloc_as(struct memory *m, size_t size, size_t counted)
+[[nodiscard]] static inline void *memory_alloc_as(struct memory *m, size_t size, size_t counted)
 {
     void *pointer = allocator_alloc(m->allocator, size);
     if (pointer != nullptr)
@@ -55,7 +55,7 @@ static inline void *memory_alloc_as(struct memory *m, size_t size, size_t counte
     return pointer;
 }
 
-static inline void *memory_alloc(struct memory *m, size_t size)
+[[nodiscard]] static inline void *memory_alloc(struct memory *m, size_t size)
 {
     return memory_alloc_as(m, size, size);
 }
@@ -125,7 +125,8 @@ static inline size_t page_cells_max(const struct tree_page *p)
 uint32_t page_offset(const struct tree_page *p, unsigned i);
 
 /* Returns an empty page, or NULL if out of memory. anchor: copied; or NULL. */
-struct tree_page *page_new(struct memory *m, size_t bytes, const struct anchor *anchor);
+[[nodiscard]] struct tree_page *page_new(struct memory *m, size_t bytes,
+                                         const struct anchor *anchor);
 void page_free(struct memory *m, struct tree_page *p);
 size_t page_total(const struct tree_page *p); /* its size in memory */
 
@@ -133,8 +134,8 @@ size_t page_total(const struct tree_page *p); /* its size in memory */
 size_t page_bytes_in(const struct tree_page *p, const struct tree_page *next);
 
 /* Returns a page with the cells of both and no room, or NULL if out of memory. next: or NULL. */
-struct tree_page *page_join(struct memory *m, const struct tree_page *p,
-                            const struct tree_page *next);
+[[nodiscard]] struct tree_page *page_join(struct memory *m, const struct tree_page *p,
+                                          const struct tree_page *next);
 
 /* Replaces the cell at `offset` by one of `bytes` bytes. Without `old`, adds one there; with 0 bytes, removes it.
  * This must fit. The caller must write the new cell. */
@@ -151,9 +152,9 @@ static inline bool page_wastes(const struct tree_page *p, size_t used)
 
 /* These return a new page with a little room to grow, or NULL if out of memory. page_copy() leaves room for
  * a cell at `offset`, in addition to the one that is there or instead of it. The caller must write it. */
-struct tree_page *page_part(struct memory *m, const struct tree_page *p, uint32_t first,
-                            uint32_t end, unsigned count);
-struct tree_page *page_copy(struct memory *m, const struct tree_page *p, uint32_t offset, bool old,
-                            size_t bytes);
+[[nodiscard]] struct tree_page *page_part(struct memory *m, const struct tree_page *p,
+                                          uint32_t first, uint32_t end, unsigned count);
+[[nodiscard]] struct tree_page *page_copy(struct memory *m, const struct tree_page *p,
+                                          uint32_t offset, bool old, size_t bytes);
 
 #endif

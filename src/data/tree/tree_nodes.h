@@ -26,7 +26,7 @@ static inline size_t inner_bytes(unsigned room)
     return sizeof(struct inner) + room * (sizeof(struct child) + sizeof(struct sum));
 }
 
-static inline struct inner *inner_new(struct forest *f, unsigned level, unsigned room)
+[[nodiscard]] static inline struct inner *inner_new(struct forest *f, unsigned level, unsigned room)
 {
     struct inner *n = memory_alloc(&f->memory, inner_bytes(room));
     if (n == nullptr)
