@@ -28,7 +28,7 @@ enum deed_kind {
     DEED_KINDS
 };
 
-struct deed {
+struct queue_deed {
     enum deed_kind kind;
     uint32_t queue;
     uint32_t number; /* of the job, or the new status */
@@ -52,12 +52,12 @@ static uint32_t draw(struct sim *s, uint32_t bound)
 
 static uint32_t deed_count(const struct sim *s)
 {
-    return (uint32_t)(buffer_size(&s->queues) / sizeof(struct deed));
+    return (uint32_t)(buffer_size(&s->queues) / sizeof(struct queue_deed));
 }
 
 static void note(const struct port_client *c, enum deed_kind kind, uint32_t number)
 {
-    struct deed deed = {kind, c->key, number, c->origin, c->stamp};
+    struct queue_deed deed = {kind, c->key, number, c->origin, c->stamp};
     if (c->stamp != 0)
         buffer_append(&c->sim->queues, bytes_of(&deed, sizeof deed));
 }
@@ -253,12 +253,12 @@ static const char *wrong_with(const struct fate *f, const struct view *v, uint32
 
 static void check_jobs(struct sim *s, struct sim_node *n)
 {
-    const struct deed *deeds = (const void *)s->queues.data;
+    const struct queue_deed *deeds = (const void *)s->queues.data;
     struct fate *fates = calloc(deed_count(s) + 1, sizeof *fates);
     struct view views[QUEUES];
     CHECK(fates != nullptr);
     for (uint32_t i = 0; i < deed_count(s); i++) {
-        const struct deed *d = &deeds[i];
+        const struct queue_deed *d = &deeds[i];
         if (d->kind == DEED_STATUS)
             continue;
         fates[d->number].queue = d->queue;
@@ -278,10 +278,10 @@ static void check_jobs(struct sim *s, struct sim_node *n)
 
 static void check_status(struct sim *s, struct sim_node *n)
 {
-    const struct deed *deeds = (const void *)s->queues.data;
+    const struct queue_deed *deeds = (const void *)s->queues.data;
     uint32_t status = 0;
     for (uint32_t i = 0; i < deed_count(s); i++) {
-        const struct deed *d = &deeds[i];
+        const struct queue_deed *d = &deeds[i];
         if (d->kind != DEED_STATUS || !vector_covers(&n->node->replica.vector, d->origin, d->stamp))
             continue;
         if (d->number == status)

@@ -3,14 +3,14 @@
 
 #include "kv/db/elements.h"
 
-struct author {
+struct writing_node {
     struct command_call call;
     struct reply reply;
     struct buffer out;
 };
 
 /* Begins a call that has the flags of this command. */
-static void author_begin(struct author *a, struct pair *p, const char *command)
+static void author_begin(struct writing_node *a, struct pair *p, const char *command)
 {
     struct node *node = p->nodes[0].node;
     buffer_init(&a->out, &p->allocator.allocator);
@@ -27,7 +27,7 @@ static void author_begin(struct author *a, struct pair *p, const char *command)
 CLIENT_TEST(db_elements_stay_right_across_writes)
 {
     struct pair *p = *state;
-    struct author a;
+    struct writing_node a;
     struct db_elements one, other;
     pair_start(p, 0);
     author_begin(&a, p, "RPUSH");
@@ -45,7 +45,7 @@ CLIENT_TEST(db_elements_stay_right_across_writes)
 CLIENT_TEST(db_elements_write_what_was_just_read)
 {
     struct pair *p = *state;
-    struct author a;
+    struct writing_node a;
     struct db_elements hash;
     struct db_element field;
     char value[301] = "", line[320];
@@ -72,7 +72,7 @@ CLIENT_TEST(db_elements_write_what_was_just_read)
 CLIENT_TEST(db_elements_replace_half_a_reply_by_an_error)
 {
     struct pair *p = *state;
-    struct author a;
+    struct writing_node a;
     struct db_elements set;
     struct buffer copies = {.failed = true, .allocator = &p->allocator.allocator};
     pair_start(p, 0);
@@ -113,7 +113,7 @@ CLIENT_TEST(db_elements_next_texts_reads_the_same_as_next)
                       {"l", "RPUSH l %u%0*u", DB_LIST, DB_VALUES},
                       {"z", "ZADD z %u %0*u", DB_ZSET, DB_NAMES}};
     struct pair *p = *state;
-    struct author a;
+    struct writing_node a;
     struct db_elements e;
     char line[400];
     pair_start(p, 0);
