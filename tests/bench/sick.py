@@ -174,8 +174,8 @@ def run_all(options: argparse.Namespace) -> int:
     print(row(*COLUMNS), row("---", "---", *["--:"] * 5, "---", "--:", "---", "--:"), sep="\n", flush=True)
     worst, lines = 0, []
     with tempfile.TemporaryDirectory(prefix="kv-sick-") as directory, ThreadPoolExecutor(options.jobs) as jobs:
-        subprocess.run(["cc", "-O2", "-shared", "-fPIC", "-D_GNU_SOURCE", "-DFAULTY_WRITE", "-o", f"{directory}/faulty.so",
-                        sickstores.HARNESS / "faulty.c"], check=True)
+        subprocess.run(["cc", "-O2", "-shared", "-fPIC", "-D_GNU_SOURCE", "-DFAULTY_WRITE",
+                        "-o", f"{directory}/faulty.so", sickstores.HARNESS / "faulty.c"], check=True)
         for line, status in jobs.map(functools.partial(run_in_child, options, directory), options.cases * options.runs):
             print(line, flush=True)
             lines.append(line)
