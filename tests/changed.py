@@ -10,7 +10,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-LAST_CHECKED = "769ea908"
+LAST_CHECKED = "5019d39f"
 ROOT = Path(__file__).resolve().parents[1]
 
 
