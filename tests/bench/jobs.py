@@ -92,7 +92,7 @@ def with_sentinel(directory: Path, options: argparse.Namespace) -> Counts:
 def without_gateway(directory: Path, options: argparse.Namespace) -> Counts:
     """The libraries take the leader ports for Sentinels."""
     with contextlib.closing(kvtest.Lab(directory)) as lab:
-        cluster = leadertest.start_cluster(lab, binary=options.program, fsync=None, cluster="main")
+        cluster = leadertest.start_cluster(lab, binary=options.program, cluster="main")
         ports = [int(leadertest.leader_port(node)) for node in cluster]
         return run(Nodes(cluster), starter(options, ports, ports), lambda: ports[0], directory, options)
 
@@ -107,7 +107,7 @@ def with_gateway(directory: Path, options: argparse.Namespace) -> Counts:
             nets = [net[name] for name in HOSTS[1:]]
             stack.enter_context(net[HOSTS[0]].entered())
         lab = stack.enter_context(contextlib.closing(kvtest.Lab(directory)))
-        store = Nodes(leadertest.start_cluster(lab, nets=nets, binary=options.program, fsync=None))
+        store = Nodes(leadertest.start_cluster(lab, nets=nets, binary=options.program))
         entrance = gateway.start_gateway(lab, store.cluster, binary=options.program)
         start = starter(options, [entrance.port])
         applications = stack.enter_context(start(directory))
@@ -129,7 +129,7 @@ def with_gateway(directory: Path, options: argparse.Namespace) -> Counts:
 def with_follower(directory: Path, options: argparse.Namespace) -> Counts:
     """Without a gateway, on the leader port of a node that is never killed or restarted."""
     with contextlib.closing(kvtest.Lab(directory)) as lab:
-        cluster = leadertest.start_cluster(lab, binary=options.program, fsync=None)
+        cluster = leadertest.start_cluster(lab, binary=options.program)
         port = int(leadertest.leader_port(cluster[2]))
         return run(Nodes(cluster, cluster[2]), starter(options, [port]), lambda: port, directory, options)
 

@@ -7,7 +7,7 @@ import re
 from collections.abc import Mapping
 from pathlib import Path
 
-from sentinels import SERVER, Server
+from sentinels import SYNCING_SERVER, Server
 from store import free_ports, until
 
 # As long as simple-kv's --leader-timeout, instead of 15 s. As in simple-kv, a shard serves while another one is down.
@@ -27,7 +27,7 @@ class RedisCluster:
         self.bus_ports = dict(zip(self.nodes, free_ports(len(self.nodes))))
 
     def launch(self, node: Server) -> None:
-        node.start(*SERVER.split(), *CLUSTER.split(), "--cluster-port", str(self.bus_ports[node]))
+        node.start(*SYNCING_SERVER, *CLUSTER.split(), "--cluster-port", str(self.bus_ports[node]))
 
     def start_all(self) -> None:
         first = self.nodes[0]

@@ -177,7 +177,7 @@ def start_ours(stack: contextlib.ExitStack, machines: Machines, flags: Collectio
                options: argparse.Namespace) -> GatewayCluster:
     lab = Lab(machines.directory)
     stack.callback(lambda: [node.kill() for node in lab.nodes if node.running])
-    store = GatewayCluster(machines, lab, names="names" in flags, env=WITHOUT_NODE_VARIABLES, fsync=None)
+    store = GatewayCluster(machines, lab, names="names" in flags, env=WITHOUT_NODE_VARIABLES)
     for number, node in enumerate(store.cluster, 1):
         words = [*(OUR_OPTIONS.get(flag, "") for flag in flags), options.node_options,
                  "--leader-priority 1" * ("preferred" in flags and number == 1)]

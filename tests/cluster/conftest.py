@@ -21,6 +21,9 @@ from sourcetree import Tree  # noqa: E402
 
 LOG_LINES_SHOWN = 80
 GIB = 1 << 30
+# Folders and files whose tests depend on a real file system: its page cache, inodes, birth times or reserved blocks.
+ON_REAL_DISK = {"disk", "soak", "test_cluster_id", "test_config_rewrite", "test_killed_saves", "test_names",
+                "test_random_operator", "test_restored_files"}
 
 
 def pytest_configure(config):
@@ -50,12 +53,17 @@ def mount_tmpfs(directory, options):
 
 
 @pytest.fixture
-def tmp_path(tmp_path):
-    """On a disk that lacks room, it is a file system in memory, if one can be mounted."""
-    is_mounted = lacks_room(tmp_path) and mount_tmpfs(tmp_path, "size=8g,mode=700").returncode == 0
+def tmp_path(tmp_path, request):
+    """A tmpfs, if one can be mounted: nodes sync each write. The files of a failed test are copied out."""
+    stays = ON_REAL_DISK & {request.path.parent.name, request.path.stem} and not lacks_room(tmp_path)
+    if stays or mount_tmpfs(tmp_path, "size=8g,mode=700").returncode != 0:
+        yield tmp_path
+        return
+    failed_before = request.session.testsfailed
     yield tmp_path
-    if is_mounted:
-        subprocess.run(["umount", "-l", tmp_path], check=True)
+    if request.session.testsfailed > failed_before:
+        subprocess.run(["cp", "-a", "--one-file-system", tmp_path, f"{tmp_path}-kept"], check=False)
+    subprocess.run(["umount", "-l", tmp_path], check=True)
 
 
 @pytest.fixture

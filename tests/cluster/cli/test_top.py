@@ -150,7 +150,7 @@ def test_the_lists_say_that_they_lack_a_leader_that_does_not_answer(kv, monkeypa
 
 def test_a_slow_disk_is_named(kv, tmp_path):
     faults = Faults(tmp_path / "faults")
-    node = kv.node(data_dir=tmp_path / "data", fsync=None, http_port=free_ports(1)[0], env=faults.environment())
+    node = kv.node(data_dir=tmp_path / "data", http_port=free_ports(1)[0], env=faults.environment())
     node.cmd("CONFIG", "SET", "latency-monitor-threshold", 100)
     faults.set("fdatasync hang", "fsync hang")
     with Resp(node.host, node.port) as conn:
@@ -179,7 +179,7 @@ def write_while_stalled(leader, port, stalled):
 
 
 def test_stalled_peers_are_named(kv):
-    cluster = start_cluster(kv, leader_timeout="30s", fsync=None)
+    cluster = start_cluster(kv, leader_timeout="30s")
     leader = wait_leader(cluster)
     leader.cmd("CONFIG", "SET", "latency-monitor-threshold", 100)
     write_while_stalled(leader, leader_port(leader), followers(cluster))

@@ -25,7 +25,7 @@ def shown(node, *names):
 
 
 def test_settings_of_the_leader_port_hold_after_all_nodes_have_stopped(kv):
-    nodes = start_cluster(kv, max_memory="80000000", save="3600 1")
+    nodes = start_cluster(kv, max_memory="80000000", save="3600 1", fsync="everysec")
     leader, others = wait_leader(nodes), followers(nodes)
     with connect(others[0]) as conn:
         conn.value("CONFIG", "SET", *(word for pair in SETTINGS.items() for word in pair))

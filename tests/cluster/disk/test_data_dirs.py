@@ -9,7 +9,7 @@ import pytest
 from disktest import TINY, Ledger, Writer, names, ready, restarted
 from kvtest import SLOWNESS, Cluster, eventually, free_ports
 
-OPTIONS = {**TINY, "max_clock_drift": "200ms", "fsync": "everysec"}
+OPTIONS = {**TINY, "max_clock_drift": "200ms"}
 DROPPED_WITHIN_S = 30
 
 

@@ -58,7 +58,7 @@ def test_a_config_set_from_the_time_of_the_former_default_holds_until_an_option_
 
 
 def test_status_names_a_voter_without_a_leader_port(kv: Lab) -> None:
-    first, _, third = nodes = list(start_cluster(kv, fsync=None))
+    first, _, third = nodes = list(start_cluster(kv))
     third.stop().options.update(fsync="no", leader_port=None)
     third.start()
     wait_unsynced(first, f"fsync: node3 does {UNSYNCED}")

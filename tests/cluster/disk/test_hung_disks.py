@@ -68,7 +68,7 @@ def assert_names_the_disk(kv: Lab, node: Node) -> None:
 
 
 def prepare_machines(storage: SharedStorage, kv: Lab, count: int, **options: object) -> list[Node]:
-    nodes = storage.connect(prepare_nodes(kv, count, fsync=None, leader_timeout="800ms", **options))
+    nodes = storage.connect(prepare_nodes(kv, count, leader_timeout="800ms", **options))
     for node, port in zip(nodes, free_ports(count)):
         node.options["http_port"] = port
     return nodes

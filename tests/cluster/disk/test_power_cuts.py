@@ -30,7 +30,7 @@ def power(tmp_path: Path) -> Iterator[Power]:
 
 
 def start_machines(power: Power, kv: Lab, **options: object) -> list[Node]:
-    nodes = power.connect(prepare_nodes(kv, **{"fsync": None, "bootstrap_expect": 3, **options}))
+    nodes = power.connect(prepare_nodes(kv, **{"bootstrap_expect": 3, **options}))
     wait_voters([node.start() for node in nodes])
     return nodes
 
@@ -112,7 +112,7 @@ def test_an_unfinished_snapshot_costs_no_write(power: Power, kv: Lab) -> None:
 
 
 def test_a_lone_node_keeps_the_writes_of_its_leader_port(power: Power, kv: Lab) -> None:
-    [node] = power.connect(prepare_nodes(kv, 1, fsync=None, peers=None))
+    [node] = power.connect(prepare_nodes(kv, 1, peers=None))
     wait_leader([node.start().wait_ready()])
     with writing_until_cut(power, leader_port(node)) as keys:
         pass

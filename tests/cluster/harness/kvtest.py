@@ -9,7 +9,6 @@
 KV_BINARY        the program under test (default: build/simple-kv)
 KV_TEST_IO_THREADS  run all nodes with this many I/O threads
 KV_TEST_COMPRESSION  run all nodes with this --link-compression
-KV_TEST_FSYNC    the --fsync of nodes that have a data_dir, but no option fsync (default: everysec, which is quicker)
 KV_SANITIZED     1 where it is a sanitizer build: deadlines grow, memory bounds are not checked
 KV_PLAIN_BINARY  beside a sanitizer build: one without (default: gcc/simple-kv in the next directory),
                  for what is about size or speed, and for wrong clocks: a library that is loaded
@@ -44,7 +43,6 @@ DEFAULTS = {"KV_IO_THREADS": str(IO_THREADS), **({"KV_REPLICATION_BACKLOG": "16M
 DEFAULTS["KV_RMW"] = "local"
 # With "auto", a slow handshake on a busy machine would change the bytes that tests count, throttle and read.
 OWN_DEFAULTS = {"KV_LINK_COMPRESSION": os.environ.get("KV_TEST_COMPRESSION", "off")}  # older versions lack these
-FSYNC = os.environ.get("KV_TEST_FSYNC", "everysec")
 # With these, most of --peers begin a cluster, also without disks, and a node without --peers accepts members.
 # Tests of the beginning itself pass `begins_freely=False`.
 FREE_BEGINNING = {"KV_BOOTSTRAP_EXPECT": "0", "KV_DATA_DIR": ""}
@@ -317,7 +315,7 @@ def fields(lines):
 
 class Node:
     """One simple-kv process. Keyword options become flags: min_acks=1 is --min-acks 1, and
-    salvage=True is --salvage. Only with fsync=None, the program has its own default for --fsync."""
+    salvage=True is --salvage."""
 
     def __init__(self, directory, name, host="127.0.0.1", port=0, env=None, net=None, prefix=(),
                  binary=None, clock=None, begins_freely=True, **options):
@@ -364,14 +362,13 @@ class Node:
             clock = SET_BACK.environment()
         binary = PLAIN_BINARY if clock and self.binary == BINARY else self.binary
         own = OWN_DEFAULTS if binary in (BINARY, PLAIN_BINARY) else {}
-        sync = {"KV_FSYNC": FSYNC} if self.options.get("data_dir") and "fsync" not in self.options else {}
         if own and self.begins_freely and self.options.get("leader_port") and "gateway" not in self.options:
             own = {**own, **FREE_BEGINNING}
         keys = known_keys() if self.shares_keys() and not SANITIZED and KEYS_LIBRARY.exists() else {}
         with open(self.log_path, "ab") as log, self.inside():
             self.process = subprocess.Popen(
                 [*self.prefix, binary, *self.arguments()], stdin=subprocess.DEVNULL,
-                stdout=log, stderr=log, env=clean_environment({**DEFAULTS, **own, **sync, **keys, **self.env, **clock}),
+                stdout=log, stderr=log, env=clean_environment({**DEFAULTS, **own, **keys, **self.env, **clock}),
                 start_new_session=True)
         eventually(self._listening, 15, f"{self.name} listens; log: {self.log()[-2000:]}")
         return self
@@ -629,7 +626,7 @@ class Lab:
         return done
 
     def close(self):
-        faults = [f"{node.name} ended by itself with {node.process.returncode}"
+        faults = [f"{node.name} ended by itself with {node.process.returncode}: {node.log()[-3000:]}"
                   for node in self.nodes
                   if node.process and not node.running and not node.awaited]
         running = [node for node in self.nodes if node.running]
@@ -646,10 +643,10 @@ class Lab:
                 try:
                     status = node.wait()
                     if status != 0:
-                        faults.append(f"{node.name} ended with {status} on SIGTERM")
+                        faults.append(f"{node.name} ended with {status} on SIGTERM: {node.log()[-3000:]}")
                 except subprocess.TimeoutExpired:
                     node.kill()
-                    faults.append(f"{node.name} did not end on SIGTERM")
+                    faults.append(f"{node.name} did not end on SIGTERM: {node.log()[-3000:]}")
         for node in self.nodes:
             report = SANITIZER_REPORT.search(node.log())
             if report:

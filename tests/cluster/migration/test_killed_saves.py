@@ -34,7 +34,6 @@ def saving_node(kv, faults, data, has_journal=True, name=None):
     node = kv.prepare(name, env={**faults.environment(), "TMPDIR": str(temporary)}, data_dir=data, save="1000 1",
                       shutdown_timeout="1m")
     if not has_journal:
-        node.options["fsync"] = None
         node.arguments = lambda: ["redis-server", "--port", str(node.port), "--dir", str(data), "--save", ""]
     node.start().wait_ready()
     for words in ("EVAL", FILL, 0, 2048), ("SET", "k", "old"), ("SAVE",), ("SET", "k", "new"):
