@@ -47,5 +47,5 @@ def test_all_nodes_get_the_settings_at_the_switch_and_keep_them(kv, world, tmp_p
 def test_a_node_keeps_its_own_choices_and_a_refusal_stops_nothing(kv, world, tmp_path, of_redis, before, after, said):
     options = {"data_dir": tmp_path / "data", "fsync": before[0], "max_memory_policy": before[1]} if before else {}
     node = kv.node("node1", **options)
-    world.move(world.redis(*of_redis), node).follows().switch().says(said)
+    world.move(world.redis(*of_redis), node).follows().switch().says(said).says("Switched")
     assert settings(node) == after
