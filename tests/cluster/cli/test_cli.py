@@ -357,6 +357,14 @@ def test_the_program_explains_its_tools():
     fails(cli("rewind", "--from", "nowhere", "--fast"), USAGE, "(./kv-cli.sh rewind --help)")
 
 
+def test_help_names_a_word_that_is_no_command():
+    cli = Cli("")
+    fails(cli("help", "rewnd"), USAGE, 'unknown command "rewnd"; did you mean "rewind"?')
+    fails(cli("help", "join"), USAGE, "the program has it: simple-kv join")
+    for word in "SET", "help", "--help", "version":
+        assert b"set KEY VALUE" in cli.out("help", word)
+
+
 def test_a_key_may_be_called_help(cli):
     fails(cli("get", "--help"), MISSING, "not found: --help", "kv-cli.sh help")
     cli.out("set", "--help", "value")
