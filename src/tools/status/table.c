@@ -117,7 +117,6 @@ static void print_copy_ages(const struct overview *s, const char *title, const c
             print_age(fields_number(member, field));
             fputs(" ago", stdout);
         }
-        printf(" (%s)", show_field(member, "member").text);
     }
     putchar('\n');
 }

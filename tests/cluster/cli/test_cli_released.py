@@ -26,7 +26,6 @@ OUTDATED: set[str] = {
     "test_cli_rewind_safety.py::test_stored_users_come_back_only_into_a_cluster_that_never_had_any",
     "test_cli_rewind_safety.py::test_users_that_lacked_a_right_come_back_in_a_second_run",
     "test_cli_rewind_trouble.py::test_a_history_that_has_stopped_serves_only_while_the_cluster_is_idle",
-    "test_cli_status.py::test_status_shows_the_ages_of_the_backups_and_off_site_copies_of_all_nodes",
     "test_cli_up.py::test_a_restart_does_not_wait_if_the_cluster_always_needs_the_node",
     "test_cli_up.py::test_a_restart_that_fails_at_the_first_node_leaves_the_others_alone",
     "test_cli_up.py::test_data_stays_through_down_and_up",
