@@ -293,13 +293,27 @@ static void clusters_add_cluster(struct sim *s)
     clusters_use(s, nodes, is_copy);
 }
 
+/* The member no longer hears the original, and may be the only one that the clone can reach. */
+static void clusters_hide_original(struct sim *s, const struct sim_node *original,
+                                   const struct sim_node *member, const struct sim_node *clone)
+{
+    if (clusters_draw(s, 2) == 0)
+        clusters_cut_off(s, 1U << clone->index);
+    s->blocked[clone->index][member->index] = s->blocked[member->index][clone->index] = false;
+    s->blocked[original->index][member->index] = s->blocked[member->index][original->index] = true;
+    clusters_pass(s, clusters_draw(s, 2 * LINK_SILENCE_MS));
+}
+
 /* Nothing on the clone's disk shows that it is one. The original then reboots. */
 static void clusters_add_clone(struct sim *s)
 {
     const uint32_t nodes = clusters_new_group(s, 1);
     struct sim_node *n = clusters_draw_node(s, nodes);
     struct sim_node *original = clusters_draw_node(s, CLUSTERS_FIRST);
+    const struct sim_node *member = clusters_draw_node(s, CLUSTERS_FIRST);
     memcpy(n->name, original->name, sizeof n->name);
+    if (member != original)
+        clusters_hide_original(s, original, member, n);
     clusters_copy_disk(s, n, original);
     clusters_start(s, n, CLUSTERS_FIRST);
     clusters_pass(s, 3 * DIAL_BACKOFF_MAX_MS);

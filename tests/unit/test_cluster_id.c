@@ -753,6 +753,92 @@ CLUSTER_TEST(cluster_id_keeps_the_seat_from_a_clone_that_is_dialled)
     assert_false(has_id_of(p, D, A));
 }
 
+/* D is a clone of C, has been flushed alone, and reaches only B. */
+static void start_flushed_clone(struct pair *p)
+{
+    copy_disk(p, D, C);
+    p->nodes[D].config.name = "c";
+    for (uint32_t node = A; node <= C; node++)
+        pair_cut(p, D, node);
+    start(p, D, BIT(A) | BIT(B));
+    pair_run(p, SETTLE_MS);
+    put(p, D, "FLUSHALL");
+}
+
+static void assert_clone_stays_out(struct pair *p)
+{
+    pair_heal(p, D, B);
+    for (uint32_t i = 0; i < p->nodes[D].node->mesh.members.count; i++)
+        members_dial_now(&p->nodes[D].node->mesh.members, p->nodes[D].node->mesh.members.list[i]);
+    assert_production_is_unharmed(p);
+    assert_false(has_id_of(p, D, A));
+    pair_stop(p, C);
+    assert_production_is_unharmed(p);
+}
+
+CLUSTER_TEST(cluster_id_keeps_the_seat_of_a_member_that_only_a_peer_hears)
+{
+    pair_add_disks(p);
+    start_three(p);
+    pair_cut(p, B, C);
+    start_flushed_clone(p);
+    assert_clone_stays_out(p);
+}
+
+CLUSTER_TEST(cluster_id_keeps_the_seat_of_a_member_that_has_just_fallen_silent)
+{
+    pair_add_disks(p);
+    start_three(p);
+    start_flushed_clone(p);
+    pair_cut(p, B, C);
+    pair_run(p, 3 * LINK_HEARTBEAT_MS / 2);
+    assert_clone_stays_out(p);
+}
+
+CLUSTER_TEST(cluster_id_keeps_the_seat_of_a_member_that_this_run_has_never_met)
+{
+    pair_add_disks(p);
+    start_three(p);
+    start_flushed_clone(p);
+    pair_cut(p, B, C);
+    pair_stop(p, B);
+    start(p, B, BIT(A) | BIT(C));
+    pair_run(p, 200);
+    assert_clone_stays_out(p);
+}
+
+/* Each peer has heard the earlier run a moment ago. */
+CLUSTER_TEST(cluster_id_admits_a_restarted_member_at_once)
+{
+    pair_add_disks(p);
+    start_three(p);
+    for (uint32_t down_ms = 0; down_ms <= 3 * LINK_HEARTBEAT_MS; down_ms += 300) {
+        pair_stop(p, C);
+        pair_run(p, down_ms);
+        start(p, C, BIT(A) | BIT(B));
+        pair_run(p, 300);
+        assert_int_equal(mesh_linked_count(&p->nodes[C].node->mesh), 2);
+        pair_run(p, 2 * LINK_HEARTBEAT_MS);
+    }
+}
+
+/* The stamps of the earlier run are later than the restart, and only A has reported them to B. */
+CLUSTER_TEST(cluster_id_takes_no_restart_behind_a_cut_for_a_copy)
+{
+    pair_add_disks(p);
+    p->nodes[C].clock_ahead_ms = (int64_t)p->nodes[C].config.max_clock_drift_ms - 200;
+    start_three(p);
+    pair_cut(p, B, C);
+    pair_run(p, SETTLE_MS);
+    pair_stop(p, C);
+    pair_heal(p, B, C);
+    pair_cut(p, A, C);
+    start(p, C, BIT(A) | BIT(B));
+    pair_run(p, SETTLE_MS);
+    assert_true(has_id_of(p, C, A));
+    assert_int_equal(mesh_linked_count(&p->nodes[C].node->mesh), 1);
+}
+
 /* B restarts, and first reaches another cluster that has the same names. */
 CLUSTER_TEST(cluster_id_lets_no_stranger_call_a_member_a_copy)
 {
