@@ -286,6 +286,7 @@ def test_a_source_keeps_its_keys_until_the_disk_of_the_target_has_them(kv, meddl
     a, b, c = shards.nodes
     faults = Faults(kv.directory / "faults")
     c.stop().env = faults.environment()
+    c.options["fsync"] = "everysec"  # with always, the copy itself would wait for the disk
     del b.stop().options["data_dir"]
     a.stop().options["fsync"] = "no"
     for node in shards.nodes:
