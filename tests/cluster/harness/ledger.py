@@ -217,6 +217,7 @@ class ShardOperator(Operator):
         self.owners = self.in_files = "aaabbbbb"  # of each eighth of the slots
         self.shards = Shards(kv, self.slots(self.owners), {"a": 3})
         self.clusters = self.shards.shards
+        self.backups_before_loss = []
 
     def owner(self, key):
         return self.owners[slot_of(key) * len(self.owners) // SLOTS]
@@ -254,8 +255,15 @@ class ShardOperator(Operator):
                 with connect(nodes[0]) as conn:
                     assert conn.ask("SET", key, "lost").is_error, f"{leader_address(nodes[0])} takes {key}"
 
+    def restore(self):
+        """If a shard was lost after the backup, the tool can demand the names of the shards."""
+        path, data = self.rng.choice(self.backups)
+        names = sorted(set(self.owners)) if path in self.backups_before_loss else []
+        self.bring(["restore", "--yes", *(word for name in names for word in ("--shard", name)), path], data)
+
     def reopen(self, name):
         """A wiped shard with slots stays closed until a restore, which writes no other shard."""
+        self.backups_before_loss = [path for path, _ in self.backups]
         if name not in self.owners:
             if self.in_files != self.owners:
                 self.run_reshard(*PATIENT)
