@@ -2,6 +2,7 @@
 #include "client.h"
 
 #include "kv/client/command.h"
+#include "kv/client/labels.h"
 #include "kv/commands/table.h"
 
 #include <errno.h>
@@ -206,4 +207,15 @@ COMMAND_TEST(command_help_of_one_command_is_one_line)
                             "key, with an expiry in seconds."));
     assert_string_equal(pair_command(p, 0, "HELP nosuch"),
                         "ERROR no such command; HELP lists the commands");
+}
+
+TEST(command_has_a_bit_for_each_category_that_applies)
+{
+    static struct command_index index;
+    command_index_init(&index, command_tables);
+    for (const struct command *c = index.rows; c < index.rows + index.row_count; c++) {
+        for (size_t i = 0; LABELS_OF_CATEGORIES[i].name != nullptr; i++)
+            assert_int_equal(c->categories >> i & 1,
+                             c->name != nullptr && label_applies(&LABELS_OF_CATEGORIES[i], c));
+    }
 }

@@ -1,6 +1,8 @@
 /* Derives the flags and categories of Redis from a row of the command table. */
 #include "kv/client/labels.h"
 
+#include "kv/base/check.h"
+
 /* shown_flags() derives these flags. They replace the highest bits of a row, which have no labels. */
 enum { NOT_FAST = 1 << 27, NO_AUTH = 1 << 28, MOVABLE_KEYS = 1 << 29, RUNS_SCRIPT = 1 << 30 };
 
@@ -57,13 +59,9 @@ static unsigned shown_flags(const struct command *c)
     return flags;
 }
 
-bool label_applies(const struct label *label, const struct command *c)
+/* Leaves out the corrections in the row's `info`. */
+static bool label_is_derived(const struct label *label, const struct command *c)
 {
-    struct bytes info = bytes_text(c->info != nullptr ? c->info : "");
-    for (struct bytes word; (word = bytes_take_word(&info)).size > 0;) {
-        if (bytes_equal(bytes_after(word, 1), bytes_text(label->name)))
-            return word.data[0] == '+';
-    }
     if (c->subcommands != nullptr && c->arity == -2) /* only its subcommands can run */
         return label->flag == NOT_FAST;
     bool helps = c->parent != nullptr && strcmp(c->name, "HELP") == 0;
@@ -72,11 +70,31 @@ bool label_applies(const struct label *label, const struct command *c)
     return ((helps ? COMMAND_LOADING | NOT_FAST : shown_flags(c)) & label->flag) != 0;
 }
 
+bool label_applies(const struct label *label, const struct command *c)
+{
+    struct bytes info = bytes_text(c->info != nullptr ? c->info : "");
+    for (struct bytes word; (word = bytes_take_word(&info)).size > 0;) {
+        if (bytes_equal(bytes_after(word, 1), bytes_text(label->name)))
+            return word.data[0] == '+';
+    }
+    return label_is_derived(label, c);
+}
+
+/* Reads the `info` only once, because each node does this for all commands when it starts. */
 uint32_t labels_categories_of(const struct command *c)
 {
+    struct bytes info = bytes_text(c->info != nullptr ? c->info : "");
     uint32_t bits = 0;
     for (size_t i = 0; c->name != nullptr && LABELS_OF_CATEGORIES[i].name != nullptr; i++)
-        bits |= (uint32_t)label_applies(&LABELS_OF_CATEGORIES[i], c) << i;
+        bits |= (uint32_t)label_is_derived(&LABELS_OF_CATEGORIES[i], c) << i;
+    for (struct bytes word; c->name != nullptr && (word = bytes_take_word(&info)).size > 0;) {
+        if (word.size < 2 || word.data[1] != '@')
+            continue;
+        const struct label *label = label_find_category(bytes_after(word, 2));
+        CHECK(label != nullptr);
+        const uint32_t bit = UINT32_C(1) << (label - LABELS_OF_CATEGORIES);
+        bits = word.data[0] == '+' ? bits | bit : bits & ~bit;
+    }
     return bits;
 }
 
