@@ -8,6 +8,50 @@
 
 #define PREFIX_BYTES 16u /* keeps what follows aligned as malloc would */
 
+#if __has_feature(address_sanitizer)
+#include <sanitizer/asan_interface.h>
+
+/* AddressSanitizer maps each large block anew, and the page faults take much of the tests' time. So freed blocks
+ * stay poisoned in a ring, and those in its older half are used again. */
+#define LARGE_BYTES (64u << 10)
+#define RING_SLOTS  128u
+
+static struct freed_block {
+    void *memory;
+    size_t size;
+} ring[RING_SLOTS];
+static size_t oldest_slot;
+
+static void *block_new(size_t size)
+{
+    for (size_t i = 0; size >= LARGE_BYTES && i < RING_SLOTS / 2; i++) {
+        struct freed_block *slot = &ring[(oldest_slot + i) % RING_SLOTS];
+        if (slot->size == size) {
+            void *memory = slot->memory;
+            *slot = (struct freed_block){};
+            __asan_unpoison_memory_region(memory, size);
+            return memory;
+        }
+    }
+    return malloc(size);
+}
+
+static void block_free(void *memory, size_t size)
+{
+    if (size < LARGE_BYTES || size > 32 * LARGE_BYTES) {
+        free(memory);
+        return;
+    }
+    __asan_poison_memory_region(memory, size);
+    free(ring[oldest_slot].memory);
+    ring[oldest_slot] = (struct freed_block){memory, size};
+    oldest_slot = (oldest_slot + 1) % RING_SLOTS;
+}
+#else
+#define block_new(size)          malloc(size)
+#define block_free(memory, size) free(memory)
+#endif
+
 static size_t size_of(const void *pointer)
 {
     size_t size;
@@ -26,7 +70,7 @@ static void failing_release(struct allocator *allocator, void *pointer)
     h->live--;
     h->moved -= *was_moved(pointer);
     h->live_bytes -= size_of(pointer);
-    free((uint8_t *)pointer - PREFIX_BYTES);
+    block_free((uint8_t *)pointer - PREFIX_BYTES, PREFIX_BYTES + size_of(pointer));
 }
 
 static void *failing_resize(struct allocator *allocator, void *pointer, size_t size)
@@ -38,7 +82,7 @@ static void *failing_resize(struct allocator *allocator, void *pointer, size_t s
         return nullptr;
     }
     CHECK(h->limit_bytes == 0 || size <= h->limit_bytes - h->live_bytes);
-    uint8_t *memory = malloc(PREFIX_BYTES + size);
+    uint8_t *memory = block_new(PREFIX_BYTES + size);
     if (memory == nullptr)
         return nullptr;
     memcpy(memory, &size, sizeof size);
