@@ -61,6 +61,10 @@ def build_package(version):
     container = kv.docker("create", kv.PROGRAM_IMAGE).strip()
     kv.docker("cp", f"{container}:/usr/local/bin/simple-kv", str(BUILD))
     kv.docker("rm", container)
-    kv.run("sh", "-c", 'umask 027 && cpack "$@"', "sh", "--config", BUILD / "CPackConfig.cmake", "-B", BUILD,
+    return pack(BUILD, version)
+
+
+def pack(build, version):
+    kv.run("sh", "-c", 'umask 027 && cpack "$@"', "sh", "--config", build / "CPackConfig.cmake", "-B", build,
            "-D", f"CPACK_PACKAGE_VERSION={version}", timeout_s=600)
-    return next(BUILD.glob(f"simple-kv_{version}_*.deb"))
+    return next(build.glob(f"simple-kv_{version}_*.deb"))

@@ -13,7 +13,8 @@ import yaml
 import compose_cluster as kv
 from chart import sidecar_in
 from kubernetes import MACHINE, TIMEOUT_S, Kubernetes
-from released import LAST, released_program, unpack_release
+from released import LAST
+from upgrades import VERSION, Load, check_out_last_release, finish, watched
 
 MANIFEST = (kv.REPOSITORY / "docker/kubernetes.yml").read_text()
 IMAGE = re.search(r"image: (\S+)", MANIFEST).group(1)
@@ -144,10 +145,7 @@ def test_a_release_is_installed_operated_shrunk_and_removed(kubernetes):
 
 
 def load_last_release(kubernetes, directory):
-    """Today's image with the old program, which spares a second build."""
-    unpack_release(LAST, directory, "docker/chart")
-    shutil.copy(released_program(LAST), directory)
-    (directory / "Dockerfile").write_text(f"FROM {kv.PROGRAM_IMAGE}\nCOPY simple-kv /usr/local/bin/\n")
+    check_out_last_release(directory)
     image = f"registry.example.com/simple-kv:{LAST}"
     kv.run("docker", "build", "-q", "-t", image, str(directory), timeout_s=kv.BUILD_TIMEOUT_S)
     kubernetes.load(image)
@@ -168,6 +166,25 @@ def test_the_last_release_is_upgraded_and_goes_back_without_an_error_on_the_loca
         assert versions() == {LAST}
     assert written["errors"] == []
     kv.until("all writes to be there", lambda: int(call(kubernetes, "DBSIZE")) == written["count"])
+    kubernetes.shell(example("helm test"))
+
+
+def test_the_last_release_is_upgraded_and_goes_back_without_an_error_behind_a_sidecar(kubernetes, tmp_path):
+    def ask(line):
+        return kubernetes.shell(f'said=$(kubectl exec {NODES[0]} -- {line}) && echo "$said"', expect=None)
+
+    load_last_release(kubernetes, tmp_path / "last")
+    kubernetes.shell(example("gateway: {password"))
+    start_gateway(kubernetes, kubernetes.shell(example("helm install").replace("docker/chart", "last/docker/chart")))
+    place = [*kubernetes.script, "run", "kubectl", "exec", "-i", "app", "-c", "app", "--"]
+    with Load(place, "127.0.0.1", 6379, "sidecar", (tmp_path / "kv.secret").read_text().strip()) as load:
+        for chart, version in ("docker/chart", VERSION), ("last/docker/chart", LAST):
+            with watched(f"nodes to {version}", [load]):
+                kubernetes.shell(example("helm upgrade simple-kv").replace("docker/chart", chart))
+            with watched(f"sidecar to {version}", [load], "disconnected"):
+                kubernetes.kubectl("set", "image", "pod/app", f"gateway=registry.example.com/simple-kv:{version}")
+                finish(ask, version, 3)
+            load.check_stored(ask)
     kubernetes.shell(example("helm test"))
 
 
