@@ -123,8 +123,10 @@ void kept_flushes_note(struct sim *s, struct sim_node *n)
         buffer_append(&h->flushes, bytes_of(&f, sizeof f));
         h->flushed_ms = s->now_ms;
     }
-    h->lacked_room |= n->disk.storage->lost.stage != STORAGE_WHOLE ||
-                      (current->file == nullptr && n->disk.storage->write_error == -ENOSPC);
+    /* If the history gives way to a new segment, write_error keeps an earlier error. */
+    const struct storage *storage = n->disk.storage;
+    const bool is_full = storage->write_error == -ENOSPC || storage->creation_error == -ENOSPC;
+    h->lacked_room |= storage->lost.stage != STORAGE_WHOLE || (current->file == nullptr && is_full);
     h->deleting_flushes = flushes;
     h->position = current->start + current->bytes;
 }
