@@ -129,7 +129,7 @@ def test_a_majority_of_a_cache_begins_again_and_the_third_node_drops_its_keys(kv
 
 def test_an_upgrade_under_load_agrees_on_an_id_and_goes_back(kv):
     before = released_program(LAST)
-    nodes = prepare_nodes(kv, fsync=None)
+    nodes = prepare_nodes(kv)
     for node in nodes:
         node.binary = before
     wait_voters(start(nodes))
