@@ -205,13 +205,13 @@ static void verdict_note_restores(const struct meeting *m)
                    (int)m->peer->name.size, (const char *)m->peer->name.data);
 }
 
-/* The other links end, or this node would carry records between two clusters. Inherited ids that yield are of one cluster. */
+/* The other links end, or this node would carry records between two clusters. Inherited ids that yield with data are of one cluster. */
 static void verdict_take(const struct meeting *m)
 {
     struct link *l = m->link;
     struct mesh *mesh = l->mesh;
     struct cluster_id id = m->peer->id;
-    const bool keeps_links = m->own.id.standing == STANDING_INHERITED;
+    const bool keeps_links = m->own.id.standing == STANDING_INHERITED && cluster_id_has_data(mesh);
     id.number = id.number != 0 ? id.number : m->own.id.number;
     id.standing = id.standing == STANDING_RESTORED ? STANDING_UNUSED : id.standing;
     id.shared_ms = m->own.id.shared_ms;
@@ -252,6 +252,24 @@ static enum refusal verdict_yield(const struct meeting *m, bool is_own_lower)
     return m->link->lacks_id || (is_own_lower && is_receiver) ? REFUSED_NOT : verdict_later(m);
 }
 
+/* An inherited cluster can have several ids, and the first delta will bring its runs. If no peer can send that delta, a node
+ * without any record takes the id of a node that it dials. The source may have lost its id, so both would wait for ever. */
+static enum refusal verdict_await_runs(const struct meeting *m, bool is_own_lower)
+{
+    const struct mesh *mesh = m->link->mesh;
+    const struct store *store = mesh->replica->store;
+    bool may_take = m->link->role == LINK_SENDER && m->peer->id.born_ms == 0 &&
+                    (m->peer->keys > 0 || is_own_lower) && store_is_empty(store) &&
+                    store_tombstone_count(store) == 0 && store_flushes(store) == 0;
+    for (uint32_t i = 0; i < mesh->members.count; i++) {
+        const struct member *other = mesh->members.list[i];
+        may_take = may_take && (!mesh_hears(other) || (other->refusals & MEMBER_IS_NEW) != 0);
+    }
+    if (may_take)
+        verdict_take(m);
+    return verdict_later(m);
+}
+
 static enum refusal verdict_of_two_ids(const struct meeting *m)
 {
     const struct link *l = m->link;
@@ -272,9 +290,8 @@ static enum refusal verdict_of_two_ids(const struct meeting *m)
     if (may_yield && !verdict_is_earlier_cache(peer, &m->own) &&
         !verdict_is_earlier_cache(&m->own, peer))
         return verdict_yield(m, is_own_lower);
-    /* An inherited cluster can have several ids, and the first delta will bring its runs. */
     if (m->own.id.born_ms == 0 && l->mesh->is_new && !cluster_id_has_data(l->mesh))
-        return verdict_later(m);
+        return verdict_await_runs(m, is_own_lower);
     return verdict_keep_out(m, REFUSED_CLUSTER,
                             VERDICT_SEPARATE
                             " that began separately; correct --peers, or see " VERDICT_RUNBOOK);
