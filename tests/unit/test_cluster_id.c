@@ -679,6 +679,56 @@ CLUSTER_TEST(cluster_id_keeps_two_clusters_apart_that_had_none)
     assert_production_is_unharmed(p);
 }
 
+static void start_without_id(struct pair *p, uint32_t node, const char *line)
+{
+    start_alone(p, node);
+    put(p, node, line);
+    stop_without_id(p, node);
+    start_alone(p, node);
+}
+
+/* B takes the inherited id of A, and links, but gets none of its records. */
+static void take_id_without_records(struct pair *p)
+{
+    start_without_id(p, A, "SET order paid");
+    p->nodes[B].config.join_timeout_ms = 5000;
+    start(p, B, BIT(A));
+    for (uint32_t step = 0; step < 100 && p->nodes[B].node->mesh.members.count == 0; step++) {
+        if (!pair_turn(p))
+            pair_tick(p);
+    }
+    pair_cut(p, A, B);
+    pair_run(p, 200);
+    assert_true(has_id_of(p, B, A));
+    assert_int_equal(store_live_count(p->nodes[B].node->replica.store), 0);
+}
+
+PAIR_TEST(5, cluster_id_lets_an_empty_node_follow_a_source_that_has_lost_its_id)
+{
+    struct pair *p = *state;
+    pair_add_disks(p);
+    take_id_without_records(p);
+    put(p, A, "SET later v");
+    pair_run(p, SETTLE_MS);
+    stop_without_id(p, A);
+    pair_heal(p, A, B);
+    start(p, A, BIT(B));
+    pair_run(p, SETTLE_MS);
+    assert_true(has_id_of(p, B, A));
+    assert_int_equal(store_live_count(p->nodes[B].node->replica.store), 2);
+}
+
+PAIR_TEST(5, cluster_id_keeps_an_empty_node_with_the_source_that_it_hears)
+{
+    struct pair *p = *state;
+    pair_add_disks(p);
+    start_without_id(p, C, "SET order test");
+    take_id_without_records(p);
+    dial(p, B, C);
+    pair_run(p, 1000);
+    assert_true(has_id_of(p, B, A));
+}
+
 /* --- copies ---------------------------------------------------------------------------------- */
 
 CLUSTER_TEST(cluster_id_lets_a_copy_dial_only_its_peers)
@@ -805,6 +855,69 @@ CLUSTER_TEST(cluster_id_keeps_the_seat_of_a_member_that_this_run_has_never_met)
     start(p, B, BIT(A) | BIT(C));
     pair_run(p, 200);
     assert_clone_stays_out(p);
+}
+
+/* D replaces C, which is cut off, but still runs. */
+static void replace_running_member(struct pair *p)
+{
+    pair_add_disks(p);
+    start_three(p);
+    p->nodes[D].config.name = "c";
+    pair_cut(p, C, D);
+    pair_cut(p, C, A);
+    pair_cut(p, C, B);
+    pair_run(p, SETTLE_MS);
+    start(p, D, BIT(A) | BIT(B));
+    pair_run(p, SETTLE_MS);
+    assert_int_equal(mesh_linked_count(&p->nodes[D].node->mesh), 2);
+}
+
+CLUSTER_TEST(cluster_id_keeps_the_seat_from_a_member_that_was_replaced_while_it_ran)
+{
+    replace_running_member(p);
+    pair_heal(p, C, A);
+    pair_heal(p, C, B);
+    pair_run(p, SETTLE_MS);
+    put(p, C, "FLUSHALL");
+    pair_stop(p, D);
+    assert_production_is_unharmed(p);
+    start(p, D, BIT(A) | BIT(B));
+    pair_run(p, SETTLE_MS);
+    assert_int_equal(mesh_linked_count(&p->nodes[D].node->mesh), 2);
+}
+
+PAIR_TEST(5, cluster_id_lets_no_two_namesakes_drive_each_other_out)
+{
+    struct pair *p = *state;
+    replace_running_member(p);
+    pair_cut(p, D, A);
+    pair_cut(p, D, B);
+    pair_run(p, SETTLE_MS);
+    pair_heal(p, C, D);
+    dial(p, C, D);
+    dial(p, D, C);
+    pair_run(p, SETTLE_MS);
+    assert_true(has_id_of(p, D, A));
+}
+
+/* B has given the seat to D in a partition, but A still has C. */
+PAIR_TEST(5, cluster_id_lets_a_member_stay_that_has_its_seat_at_another_node)
+{
+    struct pair *p = *state;
+    pair_add_disks(p);
+    start_three(p);
+    p->nodes[D].config.name = "c";
+    pair_cut(p, B, A);
+    pair_cut(p, B, C);
+    pair_cut(p, D, A);
+    pair_cut(p, D, C);
+    pair_run(p, SETTLE_MS);
+    start(p, D, BIT(B));
+    pair_run(p, SETTLE_MS);
+    pair_heal(p, B, C);
+    pair_run(p, SETTLE_MS);
+    assert_non_null(strstr(outsider_of(p, B), "is in use by another live node"));
+    assert_true(has_id_of(p, C, A));
 }
 
 /* Each peer has heard the earlier run a moment ago. */
