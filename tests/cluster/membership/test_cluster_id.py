@@ -70,7 +70,7 @@ def test_status_info_and_check_show_one_id_that_stays(production):
 def test_a_clone_appears_in_the_status_and_never_gets_the_seat(kv, production):
     original = production[2]
     clone = copy_of(kv, original, original.name, peers=original.options["peers"])
-    clone.start().wait_ready().wait_log("this node is a copy. It keeps its 2 keys", 30)
+    clone.start().wait_ready().wait_log("this node is a copy, or was replaced. It keeps its 2 keys", 30)
     eventually(lambda: f"the node at {clone.address} is refused: {original.name} (2 keys) and " in
                status(production[0]).stdout, 30, "the status names the copy")
     assert clone.cmd("FLUSHALL") == "OK"
