@@ -43,7 +43,8 @@ def test_a_restarted_node_does_not_hide_the_next_life_of_an_expired_key(kv):
     eventually(lambda: leader.number("tombstones_dropped") == 2, 20, "the leader drops the expired keys")
     with connect(leader) as conn:
         assert [conn.value("INCR", "n"), conn.value("HSETNX", "h", "owner", "ann")] == [1, 1]
-        assert conn.value("WAIT", 2, 0) == 2
+        conn.value("SET", "later", 1)
+    eventually(lambda: run(successor, "GET later"), 10, "the successor has applied the writes")
     assert [run(successor, "INCR n"), run(successor, "HSETNX h owner bob")] == [2, 0]
 
 
