@@ -803,6 +803,20 @@ CLUSTER_TEST(cluster_id_keeps_the_seat_from_a_clone_that_is_dialled)
     assert_false(has_id_of(p, D, A));
 }
 
+CLUSTER_TEST(cluster_id_keeps_the_seat_from_a_clone_that_meets_only_its_original)
+{
+    pair_add_disks(p);
+    start_three(p);
+    copy_disk(p, D, C);
+    p->nodes[D].config.name = "c";
+    pair_cut(p, D, A);
+    pair_cut(p, D, B);
+    start(p, D, BIT(C));
+    pair_run(p, SETTLE_MS);
+    assert_false(has_id_of(p, D, A));
+    assert_true(has_id_of(p, C, A));
+}
+
 /* D is a clone of C, has been flushed alone, and reaches only B. */
 static void start_flushed_clone(struct pair *p)
 {
