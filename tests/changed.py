@@ -10,7 +10,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-LAST_CHECKED = "5019d39f"
+LAST_CHECKED = "0831363c"
 ROOT = Path(__file__).resolve().parents[1]
 
 
