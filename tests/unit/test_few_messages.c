@@ -53,6 +53,17 @@ PAIR_TEST(3, few_messages_only_one_follower_syncs_each_write_under_load)
     assert_true(has_commit(p, B) && has_commit(p, C));
 }
 
+PAIR_TEST(3, few_messages_the_news_does_not_wait_without_load_or_after_a_wait_for_all)
+{
+    struct pair *p = *state;
+    struct visitor *v = client_of(p);
+    write_often(v, 1);
+    assert_true(has_commit(p, B) && has_commit(p, C));
+    write_often(v, 20);
+    assert_string_equal(visitor_ask(v, "WAIT 2 0\n"), "2\n");
+    assert_true(has_commit(p, B) && has_commit(p, C));
+}
+
 PAIR_TEST(3, few_messages_a_follower_with_readers_gets_each_commit_at_once_for_a_minute)
 {
     struct pair *p = *state;
@@ -75,9 +86,11 @@ PAIR_TEST(3, few_messages_a_follower_that_does_not_ask_for_batches_gets_none)
     struct scene s = scene_of(state, A);
     scene_vote_with(&s, B, SCENE_HEALTHY);
     scene_vote_with(&s, C, SCENE_HEALTHY | VOTE_UNREAD);
-    struct visitor *v = scene_ask(&s, "SET k v\n");
-    scene_acknowledge(&s, B);
-    assert_string_equal(visitor_wait(v), "OK\n");
+    for (uint32_t i = 0; i < 10; i++) {
+        struct visitor *v = scene_ask(&s, "SET k v\n");
+        scene_acknowledge(&s, B);
+        assert_string_equal(visitor_wait(v), "OK\n");
+    }
     assert_int_equal(scene_link_to(&s, B)->vote.told.commits, s.log->merged.stamp);
     assert_true(scene_link_to(&s, C)->vote.told.commits < s.log->merged.stamp);
 }
