@@ -363,13 +363,16 @@ static int remove_replaced_data(struct storage *s, const struct buffer *names, c
     }
     snprintf(done, sizeof done, "%.*s" SET_ASIDE_DONE,
              (int)(strlen(pending) - strlen(SET_ASIDE_PENDING)), pending);
+    const bool has_data = strcmp(pending, SET_ASIDE_NOTHING SET_ASIDE_PENDING) != 0;
     if (error == 0)
-        error = s->disk->rename_now(s->disk, pending, done);
+        error = has_data ? s->disk->rename_now(s->disk, pending, done)
+                         : s->disk->remove_now(s->disk, pending);
     if (error != 0)
         return recovery_give_up(s, error, "removing the data that is set aside in", pending);
-    notice_add(&s->replica->notices, NOTICE_INFO,
-               "disk: the earlier data of this node is set aside in %s; the node starts empty",
-               done);
+    if (has_data)
+        notice_add(&s->replica->notices, NOTICE_INFO,
+                   "disk: the earlier data of this node is set aside in %s; the node starts empty",
+                   done);
     return 0;
 }
 

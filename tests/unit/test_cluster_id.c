@@ -1077,6 +1077,47 @@ CLUSTER_TEST(cluster_id_keeps_two_wiped_members_apart_from_the_third)
     assert_string_equal(pair_command(p, C, "GET order"), "paid");
 }
 
+/* All three start without their disks, and elect leaders. Then the disks return: first that of a follower, whose journal has the
+ * last write, but not yet its commit. */
+PAIR_TEST(5, cluster_id_lets_no_log_without_data_replace_that_of_a_disk_that_returns)
+{
+    struct pair *p = *state;
+    use_leader_ports(p);
+    pair_add_disks(p);
+    start_three(p);
+    assert_true(election_is_leader(&p->nodes[A].node->mesh.election));
+    assert_string_equal(visitor_ask(visitor_new(p, A), "SET last write\n"), "OK\n");
+    for (uint32_t node = A; node <= C; node++)
+        pair_stop(p, node);
+    copy_disk(p, D, A);
+    copy_disk(p, E, B);
+    for (uint32_t node = A; node <= C; node++)
+        memory_disk_wipe(p->nodes[node].disk);
+    for (uint32_t election = 0; election < 3; election++) {
+        for (uint32_t node = A; node <= C; node++)
+            start(p, node, (BIT(A) | BIT(B) | BIT(C)) & ~BIT(node));
+        pair_run(p, 4000);
+        for (uint32_t node = A; node <= C; node++)
+            pair_stop(p, node);
+    }
+    copy_disk(p, B, E);
+    start_two(p, A, C);
+    start(p, B, BIT(A) | BIT(C));
+    pair_run(p, SETTLE_MS);
+    for (uint32_t node = A; node <= C; node++) {
+        if (!sets_aside(p, node))
+            continue;
+        wipe(p, node);
+        start(p, node, BIT(B));
+    }
+    pair_run(p, SETTLE_MS);
+    assert_string_equal(pair_command(p, B, "GET last"), "write");
+    pair_stop(p, A);
+    copy_disk(p, A, D);
+    start(p, A, BIT(B) | BIT(C));
+    assert_one_cluster(p, "2");
+}
+
 /* --- caches ---------------------------------------------------------------------------------- */
 
 /* C is cut off, and answers no dial. A and B restart. */

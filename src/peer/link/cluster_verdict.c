@@ -2,6 +2,7 @@
 #include "cluster_verdict.h"
 
 #include "kv/data/cluster_records.h"
+#include "kv/data/replica_log.h"
 #include "kv/data/restore_record.h"
 #include "kv/peer/wire.h"
 #include "vector_kinship.h"
@@ -88,10 +89,12 @@ static enum refusal verdict_set_aside(const struct meeting *m)
 {
     char own[VERDICT_SIDE_BYTES];
     m->link->mesh->cluster.sets_aside = m->link->mesh->election.due = true;
-    (void)snprintf(
-        m->reason, LINK_REASON_BYTES,
-        "%s has served apart from its cluster; it joins when it has %s", verdict_side(&m->own, own),
-        (m->own.flags & CLAIM_IS_CACHE) != 0 ? "dropped its keys" : "set those writes aside");
+    const char *step = m->own.id.standing < STANDING_RESTORED ? "started again"
+                       : (m->own.flags & CLAIM_IS_CACHE) != 0 ? "dropped its keys"
+                                                              : "set those writes aside";
+    (void)snprintf(m->reason, LINK_REASON_BYTES,
+                   "%s has served apart from its cluster; it joins when it has %s",
+                   verdict_side(&m->own, own), step);
     return REFUSED_CLUSTER;
 }
 
@@ -126,6 +129,16 @@ static bool verdict_are_founders(const struct meeting *m)
            !kinship_has_other_founders(&m->link->replica->vector, &m->link->vector);
 }
 
+/* The log of an empty cluster can have the later term. It would then void the tail of a disk that returns, and with it
+ * acknowledged writes. */
+static bool verdict_has_blank_log(const struct meeting *m)
+{
+    const struct replica *r = m->link->replica;
+    return m->own.id.standing < STANDING_RESTORED && replica_has_log(r) &&
+           !kinship_shares_a_term(&r->vector, &m->link->vector) &&
+           !verdict_is_earlier_cache(m->peer, &m->own);
+}
+
 /* Rule 4. A volume from before the cluster's first link is no wiped member: the cluster may have grown from a wrong one.
  * Nor is a node that an operator has restored. Without data, a lone leader can still acknowledge a write before it has
  * heard of the voters. */
@@ -134,9 +147,11 @@ static bool verdict_is_wiped(const struct meeting *m)
     const struct mesh *mesh = m->link->mesh;
     const struct cluster_id *own = &m->own.id;
     struct record restore;
-    if (own->shared_ms != 0 || !m->peer->knows_other || m->peer->id.standing < STANDING_INHERITED ||
+    if (!m->peer->knows_other || m->peer->id.standing < STANDING_INHERITED ||
         m->peer->id.shared_ms >= own->born_ms)
         return false;
+    if (own->shared_ms != 0)
+        return verdict_has_blank_log(m);
     if (own->standing == STANDING_UNUSED)
         return mesh_is_own_voter(mesh) && mesh->election.self.leader_port != 0;
     return own->standing == STANDING_IN_USE &&

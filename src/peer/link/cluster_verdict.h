@@ -3,7 +3,7 @@
  *   1. A dial that was meant for a member recruits no empty node of another name.
  *   2. A cache that was away drops its keys if a majority has begun again.
  *   3. New nodes that list each other merge, although they have served before they met.
- *   4. A wiped member sets its data aside.
+ *   4. A wiped member sets its data aside, or gives up a log without data.
  *   5. The id with the lower standing, or else the younger one, yields. With data, it must share a run with the other,
  *      and must not be in use.
  *   6. All others refuse each other, and keep their data: either side may be the one that matters.

@@ -50,9 +50,14 @@ static uint64_t kinship_common_term(const struct vector *a, const struct vector 
     return 0;
 }
 
+bool kinship_shares_a_term(const struct vector *a, const struct vector *b)
+{
+    return kinship_common_term(a, b) != 0;
+}
+
 bool kinship_has_log(const struct vector *v)
 {
-    return kinship_common_term(v, v) != 0;
+    return kinship_shares_a_term(v, v);
 }
 
 /* A vector has all terms that its node has merged, so two vectors of one log share the first term. */

@@ -14,6 +14,8 @@ bool kinship_raise_restores(struct vector *v, enum restore_state state);
 /* True if both have heard of one run, and one of them no later than at the stamp `until`. */
 bool kinship_shares_a_run(const struct vector *a, const struct vector *b, uint64_t until);
 
+bool kinship_shares_a_term(const struct vector *a, const struct vector *b);
+
 bool kinship_has_log(const struct vector *v);
 
 /* True if both have logs, which have begun separately. */

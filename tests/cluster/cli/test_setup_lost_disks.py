@@ -119,6 +119,28 @@ def test_the_cluster_opens_when_its_disks_are_mounted_again_one_by_one(site: Sit
     wait_counter(machines, b"1000")
 
 
+def test_the_disk_of_one_follower_brings_the_last_acknowledged_write(site: Site) -> None:
+    """A follower notes a commit late. The empty cluster has had more leaders, so its log looks newer."""
+    machines = site.machines()
+    begin_with_counter(machines)
+    name = machines[0].info()["leader"]
+    leader, absent, follower = sorted(machines, key=lambda machine: machine.setting("name") != name)
+    absent.kill()
+    assert leader.client().incr("id") == 1001
+    unmount([follower, leader, absent])
+    for _ in range(3):
+        start(machines)
+        for machine in machines:
+            machine.kill()
+    start(machines)
+    for machine in follower, leader, absent:
+        machine.kill()
+        shutil.rmtree(machine.home / "data")
+        (machine.home / "disk").rename(machine.home / "data")
+        machine.start()
+        wait_counter(machines, b"1001")
+
+
 def test_the_proof_outlasts_an_update_and_the_nodes_can_start_from_a_backup(site: Site) -> None:
     first, second = machines = site.machines(2)
     token, backup = begin_with_counter([first])
