@@ -371,6 +371,17 @@ static void assert_one_cluster(struct pair *p, const char *keys)
     assert_string_equal(pair_command(p, A, "DBSIZE"), keys);
 }
 
+/* As on one machine, where all nodes dial from the IP of the first. */
+CLUSTER_TEST(cluster_id_lets_a_node_join_whose_address_another_member_seems_to_have)
+{
+    p->nodes[B].config.advertise_host = p->nodes[C].config.advertise_host = p->nodes[A].host;
+    start(p, B, BIT(A) | BIT(C));
+    start(p, C, BIT(A) | BIT(B));
+    pair_run(p, 4000);
+    start(p, A, BIT(B) | BIT(C));
+    assert_one_cluster(p, "0");
+}
+
 CLUSTER_TEST(cluster_id_lets_a_lone_node_join_an_empty_cluster)
 {
     start_alone(p, A);
