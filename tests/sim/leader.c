@@ -3,6 +3,7 @@
 
 #include "checker.h"
 #include "parts.h"
+#include "refusals.h"
 #include "time_faults.h"
 
 #include "kv/base/check.h"
@@ -262,6 +263,10 @@ static void end_run(struct sim *s)
     if (!callers_await(s, none_waits, RECOVER_MS))
         sim_fail(s, 31, "the faults are over, and a request waits for ever");
     ask_last(s);
+    if (s->leader->excused != 0 && !callers_await(s, voters_are_right, RECOVER_MS)) {
+        refusals_mend(s);
+        operator_tidy_patiently(s);
+    }
     voters_expect_right(s, RECOVER_MS);
     sim_tell(s, "%u of %u requests were answered", s->leader->history.answers,
              s->leader->history.count);
