@@ -10,7 +10,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-LAST_CHECKED = "0831363c"
+LAST_CHECKED = "bc4f9ba2"
 ROOT = Path(__file__).resolve().parents[1]
 
 
