@@ -63,7 +63,7 @@ bool kinship_has_log(const struct vector *v)
 /* A vector has all terms that its node has merged, so two vectors of one log share the first term. */
 bool kinship_has_other_founders(const struct vector *a, const struct vector *b)
 {
-    return kinship_has_log(a) && kinship_has_log(b) && kinship_common_term(a, b) == 0;
+    return kinship_has_log(a) && kinship_has_log(b) && !kinship_shares_a_term(a, b);
 }
 
 /* True if b has gone on to a later term without entries that a has. term: their last common one. */
