@@ -4,6 +4,7 @@
 #include "visitor.h"
 
 #include "kv/data/restore_entry.h"
+#include "kv/leader/orders.h"
 #include "kv/peer/roles.h"
 #include "kv/peer/unfinished_restore.h"
 
@@ -1088,45 +1089,116 @@ CLUSTER_TEST(cluster_id_keeps_two_wiped_members_apart_from_the_third)
     assert_string_equal(pair_command(p, C, "GET order"), "paid");
 }
 
-/* All three start without their disks, and elect leaders. Then the disks return: first that of a follower, whose journal has the
- * last write, but not yet its commit. */
-PAIR_TEST(5, cluster_id_lets_no_log_without_data_replace_that_of_a_disk_that_returns)
+/* All three start without their disks, and elect leaders. D and E keep the disks of A and B. */
+static void unmount_all_disks(struct pair *p)
 {
-    struct pair *p = *state;
-    use_leader_ports(p);
-    pair_add_disks(p);
-    start_three(p);
-    assert_true(election_is_leader(&p->nodes[A].node->mesh.election));
-    assert_string_equal(visitor_ask(visitor_new(p, A), "SET last write\n"), "OK\n");
-    for (uint32_t node = A; node <= C; node++)
-        pair_stop(p, node);
+    for (uint32_t node = A; node <= C; node++) {
+        if (p->nodes[node].node != nullptr)
+            pair_stop(p, node);
+    }
     copy_disk(p, D, A);
     copy_disk(p, E, B);
     for (uint32_t node = A; node <= C; node++)
         memory_disk_wipe(p->nodes[node].disk);
     for (uint32_t election = 0; election < 3; election++) {
-        for (uint32_t node = A; node <= C; node++)
+        for (uint32_t node = A; node <= C; node++) {
+            if (election > 0)
+                pair_stop(p, node);
             start(p, node, (BIT(A) | BIT(B) | BIT(C)) & ~BIT(node));
+        }
         pair_run(p, 4000);
-        for (uint32_t node = A; node <= C; node++)
-            pair_stop(p, node);
     }
-    copy_disk(p, B, E);
-    start_two(p, A, C);
-    start(p, B, BIT(A) | BIT(C));
+}
+
+/* What the server does with a node that gives up its log. */
+static void rejoin(struct pair *p, uint32_t node)
+{
+    wipe(p, node);
+    start(p, node, (BIT(A) | BIT(B) | BIT(C)) & ~BIT(node));
+    cluster_id_rejoin(&p->nodes[node].node->mesh, bytes_text(""));
+}
+
+static void run_and_rejoin(struct pair *p)
+{
     pair_run(p, SETTLE_MS);
     for (uint32_t node = A; node <= C; node++) {
-        if (!sets_aside(p, node))
-            continue;
-        wipe(p, node);
-        start(p, node, BIT(B));
+        if (sets_aside(p, node))
+            rejoin(p, node);
     }
     pair_run(p, SETTLE_MS);
-    assert_string_equal(pair_command(p, B, "GET last"), "write");
-    pair_stop(p, A);
-    copy_disk(p, A, D);
-    start(p, A, BIT(B) | BIT(C));
+}
+
+static void mount_disk(struct pair *p, uint32_t node, uint32_t keeper)
+{
+    pair_stop(p, node);
+    copy_disk(p, node, keeper);
+    start(p, node, (BIT(A) | BIT(B) | BIT(C)) & ~BIT(node));
+    run_and_rejoin(p);
+}
+
+static void start_three_with_leader_ports(struct pair *p)
+{
+    use_leader_ports(p);
+    pair_add_disks(p);
+    start_three(p);
+    assert_true(election_is_leader(&p->nodes[A].node->mesh.election));
+}
+
+/* The follower's journal has the last write, but not yet its commit. */
+PAIR_TEST(5, cluster_id_lets_no_log_without_data_replace_that_of_a_disk_that_returns)
+{
+    struct pair *p = *state;
+    start_three_with_leader_ports(p);
+    assert_string_equal(visitor_ask(visitor_new(p, A), "SET last write\n"), "OK\n");
+    unmount_all_disks(p);
+    mount_disk(p, B, E);
+    mount_disk(p, A, D);
+    assert_string_equal(pair_command(p, C, "GET last"), "write");
     assert_one_cluster(p, "2");
+}
+
+static void return_an_outdated_disk(struct pair *p)
+{
+    start_three_with_leader_ports(p);
+    pair_stop(p, B);
+    pair_run(p, 2000);
+    assert_string_equal(visitor_ask(visitor_new(p, A), "SET last write\n"), "OK\n");
+    unmount_all_disks(p);
+    mount_disk(p, B, E);
+    assert_null(p->nodes[B].node->mesh.election.leader);
+    assert_non_null(strstr(pair_command(p, A, "GET last"), "has lost its data"));
+    assert_non_null(strstr(pair_command(p, C, "GET last"), "has lost its data"));
+}
+
+PAIR_TEST(5, cluster_id_waits_for_most_disks_if_an_outdated_one_returns_first)
+{
+    struct pair *p = *state;
+    return_an_outdated_disk(p);
+    mount_disk(p, A, D);
+    assert_string_equal(pair_command(p, B, "GET last"), "write");
+    assert_one_cluster(p, "2");
+}
+
+PAIR_TEST(5, cluster_id_goes_on_with_one_disk_if_the_operator_gives_up_the_others)
+{
+    struct pair *p = *state;
+    return_an_outdated_disk(p);
+    assert_null(orders_forget(&p->nodes[B].node->mesh, pair_now(p, B), "a", true));
+    pair_run(p, 2000);
+    assert_null(orders_forget(&p->nodes[B].node->mesh, pair_now(p, B), "c", true));
+    run_and_rejoin(p);
+    assert_one_cluster(p, "1");
+    assert_int_equal(p->nodes[B].node->mesh.election.voters, 3);
+}
+
+PAIR_TEST(5, cluster_id_gives_no_log_without_data_back_to_a_node_that_has_given_it_up)
+{
+    struct pair *p = *state;
+    return_an_outdated_disk(p);
+    pair_cut(p, A, B);
+    rejoin(p, A);
+    pair_run(p, SETTLE_MS);
+    assert_int_equal(mesh_linked_count(&p->nodes[A].node->mesh), 0);
 }
 
 /* --- caches ---------------------------------------------------------------------------------- */

@@ -1,15 +1,15 @@
 /* Keeps a cluster or shard that has lost all its data closed until a restore has finished.
  *
- * Other shards can prove the loss (shard_loss.h), and so can a node's members file, which outlasts its data directory.
- * docs/internals/files.md has the rules. */
+ * Other shards can prove the loss (shard_loss.h). So can a node's members file, which outlasts its data directory, and a
+ * member that returns with data. docs/internals/files.md has the rules. */
 #ifndef KV_CLIENT_DATA_LOSS_H
 #define KV_CLIENT_DATA_LOSS_H
 
 #include "kv/base/moment.h"
 
 #define CLUSTER_IS_LOST                                                                            \
-    "this cluster has lost its data; run simple-kv restore FILE. To go on without its keys, run "  \
-    "simple-kv restore --empty"
+    "this cluster has lost its data; mount its disks, or run simple-kv restore FILE. To go on "    \
+    "without its keys, run simple-kv restore --empty"
 
 struct clients;
 struct command_call;
@@ -17,8 +17,8 @@ struct node_config;
 struct replica;
 
 struct data_loss {
-    bool has_members_file;
-    bool had_data; /* that file said so at the start */
+    bool takes_notes; /* as the leader, this node writes the records `used` and `lost` */
+    bool had_data; /* the members file said so at the start, or a member has returned with data */
     /* While this is 1 + cluster_records_changes(), data_loss_turn() has no work. */
     uint64_t settled_changes;
 };
@@ -32,7 +32,7 @@ bool data_loss_is_harmless(const struct node_config *c);
 /* True if the store proves that the cluster has had data. The members file must then say so. */
 bool data_loss_is_used(const struct replica *r);
 
-/* True if the members file says that there was data, and the store has no trace of it. */
+/* True if there was data, and the store has no trace of it. */
 bool data_loss_is_evident(const struct clients *clients);
 
 /* True if a leader has written the loss, and neither a restore nor the old data has mended it. */

@@ -15,7 +15,7 @@
 
 void data_loss_begin(struct clients *clients, bool had_data)
 {
-    clients->closing.loss = (struct data_loss){.has_members_file = true, .had_data = had_data};
+    clients->closing.loss = (struct data_loss){.takes_notes = true, .had_data = had_data};
     clients->closing.open_at = UINT64_MAX; /* even a blank store may be closed */
 }
 
@@ -92,7 +92,7 @@ int data_loss_write(struct replica *r, struct moment now)
 
 int data_loss_write_used(const struct clients *clients, struct moment now)
 {
-    if (!clients->closing.loss.has_members_file || data_loss_is_used(clients->replica))
+    if (!clients->closing.loss.takes_notes || data_loss_is_used(clients->replica))
         return 0;
     return cluster_records_write(clients->replica, now, CLUSTER_RECORD_USED, bytes_text("yes"));
 }
@@ -115,7 +115,7 @@ static enum data_loss_step next_loss_step(const struct clients *clients)
     /* If the record stayed, each later restore would close the cluster until its end. */
     if (cluster_records_get(r->store, CLUSTER_RECORD_LOST).size > 0)
         return data_loss_is_stored(r) ? LOSS_HAS_NO_STEP : LOSS_ENDS;
-    if (!clients->closing.loss.has_members_file || data_loss_is_used(r))
+    if (!clients->closing.loss.takes_notes || data_loss_is_used(r))
         return LOSS_HAS_NO_STEP;
     if (!data_loss_is_evident(clients))
         return has_data_to_lose(clients) ? LOSS_NOTES_USE : LOSS_HAS_NO_STEP;
@@ -142,7 +142,7 @@ static bool data_loss_is_settled(const struct clients *clients)
 {
     const struct replica *r = clients->replica;
     return cluster_records_get(r->store, CLUSTER_RECORD_LOST).size == 0 &&
-           (!clients->closing.loss.has_members_file || data_loss_is_used(r));
+           (!clients->closing.loss.takes_notes || data_loss_is_used(r));
 }
 
 void data_loss_turn(struct clients *clients, struct moment now)
@@ -150,6 +150,8 @@ void data_loss_turn(struct clients *clients, struct moment now)
     struct replica *r = clients->replica;
     struct election *e = &clients->mesh->election;
     struct closing *closing = &clients->closing;
+    if (clients->mesh->cluster.has_met_its_data && !closing->loss.had_data)
+        data_loss_begin(clients, true);
     if (closing->loss.settled_changes == 1 + *closing->changes || r->loading)
         return;
     if (data_loss_is_settled(clients))

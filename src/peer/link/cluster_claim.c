@@ -42,6 +42,7 @@ struct cluster_claim cluster_claim_own(const struct link *l, const struct cluste
                  (founds ? CLAIM_FOUNDS : 0U) |
                  (l->refusal == REFUSED_CLOCK ? CLAIM_REFUSES_CLOCK : 0U) |
                  (beginning_is_cache(mesh) ? CLAIM_IS_CACHE : 0U) |
+                 (mesh->election.leader == nullptr ? CLAIM_LACKS_LEADER : 0U) |
                  (cluster_claim_has_majority(mesh) ? CLAIM_HAS_MAJORITY : 0U),
         .keys = store_live_count(l->replica->store),
         .knows_other = known != nullptr,

@@ -20,7 +20,8 @@ enum claim_flag {
     CLAIM_FOUNDS = 2, /* it is a founder, lists the other end, and has met no earlier run of it */
     CLAIM_IS_CACHE = 4, /* beginning_is_cache() */
     CLAIM_HAS_MAJORITY = 8, /* it serves, and is linked to a majority of several nodes */
-    CLAIM_REFUSES_CLOCK = 16 /* this HELLO only shows its clock, and REFUSED follows */
+    CLAIM_REFUSES_CLOCK = 16, /* this HELLO only shows its clock, and REFUSED follows */
+    CLAIM_LACKS_LEADER = 32
 };
 
 /* One end of a link. The texts are borrowed. */

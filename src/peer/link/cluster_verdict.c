@@ -129,29 +129,53 @@ static bool verdict_are_founders(const struct meeting *m)
            !kinship_has_other_founders(&m->link->replica->vector, &m->link->vector);
 }
 
-/* The log of an empty cluster can have the later term. It would then void the tail of a disk that returns, and with it
- * acknowledged writes. */
-static bool verdict_has_blank_log(const struct meeting *m)
+/* A volume from before the cluster's first link is no wiped member: the cluster may have grown from a wrong one. */
+static bool verdict_was_member(const struct cluster_claim *c, const struct cluster_claim *other)
 {
-    const struct replica *r = m->link->replica;
-    return m->own.id.standing < STANDING_RESTORED && replica_has_log(r) &&
-           !kinship_shares_a_term(&r->vector, &m->link->vector) &&
-           !verdict_is_earlier_cache(m->peer, &m->own);
+    return other->knows_other && other->id.standing >= STANDING_INHERITED &&
+           other->id.shared_ms < c->id.born_ms;
 }
 
-/* Rule 4. A volume from before the cluster's first link is no wiped member: the cluster may have grown from a wrong one.
- * Nor is a node that an operator has restored. Without data, a lone leader can still acknowledge a write before it has
- * heard of the voters. */
+/* The log of an empty cluster can have the later term. It would then void the tail of a disk that returns, and with it
+ * acknowledged writes. */
+static bool verdict_has_blank_log(const struct meeting *m, bool is_own)
+{
+    const struct replica *r = m->link->replica;
+    const struct cluster_claim *c = is_own ? &m->own : m->peer;
+    const struct cluster_claim *other = is_own ? m->peer : &m->own;
+    return verdict_was_member(c, other) && c->id.shared_ms != 0 &&
+           c->id.standing < STANDING_RESTORED &&
+           (is_own ? replica_has_log(r) : kinship_has_log(&m->link->vector)) &&
+           !kinship_shares_a_term(&r->vector, &m->link->vector) &&
+           !verdict_is_earlier_cache(other, c);
+}
+
+/* Rule 4. As replacements, the empty nodes would elect the first disk that returns, which may lack the last writes. */
+static bool verdict_awaits_disks(const struct meeting *m, bool is_own_blank)
+{
+    return ((is_own_blank ? m->peer->flags : m->own.flags) & CLAIM_LACKS_LEADER) != 0 &&
+           verdict_has_blank_log(m, is_own_blank);
+}
+
+static enum refusal verdict_await_disks(const struct meeting *m, bool is_own_blank)
+{
+    m->link->mesh->cluster.has_met_its_data |= is_own_blank;
+    return verdict_refuse(m, REFUSED_CLUSTER,
+                          "stay apart until most disks are back; mount them. If they are lost, run "
+                          "simple-kv forget --force on the node with data");
+}
+
+/* Rule 4. A node that an operator has restored is no wiped member. Without data, a lone leader can still acknowledge a
+ * write before it has heard of the voters. */
 static bool verdict_is_wiped(const struct meeting *m)
 {
     const struct mesh *mesh = m->link->mesh;
     const struct cluster_id *own = &m->own.id;
     struct record restore;
-    if (!m->peer->knows_other || m->peer->id.standing < STANDING_INHERITED ||
-        m->peer->id.shared_ms >= own->born_ms)
+    if (!verdict_was_member(&m->own, m->peer))
         return false;
     if (own->shared_ms != 0)
-        return verdict_has_blank_log(m);
+        return verdict_has_blank_log(m, true);
     if (own->standing == STANDING_UNUSED)
         return mesh_is_own_voter(mesh) && mesh->election.self.leader_port != 0;
     return own->standing == STANDING_IN_USE &&
@@ -255,9 +279,18 @@ static enum refusal verdict_merge_founders(const struct meeting *m)
     return verdict_later(m);
 }
 
+/* Empty nodes start again one by one, and would hand their log back and forth. */
+static bool verdict_would_relapse(const struct meeting *m)
+{
+    return m->link->mesh->cluster.rejoins && m->peer->id.standing < STANDING_RESTORED &&
+           (m->peer->flags & CLAIM_IS_CACHE) == 0 && kinship_has_log(&m->link->vector);
+}
+
 static enum refusal verdict_yield(const struct meeting *m, bool is_own_lower)
 {
     const bool is_receiver = m->link->role == LINK_RECEIVER;
+    if (verdict_would_relapse(m))
+        return verdict_later(m);
     if (is_receiver && m->own.id.standing < STANDING_INHERITED &&
         m->peer->id.standing >= STANDING_INHERITED && verdict_still_dials(m->link->mesh))
         return verdict_later(m);
@@ -300,6 +333,8 @@ static enum refusal verdict_of_two_ids(const struct meeting *m)
         return verdict_set_aside(m);
     if (verdict_are_founders(m))
         return verdict_merge_founders(m);
+    if (verdict_awaits_disks(m, is_own_lower))
+        return verdict_await_disks(m, is_own_lower);
     if (verdict_is_wiped(m))
         return verdict_set_aside(m);
     if (may_yield && !verdict_is_earlier_cache(peer, &m->own) &&

@@ -107,22 +107,27 @@ def test_a_new_machine_among_the_old_ones_is_closed_too(site: Site) -> None:
     wait_counter(machines, None)
 
 
+def mount(machine: Machine) -> None:
+    machine.kill()
+    shutil.rmtree(machine.home / "data")
+    (machine.home / "disk").rename(machine.home / "data")
+    machine.start()
+
+
 def test_the_cluster_opens_when_its_disks_are_mounted_again_one_by_one(site: Site) -> None:
     machines = site.machines()
     begin_with_counter(machines)
     lose(machines)
     for machine in machines:
-        machine.kill()
-        shutil.rmtree(machine.home / "data")
-        (machine.home / "disk").rename(machine.home / "data")
-        machine.start()
+        mount(machine)
     wait_counter(machines, b"1000")
 
 
-def test_the_disk_of_one_follower_brings_the_last_acknowledged_write(site: Site) -> None:
-    """A follower notes a commit late. The empty cluster has had more leaders, so its log looks newer."""
-    machines = site.machines()
+def lose_after_a_write_without_one_follower(machines: list[Machine]) -> tuple[Machine, Machine, Machine]:
+    """Returns the leader, the absent follower and the other one. The empty cluster has had more leaders, so its log
+    looks newer."""
     begin_with_counter(machines)
+    eventually(lambda: all(machine.client(8080).get("id") for machine in machines), 30, "all have the counter")
     name = machines[0].info()["leader"]
     leader, absent, follower = sorted(machines, key=lambda machine: machine.setting("name") != name)
     absent.kill()
@@ -133,12 +138,32 @@ def test_the_disk_of_one_follower_brings_the_last_acknowledged_write(site: Site)
         for machine in machines:
             machine.kill()
     start(machines)
-    for machine in follower, leader, absent:
-        machine.kill()
-        shutil.rmtree(machine.home / "data")
-        (machine.home / "disk").rename(machine.home / "data")
-        machine.start()
+    return leader, absent, follower
+
+
+def wait_for_more_disks(returned: Machine, empty: list[Machine]) -> None:
+    for machine in returned, *empty:
+        eventually(lambda: "until most disks are back" in machine.tool("status"), 30, "the status names the way out")
+    assert_closed(empty)
+    assert not returned.info().get("leader_port_ready")
+
+
+def test_the_disks_of_two_followers_bring_the_last_acknowledged_write(site: Site) -> None:
+    """The first disk lacks the write, and the second has not noted its commit."""
+    leader, absent, follower = lose_after_a_write_without_one_follower(machines := site.machines())
+    mount(absent)
+    wait_for_more_disks(absent, [leader, follower])
+    for machine in follower, leader:
+        mount(machine)
         wait_counter(machines, b"1001")
+
+
+def test_the_operator_can_go_on_with_the_only_disk_that_is_left(site: Site) -> None:
+    leader, absent, follower = lose_after_a_write_without_one_follower(machines := site.machines())
+    mount(follower)
+    wait_for_more_disks(follower, [leader, absent])
+    assert status_of(follower, "forget", "--force", leader.setting("name"), absent.setting("name")) == 0
+    wait_counter(machines, b"1001")
 
 
 def test_the_proof_outlasts_an_update_and_the_nodes_can_start_from_a_backup(site: Site) -> None:
