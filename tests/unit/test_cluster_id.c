@@ -1201,6 +1201,42 @@ PAIR_TEST(5, cluster_id_gives_no_log_without_data_back_to_a_node_that_has_given_
     assert_int_equal(mesh_linked_count(&p->nodes[A].node->mesh), 0);
 }
 
+/* A meets C only after it has taken the id of B, which has not told it the members yet. */
+PAIR_TEST(5, cluster_id_lets_no_new_node_end_the_wait_for_the_disks)
+{
+    struct pair *p = *state;
+    return_an_outdated_disk(p);
+    wipe(p, A);
+    start(p, A, BIT(C));
+    struct cluster_id taken = p->nodes[B].node->mesh.cluster.id;
+    taken.shared_ms = 0;
+    cluster_id_set(&p->nodes[A].node->mesh, taken);
+    pair_run(p, SETTLE_MS);
+    dial(p, A, B);
+    run_and_rejoin(p);
+    assert_null(p->nodes[B].node->mesh.election.leader);
+    mount_disk(p, A, D);
+    assert_string_equal(pair_command(p, B, "GET last"), "write");
+}
+
+PAIR_TEST(5, cluster_id_lets_no_disk_from_before_the_first_write_keep_the_others_out)
+{
+    struct pair *p = *state;
+    use_leader_ports(p);
+    pair_add_disks(p);
+    for (uint32_t node = A; node <= C; node++)
+        start(p, node, (BIT(A) | BIT(B) | BIT(C)) & ~BIT(node));
+    pair_run(p, 4000);
+    pair_stop(p, B);
+    pair_run(p, 2000);
+    assert_string_equal(visitor_ask(visitor_new(p, A), "SET last write\n"), "OK\n");
+    unmount_all_disks(p);
+    mount_disk(p, B, E);
+    mount_disk(p, A, D);
+    assert_non_null(strstr(pair_command(p, B, "GET last"), "has lost its data"));
+    assert_non_null(strstr(pair_command(p, C, "GET last"), "has lost its data"));
+}
+
 /* --- caches ---------------------------------------------------------------------------------- */
 
 /* C is cut off, and answers no dial. A and B restart. */

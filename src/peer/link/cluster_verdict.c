@@ -130,39 +130,44 @@ static bool verdict_are_founders(const struct meeting *m)
 }
 
 /* A volume from before the cluster's first link is no wiped member: the cluster may have grown from a wrong one. */
-static bool verdict_was_member(const struct cluster_claim *c, const struct cluster_claim *other)
+static bool verdict_is_younger(const struct cluster_claim *c, const struct cluster_claim *other)
 {
-    return other->knows_other && other->id.standing >= STANDING_INHERITED &&
-           other->id.shared_ms < c->id.born_ms;
+    return other->id.standing >= STANDING_INHERITED && other->id.shared_ms < c->id.born_ms;
 }
 
-/* The log of an empty cluster can have the later term. It would then void the tail of a disk that returns, and with it
- * acknowledged writes. */
+/* Rule 4. The log of an empty cluster can have the later term. It would then void the tail of a disk that returns, and
+ * with it acknowledged writes. A disk from before the first write gives both logs a common term. */
 static bool verdict_has_blank_log(const struct meeting *m, bool is_own)
 {
-    const struct replica *r = m->link->replica;
+    const struct link *l = m->link;
     const struct cluster_claim *c = is_own ? &m->own : m->peer;
     const struct cluster_claim *other = is_own ? m->peer : &m->own;
-    return verdict_was_member(c, other) && c->id.shared_ms != 0 &&
-           c->id.standing < STANDING_RESTORED &&
-           (is_own ? replica_has_log(r) : kinship_has_log(&m->link->vector)) &&
-           !kinship_shares_a_term(&r->vector, &m->link->vector) &&
-           !verdict_is_earlier_cache(other, c);
+    if (c->id.standing >= STANDING_RESTORED || other->id.standing < STANDING_INHERITED ||
+        verdict_is_earlier_cache(other, c))
+        return false;
+    if (kinship_shares_a_term(&l->replica->vector, &l->vector))
+        return kinship_has_forked(&l->replica->vector, &l->vector);
+    /* A new node can pass the id on before it has learnt the names of the members. */
+    const bool is_known = other->knows_other || (is_own && l->mesh->cluster.has_met_its_data);
+    return is_known && verdict_is_younger(c, other) && c->id.shared_ms != 0 &&
+           !cluster_id_equal(&c->id, &other->id) &&
+           (is_own ? replica_has_log(l->replica) : kinship_has_log(&l->vector));
 }
 
-/* Rule 4. As replacements, the empty nodes would elect the first disk that returns, which may lack the last writes. */
-static bool verdict_awaits_disks(const struct meeting *m, bool is_own_blank)
+/* As replacements, the empty nodes would elect the first disk that returns, which may lack the last writes. */
+static bool verdict_awaits_disks(const struct meeting *m)
 {
-    return ((is_own_blank ? m->peer->flags : m->own.flags) & CLAIM_LACKS_LEADER) != 0 &&
-           verdict_has_blank_log(m, is_own_blank);
+    return ((m->peer->flags & CLAIM_LACKS_LEADER) != 0 && verdict_has_blank_log(m, true)) ||
+           ((m->own.flags & CLAIM_LACKS_LEADER) != 0 && verdict_has_blank_log(m, false));
 }
 
-static enum refusal verdict_await_disks(const struct meeting *m, bool is_own_blank)
+static enum refusal verdict_await_disks(const struct meeting *m)
 {
-    m->link->mesh->cluster.has_met_its_data |= is_own_blank;
-    return verdict_refuse(m, REFUSED_CLUSTER,
-                          "stay apart until most disks are back; mount them. If they are lost, run "
-                          "simple-kv forget --force on the node with data");
+    m->link->mesh->cluster.has_met_its_data |= m->own.id.standing < STANDING_RESTORED;
+    return verdict_refuse(
+        m, REFUSED_CLUSTER,
+        "stay apart until the nodes with data have a leader; mount the other "
+        "disks. If they are lost, run simple-kv forget --force on a node with data");
 }
 
 /* Rule 4. A node that an operator has restored is no wiped member. Without data, a lone leader can still acknowledge a
@@ -172,10 +177,8 @@ static bool verdict_is_wiped(const struct meeting *m)
     const struct mesh *mesh = m->link->mesh;
     const struct cluster_id *own = &m->own.id;
     struct record restore;
-    if (!verdict_was_member(&m->own, m->peer))
+    if (!m->peer->knows_other || !verdict_is_younger(&m->own, m->peer) || own->shared_ms != 0)
         return false;
-    if (own->shared_ms != 0)
-        return verdict_has_blank_log(m, true);
     if (own->standing == STANDING_UNUSED)
         return mesh_is_own_voter(mesh) && mesh->election.self.leader_port != 0;
     return own->standing == STANDING_IN_USE &&
@@ -333,8 +336,6 @@ static enum refusal verdict_of_two_ids(const struct meeting *m)
         return verdict_set_aside(m);
     if (verdict_are_founders(m))
         return verdict_merge_founders(m);
-    if (verdict_awaits_disks(m, is_own_lower))
-        return verdict_await_disks(m, is_own_lower);
     if (verdict_is_wiped(m))
         return verdict_set_aside(m);
     if (may_yield && !verdict_is_earlier_cache(peer, &m->own) &&
@@ -397,6 +398,12 @@ enum refusal cluster_verdict_hello(struct link *l, const struct cluster_claim *p
     const struct meeting m = verdict_meeting(l, peer, reason);
     if (l->mesh->cluster.sets_aside)
         return verdict_set_aside(&m);
+    if (verdict_awaits_disks(&m))
+        return verdict_await_disks(&m);
+    if (verdict_has_blank_log(&m, true))
+        return verdict_set_aside(&m);
+    if (verdict_has_blank_log(&m, false))
+        return verdict_later(&m);
     if (verdict_may_be_one_cluster(&m) && verdict_has_forked(l))
         return verdict_keep_out(&m, REFUSED_CLUSTER, VERDICT_FORKED "; see " VERDICT_RUNBOOK);
     const enum refusal code =

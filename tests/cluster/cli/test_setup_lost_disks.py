@@ -143,7 +143,7 @@ def lose_after_a_write_without_one_follower(machines: list[Machine]) -> tuple[Ma
 
 def wait_for_more_disks(returned: Machine, empty: list[Machine]) -> None:
     for machine in returned, *empty:
-        eventually(lambda: "until most disks are back" in machine.tool("status"), 30, "the status names the way out")
+        eventually(lambda: "mount the other disks" in machine.tool("status"), 30, "the status names the way out")
     assert_closed(empty)
     assert not returned.info().get("leader_port_ready")
 
