@@ -227,20 +227,35 @@ FIXTURE_TEST(rewind_does_not_reach_the_time_of_a_base_whose_journal_is_damaged)
     memory_disk_close(&history);
 }
 
-FIXTURE_TEST(rewind_counts_a_vector_entry_that_only_a_snapshot_has)
+/* A catch-up ends without a batch, so only the next snapshot has its vector. Then the node crashes. */
+static void lose_the_end_of_a_catch_up(struct past *p, struct memory_disk *history)
 {
-    struct past *p = *state;
-    struct memory_disk history;
     uint64_t first = set(p, 0);
     receive(p, "of the peer", first);
     end_batch(p);
-    begin_second_base(p, &history);
+    begin_second_base(p, history);
     assert_int_equal(vector_advance(&p->t.node->replica.vector, PEER, stamp_of_wall(first)), 0);
     stored_settle(&p->t);
     stored_crash(&p->t, MEMORY_KILL);
     assert_int_equal(stored_start(&p->t), 0);
+}
+
+FIXTURE_TEST(rewind_counts_a_vector_entry_that_only_a_snapshot_has)
+{
+    struct past *p = *state;
+    struct memory_disk history;
+    lose_the_end_of_a_catch_up(p, &history);
     memory_disk_add(&history, "base-0000000000000002-00000000ffffffff",
                     memory_file_bytes(stored_file(&p->t, "snapshot", 2)));
+    assert_int_equal(keys_at(p, set(p, 1)), 3);
+    memory_disk_close(&history);
+}
+
+FIXTURE_TEST(rewind_counts_a_vector_entry_of_a_snapshot_that_is_no_base_yet)
+{
+    struct past *p = *state;
+    struct memory_disk history;
+    lose_the_end_of_a_catch_up(p, &history);
     assert_int_equal(keys_at(p, set(p, 1)), 3);
     memory_disk_close(&history);
 }
