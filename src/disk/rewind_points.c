@@ -89,25 +89,13 @@ static bool scan_knows_end_of_walk(const struct rewind_file *base)
     return !base->is_snapshot || base->header.kind == SEGMENT_BACKUP;
 }
 
-/* What the first mark of the base covers came before the walk, even if no mark of the journal says so. */
-static bool scan_has_records_of_base(const struct scan *c)
-{
-    for (uint32_t i = 0; i < c->base_records.count; i++) {
-        const struct vector_entry *e = &c->base_records.entries[i];
-        if (e->stamp > c->s.restored && !vector_covers(&c->r->vector, e->origin, e->stamp) &&
-            !vector_covers(&c->base_vector, e->origin, e->stamp))
-            return false;
-    }
-    return true;
-}
-
 /* The walk of a snapshot has ended, as far as its content shows, once the journal has all that the walk has met. */
-static bool scan_walk_has_ended(const struct scan *c, const struct rewind_file *base)
+static bool scan_walk_has_ended(struct scan *c, const struct rewind_file *base)
 {
     if (scan_knows_end_of_walk(base))
         return c->s.position >= base->needed;
     return c->s.stamp >= c->base_stamp && vector_covers_vector(&c->dropped, &c->base_dropped) &&
-           scan_has_flushes_of_base(c) && (scan_has_records_of_base(c) || c->r->inexact);
+           scan_has_flushes_of_base(c) && (scan_covers(c, &c->base_records) || c->r->inexact);
 }
 
 /* Dropped tombstones were writes, too. */

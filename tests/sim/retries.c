@@ -105,7 +105,9 @@ bool retries_note_run(struct sim *s, const struct command_call *call)
     struct retry *r = retry_of(s);
     if (r == nullptr || call->database < RETRY_DATABASE_FIRST)
         return false;
-    if (call->database == database_of(r))
+    /* An export reads these databases, too. */
+    if (call->database == database_of(r) &&
+        (call->session == &r->session || call->session->of_leader_port))
         r->shows_write = call->replica->origin == r->origin && !call->replica->outbox.blocked;
     return true;
 }
