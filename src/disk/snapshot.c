@@ -182,8 +182,9 @@ static void write_slice(struct storage *s, struct moment now)
     uint64_t before = dump->bytes;
     if (!replica_take_store(s->replica))
         return;
-    /* The first mark tells whether the clock was ahead. If the journal disagreed, no later mark might correct either. */
-    int error = dump->dump.begun ? 0 : storage_mark_ahead(s, now);
+    /* The first mark tells whether the clock was ahead. If the journal disagreed, no later mark might correct either.
+     * After a crash, no mark repeats its vector, and a rewind would miss the end of a catch-up. */
+    int error = dump->dump.begun ? 0 : storage_mark_before_snapshot(s, now);
     if (error == 0)
         error = note_journal_needed(s, now);
     if (error == 0)

@@ -76,8 +76,9 @@ void storage_note_outcome(struct storage *s, int error, struct moment now);
 bool storage_may_try(struct storage *s, struct moment now);
 void storage_journal_tick(struct storage *s, struct moment now);
 void storage_journal_step(struct storage *s, struct moment now);
-/* Writes a mark at once if the last one is wrong about whether the clock was ahead. Returns 0 or an error. */
-[[nodiscard]] int storage_mark_ahead(struct storage *s, struct moment now);
+/* Writes a mark at once if the last one is wrong about whether the clock was ahead, or lacks the end of a catch-up. Returns 0, or
+ * an error if it is still wrong about the clock. */
+[[nodiscard]] int storage_mark_before_snapshot(struct storage *s, struct moment now);
 /* Writes the last mark of a clean stop as soon as everything else is done. */
 void storage_mark_stop(struct storage *s, struct moment now);
 

@@ -227,14 +227,16 @@ FIXTURE_TEST(rewind_does_not_reach_the_time_of_a_base_whose_journal_is_damaged)
     memory_disk_close(&history);
 }
 
-/* A catch-up ends without a batch, so only the next snapshot has its vector. Then the node crashes. */
-static void lose_the_end_of_a_catch_up(struct past *p, struct memory_disk *history)
+/* A catch-up ends without a batch, a snapshot follows at once, and the node crashes. may_mark: unlike 0.12.0. */
+static void crash_after_a_catch_up(struct past *p, struct memory_disk *history, bool may_mark)
 {
     uint64_t first = set(p, 0);
     receive(p, "of the peer", first);
     end_batch(p);
     begin_second_base(p, history);
     assert_int_equal(vector_advance(&p->t.node->replica.vector, PEER, stamp_of_wall(first)), 0);
+    if (!may_mark)
+        assert_int_equal(vector_advance(&p->t.storage->marked, PEER, stamp_of_wall(first)), 0);
     stored_settle(&p->t);
     stored_crash(&p->t, MEMORY_KILL);
     assert_int_equal(stored_start(&p->t), 0);
@@ -244,18 +246,18 @@ FIXTURE_TEST(rewind_counts_a_vector_entry_that_only_a_snapshot_has)
 {
     struct past *p = *state;
     struct memory_disk history;
-    lose_the_end_of_a_catch_up(p, &history);
+    crash_after_a_catch_up(p, &history, false);
     memory_disk_add(&history, "base-0000000000000002-00000000ffffffff",
                     memory_file_bytes(stored_file(&p->t, "snapshot", 2)));
     assert_int_equal(keys_at(p, set(p, 1)), 3);
     memory_disk_close(&history);
 }
 
-FIXTURE_TEST(rewind_counts_a_vector_entry_of_a_snapshot_that_is_no_base_yet)
+FIXTURE_TEST(rewind_finds_the_end_of_a_catch_up_if_the_snapshot_after_it_is_no_base)
 {
     struct past *p = *state;
     struct memory_disk history;
-    lose_the_end_of_a_catch_up(p, &history);
+    crash_after_a_catch_up(p, &history, true);
     assert_int_equal(keys_at(p, set(p, 1)), 3);
     memory_disk_close(&history);
 }
