@@ -730,6 +730,25 @@ PAIR_TEST(5, cluster_id_lets_an_empty_node_follow_a_source_that_has_lost_its_id)
     assert_int_equal(store_live_count(p->nodes[B].node->replica.store), 2);
 }
 
+/* The damage has taken A's vector, so A and C share no run. */
+PAIR_TEST(5, cluster_id_lets_an_empty_node_leave_a_damaged_peer_for_one_that_has_lost_its_id)
+{
+    struct pair *p = *state;
+    pair_add_disks(p);
+    start_without_id(p, C, "SET order paid");
+    start_alone(p, A);
+    put(p, A, "SET order part");
+    p->nodes[A].node->replica.joining = p->nodes[A].node->replica.refilling = true;
+    pair_cut(p, B, C);
+    p->nodes[B].config.join_timeout_ms = 5000;
+    start(p, B, BIT(A) | BIT(C));
+    pair_run(p, 300);
+    assert_true(has_id_of(p, B, A) && p->nodes[B].node->mesh.is_new);
+    pair_heal(p, B, C);
+    pair_run(p, SETTLE_MS);
+    assert_string_equal(pair_command(p, B, "GET order"), "paid");
+}
+
 PAIR_TEST(5, cluster_id_keeps_an_empty_node_with_the_source_that_it_hears)
 {
     struct pair *p = *state;

@@ -312,6 +312,7 @@ static enum refusal verdict_await_runs(const struct meeting *m, bool is_own_lowe
     bool may_take = m->link->role == LINK_SENDER && m->peer->id.born_ms == 0 &&
                     (m->peer->keys > 0 || is_own_lower) && store_is_empty(store) &&
                     store_tombstone_count(store) == 0 && store_flushes(store) == 0;
+    may_take = may_take && (m->own.id.born_ms == 0 || mesh->cluster.has_linked);
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct member *other = mesh->members.list[i];
         may_take = may_take && (!mesh_hears(other) || (other->refusals & MEMBER_IS_NEW) != 0);
@@ -341,7 +342,8 @@ static enum refusal verdict_of_two_ids(const struct meeting *m)
     if (may_yield && !verdict_is_earlier_cache(peer, &m->own) &&
         !verdict_is_earlier_cache(&m->own, peer))
         return verdict_yield(m, is_own_lower);
-    if (m->own.id.born_ms == 0 && l->mesh->is_new && !cluster_id_has_data(l->mesh))
+    if ((m->own.id.born_ms == 0 || peer->id.born_ms == 0) && l->mesh->is_new &&
+        !cluster_id_has_data(l->mesh))
         return verdict_await_runs(m, is_own_lower);
     return verdict_keep_out(m, REFUSED_CLUSTER,
                             VERDICT_SEPARATE
