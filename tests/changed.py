@@ -10,7 +10,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-LAST_CHECKED = "bc4f9ba2"
+LAST_CHECKED = "57b66a9a"
 ROOT = Path(__file__).resolve().parents[1]
 
 
