@@ -1,4 +1,4 @@
-/* Keeps a cluster or shard that has lost all its data closed until a restore has finished.
+/* Keeps a cluster or shard that has lost all its data closed until its data is back, or a restore has finished.
  *
  * Other shards can prove the loss (shard_loss.h). So can a node's members file, which outlasts its data directory, and a
  * member that returns with data. docs/internals/files.md has the rules. */
@@ -23,7 +23,7 @@ struct data_loss {
     uint64_t settled_changes;
 };
 
-/* For a node with a members file. Call it before the first session. */
+/* A node with a members file calls it before the first session. data_loss_turn() calls it if a member returns with data. */
 void data_loss_begin(struct clients *clients, bool had_data);
 
 /* True for a cache. Its applications expect keys to vanish, and it has no backup. */

@@ -1,4 +1,4 @@
-/* The evidence of a members file, and the cluster records of a loss. */
+/* The evidence of a loss, and its cluster records. */
 #include "kv/client/data_loss.h"
 
 #include "kv/client/clients.h"

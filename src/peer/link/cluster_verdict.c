@@ -161,7 +161,7 @@ static bool verdict_awaits_disks(const struct meeting *m)
            ((m->own.flags & CLAIM_LACKS_LEADER) != 0 && verdict_has_blank_log(m, false));
 }
 
-static enum refusal verdict_await_disks(const struct meeting *m)
+static enum refusal verdict_stay_apart(const struct meeting *m)
 {
     m->link->mesh->cluster.has_met_its_data |= m->own.id.standing < STANDING_RESTORED;
     return verdict_refuse(
@@ -401,7 +401,7 @@ enum refusal cluster_verdict_hello(struct link *l, const struct cluster_claim *p
     if (l->mesh->cluster.sets_aside)
         return verdict_set_aside(&m);
     if (verdict_awaits_disks(&m))
-        return verdict_await_disks(&m);
+        return verdict_stay_apart(&m);
     if (verdict_has_blank_log(&m, true))
         return verdict_set_aside(&m);
     if (verdict_has_blank_log(&m, false))
