@@ -702,7 +702,6 @@ static void start_without_id(struct pair *p, uint32_t node, const char *line)
 /* B takes the inherited id of A, and links, but gets none of its records. */
 static void take_id_without_records(struct pair *p)
 {
-    start_without_id(p, A, "SET order paid");
     p->nodes[B].config.join_timeout_ms = 5000;
     start(p, B, BIT(A));
     for (uint32_t step = 0; step < 100 && p->nodes[B].node->mesh.members.count == 0; step++) {
@@ -719,6 +718,7 @@ PAIR_TEST(5, cluster_id_lets_an_empty_node_follow_a_source_that_has_lost_its_id)
 {
     struct pair *p = *state;
     pair_add_disks(p);
+    start_without_id(p, A, "SET order paid");
     take_id_without_records(p);
     put(p, A, "SET later v");
     pair_run(p, SETTLE_MS);
@@ -728,6 +728,27 @@ PAIR_TEST(5, cluster_id_lets_an_empty_node_follow_a_source_that_has_lost_its_id)
     pair_run(p, SETTLE_MS);
     assert_true(has_id_of(p, B, A));
     assert_int_equal(store_live_count(p->nodes[B].node->replica.store), 2);
+}
+
+/* A has lost its id only for a moment: C gives it back, before B gets a record. */
+PAIR_TEST(5, cluster_id_lets_an_empty_node_follow_a_source_that_has_got_its_id_back)
+{
+    struct pair *p = *state;
+    pair_add_disks(p);
+    start_two(p, A, C);
+    put(p, A, "SET order paid");
+    stop_without_id(p, A);
+    pair_cut(p, A, C);
+    pair_cut(p, B, C);
+    start_alone(p, A);
+    take_id_without_records(p);
+    pair_heal(p, A, C);
+    dial(p, A, C);
+    pair_run(p, SETTLE_MS);
+    assert_true(has_id_of(p, A, C) && !has_id_of(p, B, C));
+    pair_heal(p, A, B);
+    pair_run(p, SETTLE_MS);
+    assert_string_equal(pair_command(p, B, "GET order"), "paid");
 }
 
 /* The damage has taken A's vector, so A and C share no run. */
@@ -754,6 +775,7 @@ PAIR_TEST(5, cluster_id_keeps_an_empty_node_with_the_source_that_it_hears)
     struct pair *p = *state;
     pair_add_disks(p);
     start_without_id(p, C, "SET order test");
+    start_without_id(p, A, "SET order paid");
     take_id_without_records(p);
     dial(p, B, C);
     pair_run(p, 1000);

@@ -30,6 +30,7 @@ struct cluster_claim {
     unsigned flags;
     uint64_t keys;
     bool knows_other; /* a member has the name of the other end */
+    bool is_refilling; /* its disk was damaged, so it has only a part of the data */
     struct bytes name;
     uint64_t origin;
     uint16_t port;
@@ -43,7 +44,7 @@ struct cluster_claim cluster_claim_own(const struct link *l, const struct cluste
 
 void cluster_claim_put(struct link *l, const struct cluster_claim *peer);
 
-/* c: has the name, origin and port, and the standing that the flags of HELLO show. Returns false if `tail` is malformed. */
+/* c: has the name, origin and port, and what the flags of HELLO show. Returns false if `tail` is malformed. */
 bool cluster_claim_read(const struct link *l, struct bytes tail, struct cluster_claim *c);
 
 #endif

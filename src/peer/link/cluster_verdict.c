@@ -304,12 +304,14 @@ static enum refusal verdict_yield(const struct meeting *m, bool is_own_lower)
 }
 
 /* An inherited cluster can have several ids, and the first delta will bring its runs. If no peer can send that delta, a node
- * without any record takes the id of a node that it dials. The source may have lost its id, so both would wait for ever. */
+ * without any record takes the id of a node that it dials. The source may have lost its id, or got it back, so both
+ * would wait for ever. A damaged peer that has kept its id must not call the node back from a source without one. */
 static enum refusal verdict_await_runs(const struct meeting *m, bool is_own_lower)
 {
     const struct mesh *mesh = m->link->mesh;
     const struct store *store = mesh->replica->store;
-    bool may_take = m->link->role == LINK_SENDER && m->peer->id.born_ms == 0 &&
+    bool may_take = m->link->role == LINK_SENDER &&
+                    (m->peer->id.born_ms == 0 || !m->peer->is_refilling) &&
                     (m->peer->keys > 0 || is_own_lower) && store_is_empty(store) &&
                     store_tombstone_count(store) == 0 && store_flushes(store) == 0;
     may_take = may_take && (m->own.id.born_ms == 0 || mesh->cluster.has_linked);
