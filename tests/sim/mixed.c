@@ -88,16 +88,19 @@ static void follow_disk(struct sim_node *n)
     }
 }
 
-/* A journal that has lost its end is like an old image of the disk: it can end within a delta that was completed later. */
-static bool is_back_in_delta(struct sim_node *n)
+/* A journal that has lost its end is like an old image of the disk: it can end within a delta that was completed later.
+ * It can also end within the walk of a snapshot, which has single records of later requests. */
+static bool has_lost_the_rest(struct sim_node *n)
 {
-    return n->disk.harmed && n->disk.storage->current.start < n->mixed.whole_position &&
+    const struct storage *storage = n->disk.storage;
+    return n->disk.harmed &&
+           (storage->current.start < n->mixed.whole_position || storage->recovery.lacks_walked) &&
            has_uncovered(n);
 }
 
 void mixed_open(struct sim_node *n)
 {
-    bool mixed = n->keeps_disk && (n->mixed.disk || is_back_in_delta(n));
+    bool mixed = n->keeps_disk && (n->mixed.disk || has_lost_the_rest(n));
     n->mixed = (struct sim_mixed){.store = mixed, .disk = mixed, .in_delta = mixed};
 }
 
