@@ -77,6 +77,28 @@ CONFIRMING_TEST(fields_freed_are_not_those_that_go_with_their_key)
     assert_false(frees(t));
 }
 
+/* The writer's clock is behind its stamps, so both records end at their stamps. */
+CONFIRMING_TEST(fields_freed_are_not_those_whose_stamp_ends_them_after_their_key)
+{
+    struct confirming *t = *state;
+    const uint64_t begun = t->past - stamp_span(5000);
+    confirming_hold(t, (struct record){.key = bytes_text("k"),
+                                       .stamp = t->past - stamp_span(1000),
+                                       .origin = CONFIRMING_WRITER,
+                                       .expires_ms = stamp_wall_ms(begun) + 2000,
+                                       .tombstone = true,
+                                       .since = begun - 1});
+    confirming_hold(t, (struct record){.key = bytes_text("k"),
+                                       .part = bytes_text("f"),
+                                       .since = begun,
+                                       .stamp = t->past,
+                                       .origin = CONFIRMING_WRITER,
+                                       .expires_ms = stamp_wall_ms(begun) + 1000,
+                                       .kind = RECORD_FIELD});
+    t->replica->joining = false;
+    assert_false(frees(t));
+}
+
 CONFIRMING_TEST(fields_freed_include_those_under_an_expiry_that_no_vector_covers)
 {
     struct confirming *t = *state;

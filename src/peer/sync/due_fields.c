@@ -26,7 +26,7 @@ static bool has_ended_with_key(struct replica *r, const struct record *due)
 {
     struct expiry x;
     return store_find_expiry(r->store, due, &x) && vector_covers(&r->vector, x.origin, x.stamp) &&
-           x.expires_ms != 0 && x.expires_ms < due->expires_ms &&
+           x.expires_ms != 0 && expiry_end(x.expires_ms, x.stamp) < record_end(due) &&
            record_since(due) < expiry_end(x.expires_ms, x.stamp);
 }
 
