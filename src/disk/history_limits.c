@@ -83,7 +83,10 @@ static struct history_sums history_add_up(const struct history_state *h)
 uint64_t history_marked_skew(const struct storage *s)
 {
     const struct clock *c = &s->replica->clock;
-    return s->marked_ahead ? c->ahead.by : s->marked_skew ? stamp_span(clock_skew_ms(c)) : 0;
+    if (s->marked_skew_ms == 0)
+        return s->marked_ahead ? c->ahead.by : 0;
+    /* A rewind knows only the last mark, but the next one can come at any time. */
+    return stamp_span(s->marked_skew_ms < clock_skew_ms(c) ? s->marked_skew_ms : clock_skew_ms(c));
 }
 
 /* A rewind corrects the stamps of a clock that was ahead. The earlier stamps stay. */

@@ -215,7 +215,7 @@ static uint64_t reported_oldest_ms(const struct sim_node *n)
     const struct memory_disk *d = &n->disk.memory;
     uint64_t oldest_ms = n->disk.storage->history.oldest_ms;
     struct history_name first, other;
-    if (n->disk.storage->marked_ahead && !n->disk.storage->marked_skew)
+    if (n->disk.storage->marked_ahead && n->disk.storage->marked_skew_ms == 0)
         return 0; /* while peers allege a skew, all times are guesses */
     for (uint32_t i = 0; i < d->link_count; i++) {
         CHECK(history_path_parse(&first, d->links[0].name) &&

@@ -473,6 +473,21 @@ FIXTURE_TEST(rewind_doubts_the_times_before_a_restart_that_has_ended_a_lead)
     assert_true(is_guess(p, second));
 }
 
+FIXTURE_TEST(rewind_knows_that_an_idle_node_has_had_its_clock_set_back_again)
+{
+    struct past *p = *state;
+    set(p, 0);
+    p->t.now.wall_ms -= HOUR_MS;
+    const uint64_t second = set(p, 1);
+    set(p, 2);
+    end_batch(p);
+    p->t.now.wall_ms -= HOUR_MS;
+    clock_stamp_ms(&p->t.node->replica.clock, p->t.now); /* as the tick of the mesh does */
+    end_batch(p);
+    end_batch(p);
+    assert_int_equal(keys_at(p, second - HOUR_MS), 2);
+}
+
 FIXTURE_TEST(rewind_trusts_stamps_that_the_clock_has_come_back_to)
 {
     struct past *p = *state;
