@@ -194,6 +194,14 @@ static bool has_record(struct store *store)
     return found;
 }
 
+/* A replaced member is a cluster of its own, also after it has lost its journal. */
+static bool are_two_clusters(const struct sim_node *n, const struct sim_node *m)
+{
+    const struct cluster_id *a = &n->node->mesh.cluster.id, *b = &m->node->mesh.cluster.id;
+    return a->standing == STANDING_IN_USE && b->standing == STANDING_IN_USE &&
+           !cluster_id_equal(a, b);
+}
+
 /* Whether n starts with nothing although m, which it has been told of, has had data all the time: then the
  * first writes of its clients would replace that. */
 static void check_empty(struct sim *s, const struct sim_node *n, const struct sim_node *m)
@@ -207,7 +215,7 @@ static void check_empty(struct sim *s, const struct sim_node *n, const struct si
         store_tombstone_count(r->store) > 0 || has_record(r->store) ||
         r->counters.records_received + r->counters.tombstones_dropped > 0 ||
         !can_hear_of(s, n, m) || has_forgotten(n, m) || is_impersonated(s, m) ||
-        may_have_met_impostor(s, n) || follows_forgetter(s, n, m))
+        may_have_met_impostor(s, n) || follows_forgetter(s, n, m) || are_two_clusters(n, m))
         return;
     sim_fail(s, 19, "%s serves clients without any data, although %s runs and had %llu keys",
              n->name, m->name, (unsigned long long)v->keys[m->index]);
