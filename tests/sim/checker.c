@@ -167,6 +167,7 @@ void checker_issued(struct sim *s, const struct sim_node *n, uint32_t key, uint6
                                   .origin = origin,
                                   .tombstone = rec.tombstone,
                                   .expires_ms = rec.expires_ms,
+                                  .written_ms = s->now_ms,
                                   .has_skew = clock_has_skew(&n->node->replica.clock),
                                   .lost_delete = lost_delete(c, v, key, stamp),
                                   .value_hash = hash_key(rec.value)});

@@ -84,12 +84,16 @@ void check_stranger(struct sim *s, const struct sim_node *n)
 }
 
 /* A live record has come. If its delete was gone before this run began, all had that delete, and
- * none may stream the record to it unless the delete's own stream flows, too. */
+ * none may stream the record to it unless the delete's own stream flows, too. A write after that time can have
+ * a lower stamp if all nodes have lost their data, and with it a skew. */
 void check_stream(struct sim *s, const struct sim_node *n, uint32_t key, const struct seen *is)
 {
     const struct checker *c = s->checker;
     const struct seen *dropped = &c->dropped[key];
     uint64_t stamp = dropped->stamp, origin = dropped->origin;
+    const struct issued *x = issued_find(s->checker, key, is->stamp, is->origin);
+    if (x != nullptr && x->written_ms > c->dropped_ms[key])
+        return;
     if (seen_compare(is, dropped) < 0 && dropped->since > c->unseen_below[key] &&
         c->dropped_ms[key] < c->views[n->index].started_ms &&
         network_flows_from(n->node, is->origin) && !network_flows_from(n->node, origin) &&

@@ -12,6 +12,7 @@ struct issued {
     uint64_t stamp, origin;
     uint64_t expires_ms;
     uint64_t value_hash;
+    uint64_t written_ms; /* by the time of the simulation */
     bool tombstone;
     bool came_late; /* to some node, or will, after what beat it had come and gone there by force */
     bool killed; /* a node has made a tombstone of it, with a reason */
