@@ -22,11 +22,12 @@ static bool is_own_turn(const struct replica *r, const struct record *due, uint6
 
 /* Such a field goes with its key. Its own tombstone would also delete increments of the key's next life. But a key
  * whose expiry no vector covers can stay for long. */
-static bool has_ended_with_key(struct replica *r, const struct record *due)
+static bool has_ended_with_key(struct replica *r, const struct record *due, uint64_t now_ms)
 {
     struct expiry x;
     return store_find_expiry(r->store, due, &x) && vector_covers(&r->vector, x.origin, x.stamp) &&
-           x.expires_ms != 0 && expiry_end(x.expires_ms, x.stamp) < record_end(due) &&
+           x.expires_ms != 0 && x.expires_ms <= now_ms &&
+           expiry_end(x.expires_ms, x.stamp) < record_end(due) &&
            record_since(due) < expiry_end(x.expires_ms, x.stamp);
 }
 
@@ -108,7 +109,7 @@ bool expiry_free_fields(struct mesh *mesh, struct moment now)
     buffer_init(&names, r->allocator);
     until_ms = until_ms < mesh->sweep.goal_ms ? until_ms : mesh->sweep.goal_ms;
     while (store_next_due(r->store, until_ms, &budget, &due)) {
-        if (is_own_turn(r, &due, until_ms) && !has_ended_with_key(r, &due) &&
+        if (is_own_turn(r, &due, until_ms) && !has_ended_with_key(r, &due, now.wall_ms) &&
             judge_and_free(mesh, &due, &c, &names)) {
             freed++;
         } else {
