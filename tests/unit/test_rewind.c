@@ -224,6 +224,9 @@ FIXTURE_TEST(rewind_does_not_reach_the_time_of_a_base_whose_journal_is_damaged)
     memory_file_flip(stored_file(&p->t, "journal", 2), (offset + 20) * 8);
     assert_int_equal(keys_at(p, first), 1);
     assert_int_equal(keys_at(p, damaged), -1);
+    memory_file_flip(stored_file(&p->t, "journal", 2), 0); /* its header has a time, too */
+    assert_int_equal(keys_at(p, first), 1);
+    assert_int_equal(keys_at(p, damaged), -1);
     memory_disk_close(&history);
 }
 
