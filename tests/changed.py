@@ -10,7 +10,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-LAST_CHECKED = "57b66a9a"
+LAST_CHECKED = "2b51c4a9"
 ROOT = Path(__file__).resolve().parents[1]
 
 
