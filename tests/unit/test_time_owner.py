@@ -9,7 +9,8 @@ import pytest
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 CLOCK = ("*/clock.[ch]", "*/clocks.c")
 OWNERS = {
-    r"(\.|->)(\w+_)?skew_ms\b": (*CLOCK, "src/disk/journal.c"),
+    # The history reports its oldest time by the skew that the journal has marked, as a rewind does.
+    r"(\.|->)(\w+_)?skew_ms\b": (*CLOCK, "src/disk/journal.c", "src/disk/history_limits.c"),
     r"\b(stamp_wall_ms|stamp_of_wall|STAMP_COUNTER_BITS)\b": (
         *CLOCK, "*/stamp.[ch]",
         # All nodes must compute the ends of lives and the ids of streams alike.
