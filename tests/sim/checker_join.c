@@ -194,7 +194,7 @@ static bool has_record(struct store *store)
     return found;
 }
 
-/* A replaced member is a cluster of its own, also after it has lost its journal. */
+/* A node of another cluster, such as a replaced member that has lost its journal, must serve without these keys. */
 static bool are_two_clusters(const struct sim_node *n, const struct sim_node *m)
 {
     const struct cluster_id *a = &n->node->mesh.cluster.id, *b = &m->node->mesh.cluster.id;
